@@ -1,6 +1,6 @@
-"""Notice changes in folders, and `follow` them while a command runs.
+"""Watch folders for changes, and run an upload after each change.
 
-A process of `watcher` waits for the system's events, and is replaced if it fails.
+A child process (`watcher`) receives the operating system's events, and is restarted if it fails.
 """
 
 from __future__ import annotations
@@ -21,27 +21,30 @@ from capsa.core.schedule import Pace
 from capsa.errors import CapsaError
 
 _SILENCE_S: Final = 300.0
-"""The watcher reports on each folder every minute: after this time, it hangs."""
+"""The seconds without a report after which the watcher counts as hung.
+
+It normally reports on each folder every minute.
+"""
 _RETRY_S: Final = (2.0, 900.0)
 """The first and the longest pause before another watcher is started."""
 
 
 class Notice(Struct, frozen=True):
-    """The folder at this `place` may have changed. `slower` says why further changes may go unnoticed, if they may.
-
-    It is watched `anew` if it was not before, as when its disk is back.
-    """
+    """A notification that a watched folder may have changed."""
 
     place: int
+    """The folder's index in the list of watched backup jobs."""
     slower: str = ""
+    """Why further changes may go unnoticed; empty if watching works normally."""
     anew: bool = False
+    """Whether watching has just begun or resumed, for example because the folder's disk is back."""
 
 
 async def notice_changes(jobs: Sequence[BackupSettings], root: Path) -> AsyncGenerator[Notice, None]:
-    """Yield a notice when a folder begins to be watched, changes, or cannot be watched; it never ends or fails.
+    """Yield a notice whenever a folder starts being watched, changes or cannot be watched. This never ends or fails.
 
-    Changes in the data directory `root` do not count; on Linux, neither do those in other folders that a backup by
-    these `jobs` skips. Changes can be missed: look at the folders now and then.
+    Changes in the data directory (`root`) are ignored. On Linux, so are changes in folders that the backup excludes.
+    Events can be missed, so the caller must also scan the folders periodically.
     """
     loop, pause_s = asyncio.get_running_loop(), _RETRY_S[0]
     order = json.dumps({"rules": to_builtins(jobs), "root": str(root)}).encode()
@@ -99,11 +102,13 @@ async def follow(
     fail: Callable[[CapsaError], None],
     slow: Callable[[str, str], None],
 ) -> None:
-    """Call `put` whenever something may be new, until cancelled; `jobs` and `root` are as for `notice_changes`.
+    """Watch folders, and call `put` whenever they may have changed, until cancelled.
 
-    It is given for how many seconds a file must not have changed to be read, and returns whether it left some out. What
-    it raises is told to `fail`, and it is called again later. `slow` is called with a folder and the reason when its
-    changes may go unnoticed, and with an empty reason when that is over.
+    - `put` receives the number of seconds for which a file must be unchanged before it is read, and returns whether it
+      skipped any files.
+    - `fail` receives the errors of `put`, which is retried later.
+    - `slow` receives a folder and a reason when its changes may go unnoticed, and an empty reason when watching works
+      again.
     """
     loop, pace, changed = asyncio.get_running_loop(), Pace(), asyncio.Event()
 

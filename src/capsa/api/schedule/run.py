@@ -1,6 +1,6 @@
-"""Keep one folder once, in a process of its own.
+"""The child process that runs one scheduled backup.
 
-A node must answer while a disk that hangs is looked at, and is to be as small as before when all is stored.
+With a separate process, the node stays responsive when a disk hangs, and the backup's memory is freed afterwards.
 """
 
 from __future__ import annotations
@@ -46,15 +46,19 @@ _log = logging.getLogger(__name__)
 _NICENESS: Final = 10
 _LOOK_S: Final = 60.0
 _HOOK_S: Final = 12 * 3600.0
-"""For how long a command of the owner counts as progress."""
+"""The seconds for which a running backup hook counts as progress, so that the backup is not killed as stalled."""
 _THUMBNAILS_S: Final = 300.0
-"""For how long a process makes thumbnails; after a longer backup, for as long as that took."""
+"""The time limit for creating thumbnails, in seconds. After a longer backup, the limit is the backup's duration."""
 _WORK_S: Final = 0.25
-"""CPU time that counts as progress: whatever a run does takes some, and a run that hangs takes next to none."""
+"""The CPU seconds that a backup must use to count as making progress. A hung backup uses almost none."""
 
 
 async def run_once(order: RunOrder | str, *, thumbnails: bool = False) -> Run:
-    """Store what is new in a folder; given only the path of a home, store its settings, or its `thumbnails`."""
+    """Run one scheduled backup, and return its outcome, including any error.
+
+    If `order` is only the path of a data directory, store its backup settings in the network instead, or update its
+    thumbnails if `thumbnails` is true.
+    """
     try:
         if isinstance(order, RunOrder) and not (
             order.settings.before or order.settings.after or order.settings.stdin_from
@@ -97,7 +101,7 @@ async def _add_thumbnails(connection: CommandContext, seconds: float) -> None:
 
 
 async def keep_folder(connection: CommandContext, order: RunOrder) -> Run:
-    """Carry out one run; a file that fails does not stop the others. Raises `CapsaError` if nothing can be stored."""
+    """Back up a scheduled folder once. A failed file does not stop the rest; `CapsaError` if nothing can be stored."""
     with suppress(CapsaError):  # first, since the computer may be lost during this run; the node tries again
         await store_settings(connection)
     history = order.history
@@ -122,7 +126,7 @@ def _show_life(seconds: float) -> None:
 
 
 def main() -> None:
-    """Read an order of `run_once` from stdin, and write its `Run` to stdout."""
+    """Read a job from stdin as JSON, run it at low priority, and write its outcome to stdout as JSON."""
     order = msgspec.json.decode(sys.stdin.buffer.readline(), type=RunOrder | str)
     threading.Thread(target=_end_with_node, daemon=True).start()
     lower_priority(_NICENESS)
@@ -131,7 +135,10 @@ def main() -> None:
 
 
 def _end_with_node() -> None:
-    """End this process when its node does, even if that is killed; until then, write empty lines while it works."""
+    """Exit when the parent node ends, even if it is killed.
+
+    Until then, print empty lines as heartbeats while working.
+    """
     reported = time.process_time()
     with suppress(OSError):  # the node no longer reads
         while not has_parent_ended(_LOOK_S):

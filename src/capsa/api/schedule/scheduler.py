@@ -1,4 +1,4 @@
-"""Keep folders beside a running node: wait until each is due, and have it stored."""
+"""The node's backup scheduler, which waits until each folder is due and then starts its backup."""
 
 from __future__ import annotations
 
@@ -31,24 +31,36 @@ from capsa.platform.processes import refresh_time_zone
 from capsa.runtime import Clock, Lane, Workers, wait_uncancelled
 
 LOOK_S: Final = 30.0
-"""How often the schedule is compared to the clock: that goes on while the computer sleeps, and may jump."""
+"""The seconds between checks of the schedule.
+
+Polling is needed because the clock may jump, and runs on during sleep.
+"""
 _PAUSE_LOOK_S: Final = 5.0
 _PATIENCE_S: Final = 3600.0
-"""A folder that takes longer holds up no others: it may be large, or its disk hang."""
+"""The seconds after which a running backup no longer blocks other backups.
+
+Its folder may be large, or its disk hung.
+"""
 _PATIENCE_WATCHED_S: Final = 600.0
-"""The same if a folder is watched: its changes are to be stored within the hour."""
+"""The seconds after which a running backup no longer blocks other backups, if any folder is watched.
+
+Changes in a watched folder should be stored within an hour.
+"""
 _STALLED_S: Final = 1200.0
-"""A run that does no work for so long is ended, and tried again."""
+"""The seconds without progress after which a backup process is killed. The backup is retried later."""
 _FAILED: Final = "the backup failed; the node's log says why"
 _STALLED: Final = "the backup made no progress; check the folder's disk"
 _log = logging.getLogger(__name__)
 
 KeepFolder: TypeAlias = Callable[[BackupSettings, FolderHistory, float], Awaitable[Run]]
-"""Stores what is new in a folder; the number is `RunOrder.quiet_s`."""
+"""A function that backs up one folder.
+
+Its last argument is the seconds for which a file must be unchanged to be read.
+"""
 
 
 class Scheduler:
-    """Keeps the folders of a home: one after the other, except for those that take long."""
+    """Runs scheduled backups when they are due: one at a time, unless a backup takes very long."""
 
     def __init__(
         self,
@@ -62,10 +74,11 @@ class Scheduler:
         forget: KeepRules | None = None,
         is_paused: Callable[[], bool] = lambda: False,
     ) -> None:
-        """Prepare it. `keep` stores a folder, by default in a process of its own; `unlocked` tells of the keys.
+        """Create a scheduler for the given backup jobs.
 
-        `forget` says which snapshots of the folders to keep; all if None. While the node `is_paused`, only the backups
-        run that the owner requests.
+        `keep` runs one backup, by default in a child process. `unlocked` reports whether the keys are unlocked.
+        `forget` has the keep rules, and None keeps all snapshots. While `is_paused` returns true, only backups that the
+        owner requests are run.
         """
         self._root = root
         self._is_paused = is_paused
@@ -84,10 +97,10 @@ class Scheduler:
         self._writing = asyncio.Lock()
         self._processes: dict[str, Process] = {}
         self.running: set[str] = set()
-        """The keys of the folders that are being stored."""
+        """The stored paths of the folders that are being backed up now."""
 
     async def run(self) -> None:
-        """Keep the folders until cancelled. A failure ends neither the node nor the runs of any folder."""
+        """Run the schedule until cancelled. A failed backup stops neither the node nor later backups."""
         first_look = asyncio.get_running_loop().time() + LOOK_THROUGH_S
         self._paces = {stored_path: Pace(look_at=first_look) for stored_path in self._jobs}
         async with asyncio.TaskGroup() as group:
@@ -97,16 +110,17 @@ class Scheduler:
                 group.create_task(self._keep_up(job))
 
     def heed_requests(self) -> None:
-        """Look at once at the folders that the owner wants backed up now."""
+        """Wake the jobs for which the owner has requested an immediate backup."""
         for stored_path, changed in self._changed.items():
             if is_requested(self._root, stored_path):
                 changed.set()
 
     async def _keep_up(self, job: BackupSettings) -> None:
-        """Keep one folder whenever it is due."""
+        """Back up one folder whenever it is due, in an endless loop."""
         loop, stored_path = asyncio.get_running_loop(), job.key
         while True:
-            refresh_time_zone()  # a laptop travels
+            # A laptop may have moved to another time zone.
+            refresh_time_zone()
             self._adopt_later_runs()
             history = history_of(job, self._records.folders, self._clock.now())
             try:
@@ -135,7 +149,9 @@ class Scheduler:
         )
 
     def _adopt_later_runs(self) -> None:
-        """Take over what `capsa backup` has recorded of later runs, also for a schedule that it has just added."""
+        """Merge newer results that a manual `capsa backup` has recorded, including those for a schedule it has just
+        added.
+        """
         folders, now = dict(self._records.folders), self._clock.now()
         for stored_path, noted in read_records(self._root).folders.items():
             is_current = (
@@ -148,13 +164,15 @@ class Scheduler:
         self._records = replace(self._records, folders=folders)
 
     def _next_run(self, job: BackupSettings) -> float | None:
-        """Return when a folder is to be read whatever its schedule says, on the loop's clock."""
+        """Return the event loop time of a folder's next unscheduled backup, such as after a change; None if none is
+        pending.
+        """
         pace = self._paces[job.key]
         return pace.next_look() if job.watch else pace.next_run()
 
     @asynccontextmanager
     async def _in_turn(self) -> AsyncIterator[None]:
-        """Wait until no other folder is being stored, but for those that take long."""
+        """Hold the lock that lets one backup run at a time. It is released early if the backup takes very long."""
         await self._turn.acquire()
         with ExitStack() as turn:
             turn.callback(self._turn.release)
@@ -244,7 +262,7 @@ class Scheduler:
 
 
 async def are_keys_open(root: Path) -> bool:
-    """Whether the home's node keeps the owner's keys open."""
+    """Whether the local node currently holds the owner's unlocked keys."""
     link = link_to_node(DataDirectory.open(root))
     try:
         return await ask_how_long(link) > 0
@@ -255,7 +273,7 @@ async def are_keys_open(root: Path) -> bool:
 
 
 async def store_in_process(root: Path) -> Run:
-    """Store the settings of a home's backups in the network, by a process of its own."""
+    """Store this computer's backup settings in the network, using a child process."""
     return await _run_process(str(root), lambda process: None)
 
 

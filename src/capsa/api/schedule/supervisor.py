@@ -1,6 +1,6 @@
-"""Follow `capsa.toml` beside a running node: keep the folders that it names, and store these settings in the network.
+"""Watch `capsa.toml` while the node runs: schedule its backups, and store the backup settings in the network.
 
-The scheduler is loaded when it is needed, since most nodes keep no folder.
+The scheduler is imported lazily, since most nodes have no scheduled backups.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ _log = logging.getLogger(__name__)
 
 
 class Supervisor:
-    """Runs the scheduler of a home, anew whenever its kept folders or its rules of forgetting change."""
+    """Runs the backup scheduler, and restarts it whenever the scheduled backups or the keep rules change."""
 
     def __init__(
         self,
@@ -64,7 +64,10 @@ class Supervisor:
         return self.is_backing_up() or self._is_paused()
 
     async def run(self) -> None:
-        """Follow the settings until cancelled. While the file is invalid, the last valid ones hold."""
+        """Poll the settings and run the scheduler until cancelled.
+
+        While the file is invalid, the last valid settings apply.
+        """
         note_given(self._home.root)
         async with flat_task_group() as group:
             group.create_task(self._store_settings())
@@ -107,7 +110,7 @@ class Supervisor:
             await scheduler.run()
 
     async def _store_settings(self) -> None:
-        """Store the settings when the network has older ones; after a failure, ever less often."""
+        """Keep the network's copy of the backup settings up to date, backing off after failures."""
         loop, root, pace, last = asyncio.get_running_loop(), self._home.root, Pace(), Run()
         while True:
             await asyncio.sleep(LOOK_S)

@@ -1,7 +1,7 @@
-"""A program: report on stdout which folders change, until stdin ends.
+"""The child process that watches folders, and reports their changes on stdout until stdin is closed.
 
-It is a process of its own because a disk that hangs blocks it. Each line is JSON: the place of a folder, what happened
-(`began`, `changed` or `alive`), and why changes may go unnoticed there, if they may. Empty lines show that it runs.
+It is a separate process because a hung disk blocks it. Each line is JSON with the folder's index, the event (`began`,
+`changed` or `alive`), and the reason why changes may go unnoticed, if there is one. Empty lines are heartbeats.
 """
 
 from __future__ import annotations
@@ -30,27 +30,36 @@ from capsa.platform.status import read_status
 from capsa.platform.watches import HAS_FOLDER_WATCHES, LIMITS, FolderWatches, open_watches, watch_tree
 
 Report: TypeAlias = tuple[str, str]
-"""What happened, and why changes may go unnoticed."""
+"""An event of a watched folder (`began`, `changed` or `alive`), and why changes may go unnoticed, or an empty
+string.
+"""
 Source: TypeAlias = Callable[[BackupSettings, Path, float], Generator[Report, None, None]]
-"""Reports on the folder of a backup, without the data directory, at least every so many seconds."""
+"""A watching backend, which yields the events of a backup's folder.
+
+It takes the backup job, the data directory to ignore, and the maximum number of seconds between reports.
+"""
 
 BEGAN: Final = "began"
 CHANGED: Final = "changed"
 ALIVE: Final = "alive"
 ALIVE_S: Final = 60.0
-"""How often the process, and the thread of each folder, show that they do not hang."""
+"""The seconds between the heartbeats of the watcher process and of each folder's thread."""
 RETRY_S_MAX: Final = 900.0
 _TICK_S: Final = 10.0
 _REST_FACTOR: Final = 10
-"""After a walk, there is none for so many times as long as it took."""
+"""The minimum pause after a walk of the folder tree, as a multiple of the walk's duration."""
 _REASON_MAX: Final = 100
-"""Characters: escaped, they fit into the 4,096 bytes that a pipe takes in one piece."""
+"""The maximum characters of an error text in a report, so that the line fits into an atomic pipe write of 4,096
+bytes.
+"""
 
 
 def watch_folder(
     source: Source, job: BackupSettings, root: Path, tick_s: float = _TICK_S
 ) -> Generator[Report, None, None]:
-    """Report on the folder of a backup, for ever: also on one that comes later, or takes its place."""
+    """Yield the events of a backup's folder forever, restarting the watch if it fails or the folder appears or is
+    replaced.
+    """
     folder, pause_s = job.folder, tick_s
     while True:
         began = time.monotonic()
@@ -76,7 +85,7 @@ def watch_folder(
 
 
 def _identity(folder: str) -> tuple[int, int] | None:
-    """Return what tells a folder from another one in its place; None if there is none that can be read."""
+    """Return a folder's device and inode numbers, which reveal a replacement; None if it is missing or unreadable."""
     try:
         found = Path(folder).stat()
     except OSError:
@@ -126,7 +135,10 @@ class _WatchedTree:
 def inotify_reports(
     job: BackupSettings, root: Path, tick_s: float, mounts: Path | None = None
 ) -> Generator[Report, None, None]:
-    """Report on a folder on Linux. At a limit, it frees its watches for other folders and programs, and raises."""
+    """Yield a folder's events using Linux's inotify.
+
+    If an inotify limit is reached, all watches are released for other folders and programs, and `OSError` is raised.
+    """
     with closing(open_watches(mounts)) as system:
         tree = _WatchedTree(system)
         is_stale, rest_until, slower, stamps = True, 0.0, "", _exclude_file_stamps(job)

@@ -46,10 +46,14 @@ _REBUILT_BIN_DAYS: Final = 30
 
 @dataclass(frozen=True, slots=True)
 class TargetSource:
-    """A `RecoverySource`. Its `card` has the network and its secret, and no addresses: the states have these."""
+    """A recovery source that reads a target, such as a backup disk."""
 
     address: TargetAddress
     card: ContactCard
+    """The network's identity and secret, read from the target.
+
+    The members' addresses come from the target's states instead.
+    """
     progress: Progress = ignore_progress
 
     async def read_into(self, connection: CommandContext) -> SourceReport:

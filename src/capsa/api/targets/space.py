@@ -1,11 +1,11 @@
-"""Let a full target learn of releases, although it cannot take the update that would replace the released data.
+"""Decide which released (unpinned) data may be deleted from a target that is too full for its next update.
 
-Its last state stays the one to recover from, so one rule decides which releases it gets. **Of that state, a full target
-keeps the metadata, every current file, and all content that the owner still needs.** That leaves the forgotten
-snapshots, the removed earlier versions, and what no state lists.
+The target's last state remains the state to recover from, so one rule applies. **Of that state, a full target keeps the
+metadata, every current file, and all content that the owner still needs.** It may delete forgotten snapshots, removed
+earlier versions, and data that no state lists.
 
-A removed file is no exception, because it cannot be told from a file that was renamed and changed, and whose new
-version does not fit. It is given up only if the owner asks for that.
+A removed file is kept too, because it cannot be distinguished from a file that was renamed and changed, and whose new
+version does not fit. It is deleted only if the owner asks for that.
 """
 
 from __future__ import annotations
@@ -31,9 +31,10 @@ from capsa.errors import UnknownKindError, UnreachableError
 
 
 async def offer_releases(connection: CommandContext, target: str, *, drop_removed: bool) -> None:
-    """Give the node the releases that its next collection may write to a full target. Needs unlocked keys.
+    """Sign releases (unpin requests) for the data that garbage collection may delete from a full target.
 
-    With `drop_removed`, these include the current files of the target's state whose paths no longer exist.
+    The releases are passed to the node. This needs unlocked keys. If `drop_removed` is true, they also cover the files
+    that were removed since the target's last update.
     """
     owner, sorted_claims = connection.owner(), await _sort_held_back(connection, target)
     claims = sorted_claims.unneeded | (sorted_claims.of_removed_files if drop_removed else set())
@@ -43,12 +44,15 @@ async def offer_releases(connection: CommandContext, target: str, *, drop_remove
 
 
 async def find_last_backups(connection: CommandContext, target: str) -> list[str]:
-    """Return the paths of the files that a full target gives up only with `drop_removed`, in order."""
+    """Return the sorted paths of removed files that a full target keeps unless the owner asks to drop them."""
     return sorted((await _sort_held_back(connection, target)).removed_paths)
 
 
 async def choose_collection(connection: CommandContext, target: str, *, drop_removed: bool) -> Task:
-    """Return the task that frees space on a full target. A node of capsa 0.4.0 can only wait for the bin's period."""
+    """Choose the garbage collection task that frees space on a full target.
+
+    A node of capsa 0.4.0 cannot drop removed files early, and has to wait until they expire from the bin.
+    """
     if drop_removed:
         with suppress(UnknownKindError):
             await connection.link.ask(DescribeTargetBin(target, is_probe=True), TargetBin)
@@ -57,14 +61,14 @@ async def choose_collection(connection: CommandContext, target: str, *, drop_rem
 
 
 class _SortedClaims(Struct):
-    """The releases that a full target may get. The claims that it must keep in any case are left out."""
+    """The released claims (pins) whose data a full target may delete, by category."""
 
     unneeded: set[ClaimId] = set()
     """The claims of forgotten snapshots, of removed earlier versions, and those that no state needs."""
     of_removed_files: set[ClaimId] = set()
     """The claims on the content of files that are current in the target's state, and whose paths no longer exist."""
     removed_paths: set[str] = set()
-    """The paths of those files."""
+    """The paths of the files that were removed since the target's last update."""
 
 
 async def _sort_held_back(connection: CommandContext, target: str) -> _SortedClaims:
@@ -80,7 +84,7 @@ async def _sort_held_back(connection: CommandContext, target: str) -> _SortedCla
 async def _sort(
     connection: CommandContext, catalogs: Collection[Sequence[bytes]], released: Set[ClaimId]
 ) -> _SortedClaims:
-    """Sort `released` claims by what the states with these `catalogs` need them for.
+    """Classify released claims (pins) by whether the catalogs on a full target still need their data.
 
     All claims on the same content share their fate. Releasing only some of them would free nothing, and a recovery
     would find a snapshot with released claims although all its files are there.

@@ -1,4 +1,4 @@
-"""Add targets, update them, remove them, and import another member's. The home's node does the work."""
+"""Add, update and remove targets, and import from another member's target. The local node does the work."""
 
 from __future__ import annotations
 
@@ -63,53 +63,56 @@ _IF_DAMAGED: Final = (
 )
 
 MayDelete = Callable[[], Awaitable[bool]]
-"""Returns whether anything may be deleted from a target now. It is asked at most once a day for each."""
+"""A callback that says whether data may be deleted from a target now. It is called at most once a day per target."""
 
 
 class AddedTarget(Struct, frozen=True):
-    """A target that this computer uses from now on."""
+    """The result of adding a target."""
 
     target: Target
     new: bool
-    """Whether it was unknown to this computer."""
+    """Whether the target was unknown to this computer before."""
     size: int
-    """The bytes that this computer has stored so far, all of which go to a `new` target."""
+    """The bytes that this computer has stored so far, all of which must be copied to a new target."""
     warnings: tuple[str, ...] = ()
     """What the owner should know before the target is filled, such as the limit of a FAT32 disk."""
 
 
 class TargetUpdate(Struct, frozen=True):
-    """What became of the update of one target."""
+    """The result of copying this computer's new data to one target."""
 
     id: str
     name: str
     state: str
-    """`current` if it has everything, `absent`, or `failed`."""
+    """The outcome: `current` if the target has everything now, `absent` if it is not connected, or `failed`."""
     copied: int = 0
-    """In bytes."""
+    """The number of bytes copied to the target."""
     repaired: int = 0
-    """How many blocks were missing or damaged on it, and were written again."""
+    """The number of blocks that were missing or damaged on the target, and were written again."""
     freed: int = 0
-    """In bytes."""
+    """The number of bytes freed on the target."""
     failure: str = ""
     advice: str = ""
     same_disk: bool = False
     is_disk: bool = True
-    """Whether it is a folder on a disk or a mounted share."""
+    """Whether the target is a folder on a disk or a mounted share."""
     elsewhere: int = 0
-    """How many blocks it lacks that only absent targets have. If it is `current`, only earlier snapshots need these."""
+    """The number of blocks that could not be copied because only disconnected targets have them.
+
+    If the state is `current`, only earlier snapshots need these blocks.
+    """
     may_lack_inherited: bool = False
     """Whether revoked computers may have stored files that are unknown here."""
     lacks_other_computers: bool = False
-    """Whether another computer of the owner has files that it does not have."""
+    """Whether another of the owner's computers has files that the target lacks."""
     warnings: tuple[str, ...] = ()
-    """What the update found to be wrong with it, even if that is repaired now."""
+    """The problems that the update found on the target, including those that it repaired."""
     full_advice: Advice = Advice()
-    """The `advice` as data, with its remedies."""
+    """The advice on a failure in structured form, including the suggested commands."""
     corrected_sectors: int = 0
     """How many bad sectors this update was the first to find, and has corrected with parity."""
     parity_advice: str = ""
-    """As in `Target`."""
+    """How to add the parity data that the target lacks; empty if none is missing."""
 
     def with_failure(self, failure: str, advice: Advice) -> TargetUpdate:
         """Return this outcome, with why the update failed and what to do about it."""
@@ -127,14 +130,14 @@ class TargetUpdate(Struct, frozen=True):
 
 
 class ImportedTarget(Struct, frozen=True):
-    """What this node took from another member's target."""
+    """The result of importing blocks from another member's target, instead of receiving them over the network."""
 
     size: int
-    """In bytes."""
+    """The number of bytes imported."""
     left_out: int
-    """How many further blocks it should hold, but has no space for."""
+    """The number of blocks that this node should hold, but has no space for."""
     unreadable: int = 0
-    """How many further blocks it should hold, but found damaged or missing on the target."""
+    """The number of blocks that this node should hold, but found damaged or missing on the target."""
     warnings: tuple[str, ...] = ()
     """Sentences on the blocks and files of the target that could not be used. Without any, the target is intact."""
 
@@ -149,12 +152,13 @@ async def add_target(
     parity: bool | None = None,
     source: Path | None = None,
 ) -> AddedTarget:
-    """Use the target at a place from now on, and create it if there is none. Nothing is copied yet.
+    """Register a location as a target, and create the target if there is none. Nothing is copied yet.
 
-    For the backup of a `source`, `place` may also be a target's name, and no second target is created where one is
-    expected: its disk is not plugged in. Raises `RefusedError` if the target is somebody else's.
+    `source` is the folder being backed up, if a backup makes the call. In that case `place` may also be a target's
+    name, and no second target is created where a known target's disk is merely unplugged. `parity` switches parity on
+    or off, also for a known target; None keeps the last choice.
 
-    `parity` switches parity on or off, also for a known target. With None, the last choice stays.
+    Raises `RefusedError` if the target belongs to somebody else.
     """
     if len(name) > NAME_SIZE_MAX - 3 or not name.isprintable() or "/" in name:
         raise UsageError(f"A target's name has up to {NAME_SIZE_MAX - 3} printable characters, and no slash.")
@@ -241,10 +245,11 @@ async def update_targets(
     drop_removed: bool = False,
     progress: Progress = ignore_progress,
 ) -> list[TargetUpdate]:
-    """Update some targets, by default all; one that is absent or fails does not stop the others.
+    """Copy new data to the named targets, by default to all. An absent or failing target does not stop the others.
 
-    With `check`, all that this computer has on a target is read first, and what is damaged is written again. With
-    `drop_removed`, a full target gives up the files that were removed since its last update, if it `may_delete`.
+    `check` first verifies all of this computer's data on each target, and rewrites damaged data. `drop_removed` lets a
+    full target delete the files that were removed since its last update. Nothing is deleted unless the `may_delete`
+    callback agrees.
     """
     lines = await ask_targets(connection)
     chosen = {line.id: line for line in [named_target(lines, name) for name in names] or lines}
@@ -386,7 +391,10 @@ def _warn_of_findings(name: str, done: TargetWork) -> tuple[str, ...]:
 
 
 async def _run_update(connection: CommandContext, task: Task, target: str, progress: Progress) -> TargetWork:
-    """Update a target; if it lacks data, count and update again: it may have brought claims of revoked computers."""
+    """Update a target, and retry once after recounting the needed data if the target is still incomplete.
+
+    The target may have supplied claims of revoked computers, which the earlier count did not cover.
+    """
     first = await run_task(connection, task, target, progress=progress)
     if first.lacking <= first.elsewhere or not await count_inherited(connection):
         return first
@@ -408,7 +416,7 @@ async def note_shared_disks(connection: CommandContext, source: Path) -> list[st
 
 
 async def note_shared_disk(connection: CommandContext, line: TargetLine, path: Path) -> TargetLine:
-    """Tell the node if a connected target turns out to be on the disk of `path`; return the target's current line."""
+    """Tell the node if a connected target is on the same disk as a local path; return the target's updated record."""
     if line.is_present and not line.shares_disk and await is_on_same_disk(line.address, path, line.id):
         request = AddTarget(line.address, state_key(connection.keys), shares_disk=True)
         return (await connection.link.ask(request, TargetAdded)).line
@@ -423,10 +431,10 @@ async def remove_target(
     progress: Progress = ignore_progress,
     on_loss: Callable[[str], None] = lambda sentence: None,
 ) -> Target:
-    """Stop using a target; nothing is deleted from it. Data that is only there is copied to this computer first.
+    """Stop using a target, without deleting anything from it. Data that exists only there is first copied locally.
 
-    If that cannot be done, the target stays, unless `force` is given: then this computer gives up that data, and
-    `on_loss` gets a sentence that names it.
+    If that copy fails, the target stays in use. With `force`, the target is removed anyway, and `on_loss` receives a
+    description of the lost data.
     """
     line = named_target(await ask_targets(connection), name)
     [target] = await describe_targets(connection, [line])
@@ -467,6 +475,9 @@ async def run_task(
     address: TargetAddress | None = None,
     progress: Progress = ignore_progress,
 ) -> TargetWork:
-    """Have the node carry out a task, and wait for its end; a node that restarts begins it again."""
+    """Have the node run a task on a target, such as an update, and wait for the result.
+
+    A restarted node begins again.
+    """
     request = WorkOnTarget(connection.entropy.take(CLAIM_ID_SIZE), task, target, address)
     return await finish_task(connection.link, request, progress)

@@ -1,7 +1,8 @@
-"""Small pictures of photos. An `update` stores them ahead, in a process that the `scheduler` starts beside the page.
+"""Create, store and serve thumbnails of photos.
 
-The `viewer` finds them, or makes one for the home's `cache`. Only the `decoder` imports Pillow; it runs in a process of
-its own, which a `renderer` drives. The `policy` says which photos may be decoded.
+`update` stores thumbnails in advance, in a process that `scheduler` starts for the web UI. `viewer` finds a stored
+thumbnail, or renders it on demand and saves it in `cache`. Only `decoder` imports Pillow; it runs in a separate
+process, which `renderer` controls. `policy` decides which photos may be decoded.
 
 May use, of the packages beside it: `catalog`, `files`, `home`, `publications`, `snapshots`.
 """

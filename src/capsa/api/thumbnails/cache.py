@@ -1,4 +1,7 @@
-"""The home's folder `thumbnails`: pictures that were made on demand, and photos that failed. It may be deleted."""
+"""The local cache of thumbnails that were rendered on demand, and of failures.
+
+Its folder `thumbnails` may be deleted.
+"""
 
 from __future__ import annotations
 
@@ -25,33 +28,37 @@ _NONCE_SIZE: Final = 12
 
 
 class ThumbnailCache:
-    """Encrypted files, named by the photos' caps: an album could claim the digest of any other photo. Methods block."""
+    """An encrypted cache of thumbnails on the local disk. Its methods block.
+
+    Entries are indexed by the photo's cap rather than its digest, since an album could claim the digest of any other
+    photo.
+    """
 
     def __init__(self, connection: CommandContext) -> None:
         self._connection = connection
         self._folder = connection.home.root / _FOLDER
 
     def read(self, photo: VersionEntry) -> bytes | None:
-        """Return the picture of a photo, which is empty if that failed; None if it is unknown."""
+        """Return a photo's cached thumbnail: empty bytes if rendering failed, and None if nothing is cached."""
         path, cipher = self._place(photo)
         with suppress(OSError, InvalidTag, ValueError), path.open("rb") as file:
             return cipher.decrypt(file.read(_NONCE_SIZE), file.read(2 * SIZE_MAX), None)
         return None
 
     def write(self, photo: VersionEntry, picture: bytes) -> None:
-        """Keep a picture, if the disk allows. A torn file counts as missing."""
+        """Cache a thumbnail, ignoring disk errors. A partly written file later counts as missing."""
         (path, cipher), nonce = self._place(photo), self._connection.entropy.take(_NONCE_SIZE)
         with suppress(OSError):
             make_folder(self._folder, parents=False)
             write_unsynced(path, nonce + cipher.encrypt(nonce, picture, None))
 
     def discard(self, photo: VersionEntry) -> None:
-        """Forget a picture."""
+        """Delete a photo's thumbnail from the cache."""
         with suppress(OSError):
             self._place(photo)[0].unlink()
 
     def prune(self) -> None:
-        """Delete the files that are old, or too many."""
+        """Delete expired cache files, and the oldest files beyond the maximum number."""
         with suppress(OSError), os.scandir(self._folder) as entries:
             oldest = self._connection.clock.now() - _SECONDS_MAX
             newest_first = sorted(((one.stat().st_mtime, one.name) for one in entries), reverse=True)

@@ -1,7 +1,7 @@
-"""The process that decodes photos, within limits. No other may import this module, or Pillow.
+"""The child process that decodes photos under CPU and memory limits. Only it may import this module or Pillow.
 
-It reads requests from stdin until that ends: a line `small SIZE` or `large SIZE`, and so many bytes. Each answer is a
-length (4 bytes, big-endian) and a WebP picture, which is empty if none can be made.
+It reads requests from stdin until the end of the input. A request is a line `small SIZE` or `large SIZE`, followed by
+SIZE bytes. Each answer is a length (4 bytes, big-endian) and a WebP image, which is empty if decoding failed.
 """
 
 from __future__ import annotations
@@ -16,10 +16,13 @@ from PIL import ExifTags, Image, ImageCms, ImageFile
 from capsa.platform.limits import confine, limit_cpu, lower_priority
 
 _FORMATS: Final = ("JPEG", "PNG", "WEBP", "GIF", "TIFF", "BMP", "AVIF", "HEIF")
-"""Others have decoders that few people look at, or start programs."""
+"""The image formats that may be decoded. Pillow's other decoders are rarely reviewed, or start external programs."""
 _PIXELS_MAX: Final = 300_000_000
 _DECODED_PIXELS_MAX: Final = 110_000_000
-"""Less, since a JPEG is decoded at down to an eighth of its width."""
+"""The maximum number of pixels actually decoded.
+
+A larger JPEG fits, since it can be decoded at an eighth of its width.
+"""
 _MEMORY_MAX: Final = 2 * 1024**3
 _CPU_SECONDS_MAX: Final = 30.0
 _NICENESS: Final = 5
@@ -27,7 +30,7 @@ _SHORT_SIDE: Final = 240
 _LARGE_SIDE: Final = 1600
 _QUALITIES: Final = (75, 50, 25, 5)
 _SIZE_WANTED: Final = 12_000
-"""Bytes of a thumbnail: a screen of them, and those that a browser loads ahead, stay under a megabyte."""
+"""The target size of a thumbnail in bytes, which keeps a screenful plus the browser's preloading under a megabyte."""
 _TURNS: Final = {
     2: Image.Transpose.FLIP_LEFT_RIGHT,
     3: Image.Transpose.ROTATE_180,
@@ -78,7 +81,7 @@ def _with_8_bits(image: Image.Image) -> Image.Image:
 
 
 def _as_srgb(image: Image.Image, profile: bytes | None) -> Image.Image:
-    """Return the pixels alone, on white: no metadata come along."""
+    """Convert an image to sRGB on a white background, and strip all metadata."""
     alpha = image.getchannel("A") if image.mode == "RGBA" else None
     if profile:
         with suppress(ImageCms.PyCMSError):

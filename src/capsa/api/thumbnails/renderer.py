@@ -1,4 +1,4 @@
-"""Have the process of `decoder` make pictures: start it when needed, stream photos to it, and end it when idle."""
+"""Manage the child process that decodes photos: start it on demand, stream photos to it, and stop it when idle."""
 
 from __future__ import annotations
 
@@ -19,13 +19,16 @@ from capsa.platform.limits import has_crashed
 
 IDLE_SECONDS: Final = 20.0
 _ANSWER_SECONDS: Final = 180.0
-"""For a process that hangs. One that works is limited by CPU time, which a busy computer does not use up."""
+"""The timeout for a decoder process that hangs.
+
+A working decoder is limited by CPU time instead, which ignores load.
+"""
 _PIECE_SIZE: Final = 256 * 1024
 _LARGE_SIZE_MAX: Final = 4 * 1024 * 1024
 
 
 class Renderer:
-    """Makes one picture at a time: the caller sees to that, and calls `close`."""
+    """Renders thumbnails and previews in a child process. The caller must serialise the calls, and call `close`."""
 
     def __init__(self, idle_seconds: float = IDLE_SECONDS) -> None:
         self.process: Process | None = None
@@ -33,7 +36,10 @@ class Renderer:
         self._timer: asyncio.TimerHandle | None = None
 
     async def render_stored(self, connection: CommandContext, photo: VersionEntry, *, large: bool = False) -> bytes:
-        """Return a picture of a stored photo, as `render`; also raises what reading that does."""
+        """Read a stored photo and render its thumbnail or large preview.
+
+        Raises the errors of the read and of `render`.
+        """
         reader = connection.reader(listed=True, workers=connection.file_workers)
         root = await reader.open(photo.cap)
         file = AsyncStoredFile(reader, root, connection.room)
@@ -41,7 +47,7 @@ class Renderer:
             return await self.render(pieces, root.size, large=large)
 
     async def render(self, photo: AsyncIterable[Buffer], size: int, *, large: bool = False) -> bytes:
-        """Return a WebP picture of a photo of `size` bytes; nothing if that is damaged or beyond the limits.
+        """Render a streamed photo as a WebP thumbnail or preview; return empty bytes if it is damaged or too large.
 
         Raises `BusyError` if the process fails for another reason, so that a later try may succeed.
         """
@@ -64,7 +70,8 @@ class Renderer:
                 return b""
             raise BusyError("The process that creates thumbnails has stopped.", "Try again.") from None
         except BaseException:
-            await self.close()  # it waits for the rest of this photo
+            # The process would otherwise keep waiting for the rest of this photo.
+            await self.close()
             raise
         self._timer = asyncio.get_running_loop().call_later(self._idle_seconds, process.stdin.close)
         return picture

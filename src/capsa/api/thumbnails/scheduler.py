@@ -1,4 +1,4 @@
-"""Update thumbnails beside the page when photos come and go, in a process of its own: the node stays small."""
+"""Update thumbnails in the background for the web UI, in a child process so that the node's memory use stays low."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from capsa.errors import CapsaError
 
 _DELAY_SECONDS: Final = 3.0
 _PAUSE_SECONDS: Final = 10.0
-"""Between two updates, while photos keep coming."""
+"""The minimum pause between two thumbnail updates while new photos keep arriving."""
 _SILENCE_SECONDS: Final = 1800.0
 _log = logging.getLogger(__name__)
 
 
 async def keep_thumbnails(root: Path, due: asyncio.Event) -> None:
-    """Update the thumbnails of a home soon after each time that this is `due`, until cancelled."""
+    """Update the thumbnails shortly after each time that the `due` event is set, until cancelled."""
     while True:
         await due.wait()
         await asyncio.sleep(_DELAY_SECONDS)
@@ -30,7 +30,8 @@ async def keep_thumbnails(root: Path, due: asyncio.Event) -> None:
             done = await _update(root)
         except (CapsaError, TimeoutError, msgspec.DecodeError):
             done = Run(problem="their process failed")
-        if done.changed:  # its time was up
+        # The process reached its time limit, so more photos may be waiting.
+        if done.changed:
             due.set()
         elif done.problem and not done.locked:
             _log.warning("thumbnails are not up to date: %s", done.problem)

@@ -32,7 +32,10 @@ LOCK: Final = "thumbnails"
 _FLUSH_PHOTOS: Final = 1000
 _FLUSH_SECONDS: Final = 20.0
 _STOPS_MAX: Final = 3
-"""Of the decoding process in one update: a photo for which the system has no memory must not hold up the rest."""
+"""The number of decoder process failures after which an update gives up.
+
+A few are tolerated, so that one photo for which the system has no memory does not hold up the rest.
+"""
 
 
 async def update_thumbnails(
@@ -42,10 +45,10 @@ async def update_thumbnails(
     seconds: float = inf,
     begin: Callable[[int], None] = lambda photos: None,
 ) -> int:
-    """Give thumbnails to the photos under a prefix, published ones first; return how many were decoded.
+    """Create the missing thumbnails under a prefix, published photos first; return how many photos were decoded.
 
-    Decoding ends after about so many `seconds`. The rest, and photos that are out of reach, wait for the next update.
-    `begin` is told how many lack one, if any do.
+    `seconds` is an approximate time limit. The remaining photos, and unreachable photos, wait for the next update.
+    `begin` is called with the number of missing thumbnails, unless that is zero.
     """
     home = connection.home
     async with named_lock(home.root, LOCK):
@@ -121,7 +124,7 @@ class _Update:
         return None
 
     async def _take(self, photo: VersionEntry) -> bytes:
-        """Take a picture out of the cache, or make it. A failure stays there."""
+        """Remove a photo's thumbnail from the cache and return it, or else render it. Failures remain cached."""
         workers = self._connection.workers
         if picture := await workers.run(Lane.DISK, self._cache.read, photo):
             await workers.run(Lane.DISK, self._cache.discard, photo)
@@ -137,7 +140,7 @@ class _Update:
 
 
 def _read_source(jobs: Sequence[BackupSettings], photo: VersionEntry) -> bytes | None:
-    """Return a photo from the folder that is backed up, if it is unchanged there: the home may keep no copy."""
+    """Read a photo from its source folder, since there may be no local copy; return None if it is changed or gone."""
     for job in (one for one in jobs if photo.key.startswith(one.key + SEPARATOR)):
         path = Path(job.folder, *map(name_of, photo.key[len(job.key) + 1 :].split(SEPARATOR)))
         with suppress(OSError):

@@ -1,4 +1,4 @@
-"""Return the picture of a photo: the stored one, that in the home's cache, or one that is made now."""
+"""Serve a photo's thumbnail or preview: from storage, from the local cache, or by rendering it on demand."""
 
 from __future__ import annotations
 
@@ -24,25 +24,34 @@ from capsa.runtime import Lane
 _FAILURES_MAX: Final = 256
 
 Abandoned: TypeAlias = Callable[[], Awaitable[bool]] | None
-"""Tells whether the asker has left, as a browser does that scrolls on."""
+"""A callback that says whether the request was cancelled, as happens when a browser scrolls past a photo."""
 
 
 class Viewer:
-    """Serves the pictures of one client; `close` ends its process."""
+    """Serves thumbnails and previews for one client. `close` stops its decoder process."""
 
     def __init__(self, on_due: Callable[[], None]) -> None:
-        """Call `on_due` when photos of another catalog than before are viewed: some may lack their thumbnails."""
+        """Create a viewer.
+
+        `on_due` is called when photos are viewed after a catalog change, so thumbnails may be missing.
+        """
         self._on_due = on_due
         self._renderer = Renderer()
         self._turn = asyncio.Lock()
         self._failed: deque[tuple[bytes, int, bool]] = deque(maxlen=_FAILURES_MAX)
-        """What the cache may not have: failures of large pictures, and all on a full disk."""
+        """Recent rendering failures.
+
+        The disk cache lacks those of large previews, and all of them if the disk is full.
+        """
         self.close = self._renderer.close
 
     async def picture(
         self, connection: CommandContext, path: str, version: str | None, *, large: bool, abandoned: Abandoned
     ) -> bytes:
-        """Return a WebP picture; `NotFoundError` if none can be made. Raises as reading the photo does."""
+        """Return a stored photo's thumbnail or large preview as WebP.
+
+        Raises `NotFoundError` if none can be made, and any error from reading the photo.
+        """
         showing = await view_now(connection, spellings(path))
         photo = await find_version(showing, spellings(path), version)
         if not is_photo(photo):

@@ -1,9 +1,12 @@
-"""The view of files that the node's doors translate to: list, look up, open, write, copy, move and remove.
+"""The file operations behind the HTTP, S3 and WebDAV gateways: list, look up, open, write, copy, move and remove.
 
-A `gateway_client` gives each request a view, within what the program's key (`access_keys`) allows; the `guard` decides that.
-`files` names them as people type them, and at any time. `objects` names them to the byte, with labels, versions and
-delete markers; `top_folders` are their buckets, and `uploads` take them in parts. The `drive` has them in
-folders that programs make, by way of the `tree`, on which a mount stands, too.
+`gateway_client` gives each request a view of the files, which `guard` limits to the rights of the request's access key
+(`access_keys`). There are three views:
+
+- `files` serves the HTTP API, with paths as users type them and with access to earlier times.
+- `objects` serves S3, with exact names, metadata, versions and delete markers. `top_folders` implements buckets, and
+  `uploads` implements multipart uploads.
+- `drive` serves WebDAV, with explicit folders. It builds on `tree`, which the mount uses too.
 
 May use, of the packages beside it: `backup`, `files`, `home`, `keystore`, `snapshots`.
 """

@@ -1,4 +1,4 @@
-"""The keys for programs of one home, in its `access.json`: they hold at this computer's doors alone."""
+"""Manage the access keys in the data directory's `access.json`. They are valid only at this computer's gateways."""
 
 from __future__ import annotations
 
@@ -31,11 +31,14 @@ from capsa.stores.ownership import write_file
 KEYS_MAX: Final = 1000
 _ID_SIZE: Final = 9
 _SECRET_SIZE: Final = 25
-"""Bytes: as text they have the 40 characters of a secret at AWS, and an id has its 20."""
+"""The random bytes in an access key's secret. In base32 they give 40 characters, as at AWS; an id likewise has 20."""
 
 
 class AccessKeys:
-    """Reads the file again whenever it has changed, so that a removal works at once."""
+    """This computer's access keys.
+
+    Their file is reloaded whenever it changes, so that a removal takes effect at once.
+    """
 
     def __init__(self, root: Path) -> None:
         self._path = root / FILE
@@ -71,7 +74,7 @@ class AccessKeys:
 
     @contextmanager
     def _changing(self) -> Iterator[list[AccessKey]]:
-        """Give the keys, and write them back; no other command does so meanwhile."""
+        """Yield the list of access keys for modification under a lock, and save it afterwards."""
         try:
             with folder_locked(self._path.parent):
                 yield (keys := self.all())
@@ -108,7 +111,7 @@ def new_access_key(
     now: float,
     entropy: Entropy,
 ) -> AccessKey:
-    """Return a key for a `folder` as it was typed, or for all; `UsageError`."""
+    """Generate an access key for a folder, or for all folders if `folder` is None. Raises `UsageError`."""
     if not check_name(name).strip():
         raise UsageError("The name of the key is empty.", "Call it after its program, such as restic.")
     path = "" if folder is None else _folder_path(folder.removeprefix("s3://"))

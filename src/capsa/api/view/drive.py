@@ -1,6 +1,6 @@
-"""Files as a drive has them: in folders that are made and stay, with times and properties, and saved in several steps.
+"""Present stored files as a network drive for WebDAV, with explicit folders, properties and multi-step saves.
 
-A write, copy or move succeeds only once another node has it, as for `objects`. Links are left out.
+As in `objects`, a write, copy or move succeeds only once another node has a copy. Symbolic links are omitted.
 `name_forms` explains the parameter `exact_name`.
 """
 
@@ -43,35 +43,37 @@ from capsa.core.files.safe_saves import SafeSaves, is_draft, is_fresh
 from capsa.errors import CapsaError, ChangedError, RefusedError, SurpriseError, UsageError
 
 LISTED_MAX: Final = 250
-"""Items that are read at a time: the node has other things to do between them."""
+"""The number of folder entries that are read in one batch. The node does other work between batches."""
 _FINDERS_ICON: Final = spell(b"Icon\r")
 """The one name with a control character that is accepted: Finder cannot copy a folder with its own icon otherwise."""
 
 
 def properties_of(item: Item) -> dict[str, str]:
-    """Return the properties that programs gave an item, by their names."""
+    """Return the custom WebDAV properties of a file or folder, by name."""
     filing = item.version and labels_of(item.version).filing
     return dict(filing.properties) if filing else {}
 
 
 ExpectedVersion: TypeAlias = Expected
-"""What `as_seen` returns."""
+"""A precondition for a change, which tests the id of the file's current version."""
 
 
 def as_seen(item: Item | None) -> Expected:
-    """Return the condition that a key still has this file, or nothing."""
+    """Return the precondition that a path still has the given file version, or still has no file if the item is
+    None.
+    """
     seen = None if item is None or item.version is None else version_id(item.version)
     return lambda held: held == seen
 
 
 def _check_no_twin(now: PathView, exact_name: bytes | None) -> None:
-    """Raise `RefusedError` if a concurrent request has stored a key under another Unicode form of its name."""
+    """Raise `RefusedError` if a concurrent request has stored the file under another Unicode form of its name."""
     if now.current is not None:
         check_name_form(item_of(now), exact_name)
 
 
 class DriveView:
-    """What one request of a program sees, and may change. Its methods raise `DeniedError`."""
+    """The file system operations for one WebDAV request. Methods raise `DeniedError` if the access key forbids them."""
 
     def __init__(self, view: ObjectView, saves: SafeSaves) -> None:
         self._view = view
@@ -86,11 +88,14 @@ class DriveView:
     # --- reading
 
     async def stored_path_of(self, path: bytes) -> str:
-        """Return the key that a path without slashes at its ends stands for."""
+        """Convert a request's path, without leading or trailing slashes, to a stored path."""
         return await self._tree.stored_path_of(path)
 
     async def find(self, stored_path: str) -> Item | None:
-        """Return a file or a folder. The program's own folder always exists, and outside it only the way there."""
+        """Return the file or folder at a stored path; None if it does not exist or the access key cannot see it.
+
+        The access key's own folder always exists. Outside that folder, only its ancestors are visible.
+        """
         program, inside = self.guard.key, stored_path and stored_path + SEPARATOR
         found = await self._tree.find(stored_path) if program.reaches(inside) else None
         if program.leads_to_folder(inside):
@@ -98,19 +103,22 @@ class DriveView:
         return None if found is None or found.kind is Kind.LINK else found
 
     async def is_gone(self, stored_path: str) -> bool:
-        """Whether a key holds nothing in the newest catalog."""
+        """Reload the catalog, and return whether nothing exists at a stored path."""
         await self._view.refresh()
         return await self.find(stored_path) is None
 
     def check_readable(self, item: Item | None, *, inside: bool) -> None:
-        """Raise unless the program may learn of an item, or of what is `inside` it; also if gaps may hide some."""
+        """Raise an error unless the access key may read an item, or list it if `inside` is true.
+
+        Also raises an error if an incomplete catalog could make the answer wrong.
+        """
         if inside or (item is not None and item.kind is Kind.FILE):
             self.guard.key.need(Right.READ)
         if item is None or (inside and item.kind is Kind.FOLDER):
             self._view.sight.contents.check_whole("The answer could be incomplete")
 
     async def children(self, folder: str, start: str = "") -> Children:
-        """Return what lies in a folder that is readable, a part at a time."""
+        """Return one batch of a folder's entries. Call `check_readable` first."""
         program, inside = self.guard.key, folder and folder + SEPARATOR
         if not program.reaches(inside):
             return Children([Item(inside + program.folder[len(inside) :].partition(SEPARATOR)[0])])
@@ -120,19 +128,19 @@ class DriveView:
         )
 
     async def has_unique_time(self, version: VersionEntry) -> bool:
-        """Whether no other content was ever stored under this key with a time in the same second."""
+        """Whether a version's modification time, to the second, differs from that of all other content at its path."""
         view = await self._view.sight.contents.look_up(version.key)
         others = (one for one in (*view.versions, *view.removed) if one.digest != version.digest)
         return all(one.mtime_ns // 10**9 != version.mtime_ns // 10**9 for one in others)
 
     async def open(self, version: VersionEntry) -> AsyncStoredFile:
-        """Open a file that is readable."""
+        """Open a file version for reading. Call `check_readable` first."""
         return await self._view.open(version)
 
     # --- writing
 
     async def check_write(self, stored_path: str, *, as_folder: bool = False) -> None:
-        """Raise why the program may store nothing under a key."""
+        """Raise an error if the access key may not write to a stored path, or if the name is invalid."""
         await self.guard.check_change(self._view.sight, stored_path, Right.ADD, as_folder=as_folder)
         await self._view.sight.check_no_default_retention(stored_path)
         check_put_path(stored_path)
@@ -164,7 +172,10 @@ class DriveView:
         finish: Callable[[], None] = lambda: None,
         exact_name: bytes | None = None,
     ) -> VersionEntry:
-        """Store a new version, which keeps the properties of the last. `finish` may refuse it behind the last byte."""
+        """Store a stream as a new version of a file, keeping the previous version's properties.
+
+        `finish` is called after the last byte, and may reject the upload by raising an error.
+        """
         view = self._view
         await self.check_write(stored_path)
         before = await view.sight.contents.look_up(stored_path)
@@ -204,7 +215,10 @@ class DriveView:
         await self._add_folder(stored_path, mtime_ns, {}, exact_name=exact_name)
 
     async def describe(self, item: Item, mtime_ns: int | None, properties: Mapping[str, str]) -> None:
-        """Give an item this time and these properties: as a new version, unless it is still being stored."""
+        """Set an item's modification time and properties.
+
+        This adds a version, unless the file was only just uploaded.
+        """
         view, version = self._view, item.version
         await self.check_write(item.path, as_folder=item.kind is Kind.FOLDER)
         if version is not None and (mtime_ns is None or mtime_ns // 10**9 == version.mtime_ns // 10**9):
@@ -260,7 +274,10 @@ class DriveView:
         await self._view.submit(Change(stored_path, decide, arrival, needs_holder=True))
 
     def _own_time(self, before: PathView, mtime_ns: int | None) -> int:
-        """Return about this time, but that of no other version: labels belong to a root page."""
+        """Return a modification time close to the requested time that no other version of the file has.
+
+        Metadata labels are attached to a version's root page, so each version needs a distinct root page.
+        """
         wanted = self._view.room.unique_time(self._view.now) if mtime_ns is None else mtime_ns
         taken = {one.mtime_ns for one in (*before.versions, *before.removed)}
         while wanted in taken:
@@ -283,7 +300,7 @@ class DriveView:
         return filing is not None and is_fresh(filing.stored, self.began) and not version.retain_until
 
     def _is_placeholder(self, version: VersionEntry) -> bool:
-        """Whether it is the empty file with which Finder and Explorer begin an upload."""
+        """Whether a version is the empty file with which Finder and Explorer begin an upload."""
         return version.kind is Kind.FILE and not version.size and self._is_fresh(version)
 
     # --- copying, moving and deleting
@@ -298,9 +315,13 @@ class DriveView:
         expected: Expected | None,
         exact_name: bytes | None = None,
     ) -> None:
-        """Copy or move an item to a key. What is `there` is deleted, unless both are files: it gets a version.
+        """Copy or move a file or folder to another stored path.
 
-        The first head decides the outcome, and needs a holder. No later step does, and so none can be refused for that.
+        `there` is the existing item at the destination. It is deleted, unless both items are files; then it gets a new
+        version.
+
+        The first catalog commit decides the outcome, and must reach another node. The later steps need no other node,
+        so they cannot fail for lack of one.
         """
         sight, is_folder = self._view.sight, source.kind is Kind.FOLDER
         steps_aside = move and not is_folder and self._saves.makes_way(source.path, target, self.began)
@@ -348,7 +369,10 @@ class DriveView:
             await self._left(source.path)
 
     async def _check_carry(self, source: Item, target: str, *, move: bool, thoroughly: bool) -> None:
-        """Raise why the program may not; `thoroughly`, also what a copy, or a step that comes later, would not find."""
+        """Raise an error if a copy or move is not allowed.
+
+        `thoroughly` also checks in advance for an incomplete catalog, an invalid destination and retained files.
+        """
         sight, is_folder = self._view.sight, source.kind is Kind.FOLDER
         self.guard.check_read(source.path + SEPARATOR if is_folder else source.path)
         if move:
@@ -374,7 +398,7 @@ class DriveView:
         return writer is None and is_draft(item.path) and is_only_version  # the node may have restarted meanwhile
 
     async def _take_back(self, draft: Item, stored_path: str) -> None:
-        """Restore the history of a file that was deleted a moment ago for this draft, below the draft."""
+        """Restore a file's version history after a program saved it by deleting it and renaming a temporary file."""
         sight, dots = self._view.sight, self._saves.take_deleted(stored_path, self.began)
         if not dots or draft.version is None or draft.kind is not Kind.FILE or not self._is_fresh(draft.version):
             return
@@ -389,7 +413,7 @@ class DriveView:
     async def copy_empty(
         self, folder: Item, target: str, there: Item | None, *, exact_name: bytes | None = None
     ) -> None:
-        """Copy a folder without what lies in it."""
+        """Copy a folder and its properties, without its contents."""
         sight = self._view.sight
         await self.check_write(target, as_folder=True)
         if there is not None:
@@ -400,7 +424,7 @@ class DriveView:
             await ChangeSet(sight.files.recorder, inside, {*folders_of(target), target}).publish()
 
     async def _check_replaceable(self, there: Item, source: Item) -> None:
-        """Raise why an item cannot be deleted, with one head, for another one to take its place."""
+        """Raise an error unless the destination of a copy or move can be deleted in a single catalog commit."""
         sight, versions = self._view.sight, 0
         if source.path.startswith(there.path + SEPARATOR):
             raise DeniedError(f"{source.path} is inside {there.path}, so it cannot replace that folder.")
@@ -414,7 +438,7 @@ class DriveView:
                 raise RefusedError(f"{there.path} has too many files to be replaced at once.", "Delete it first.")
 
     async def _delete_with(self, stored_path: str, transaction: CatalogTransaction) -> None:
-        """Delete a key, and all that lies in it, with the head that brings what takes its place."""
+        """Add the recursive deletion of a path to the transaction that writes its replacement."""
         changes = [
             Change(one.path, self._removal_of)
             async for one in transaction.before.scan_folder(stored_path)
@@ -423,19 +447,22 @@ class DriveView:
         await ChangeSet(self._view.sight.files.recorder, changes, set(folders_of(stored_path))).add_to(transaction)
 
     async def _hide_with(self, file: Item, transaction: CatalogTransaction) -> None:
-        """Hide a file with the head that brings its copy, unless it got a new version meanwhile."""
+        """Add a delete marker for a file to the transaction that copies it, unless the file has changed meanwhile."""
         sight, current = self._view.sight, (await transaction.before.look_up(file.path)).current
         if current is not None and as_seen(file)(version_id(current)):
             await ChangeSet(sight.files.recorder, [Change(file.path, partial(hiding, sight))]).add_to(transaction)
 
     def _removal_of(self, view: PathView) -> Edit:
-        """Return how this program deletes a key: without the right to delete, it only hides it."""
+        """Return the edit that deletes a file.
+
+        If the access key has no delete permission, the edit only hides the file.
+        """
         if self.guard.removal_right() is Right.DELETE:
             return Edit(tuple(history_of(view)))
         return hiding(self._view.sight, view)
 
     async def check_removal(self, stored_path: str, *, as_folder: bool) -> None:
-        """Raise why the program may neither remove nor hide a key."""
+        """Raise `DeniedError` if the access key may neither remove nor hide a path."""
         await self.guard.check_change(self._view.sight, stored_path, self.guard.removal_right(), as_folder=as_folder)
 
     async def delete(self, item: Item, expected: Expected | None) -> None:
@@ -457,11 +484,12 @@ class DriveView:
         def decide(now: PathView) -> Edit:
             return Edit((placeholder,), unlisted=True) if placeholder in now.versions[1:] else Edit()
 
-        with suppress(CapsaError):  # it does no harm
+        # A leftover empty version does no harm.
+        with suppress(CapsaError):
             await self._view.submit(Change(placeholder.key, decide))
 
     async def _left(self, stored_path: str) -> None:
-        """Let a folder that only its files had made outlast the last of them."""
+        """After an item is moved or deleted, keep its parent folder in existence even if that is empty now."""
         self._saves.note_gone(stored_path)
         with suppress(CapsaError):  # what was asked for is done
             await self._view.refresh()

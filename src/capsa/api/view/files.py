@@ -1,6 +1,7 @@
-"""Files by the keys that people type: all of them for the owner, and for a program what its key reaches.
+"""The file operations of the HTTP API: on all files for the owner, or within the limits of an access key.
 
-A program learns no cap, and not how many bytes were new: that would tell it what other folders hold.
+A client with an access key learns no caps, and not how many bytes were new, which would reveal what other folders
+contain.
 """
 
 from __future__ import annotations
@@ -37,9 +38,10 @@ _Stored = TypeVar("_Stored", StoredFile, CopiedFile)
 
 
 class FileView:
-    """Its methods are those of `AsyncClient`. For a `program`, they also raise `DeniedError`.
+    """The file methods of `AsyncClient`, with access control for the HTTP API.
 
-    The owner cannot write into the folders that are `backed_up`; a program's guard knows these by itself.
+    For a request with an access key, `program` supplies the permission checks, and methods may raise `DeniedError`. For
+    the owner, `backed_up` lists the backup folders, into which uploads are refused.
     """
 
     def __init__(
@@ -56,7 +58,10 @@ class FileView:
     # --- reading
 
     async def browse(self, prefix: str, *, delimiter: str, after: str, limit: int, at: str | None = None) -> Listing:
-        """List a folder, a part at a time; for a program, what lies around its folder stands for that."""
+        """Return one page of a folder listing.
+
+        For an access key, listing an ancestor of its folder lists that folder.
+        """
         if self._program is None:
             return await self._client.browse(prefix, delimiter=delimiter, after=after, limit=limit, at=at)
         guard, look = self._program
@@ -66,11 +71,11 @@ class FileView:
         return Listing(files, tuple(filter(guard.key.reaches, found.folders)), found.next)
 
     async def look_up(self, path: str, *, version: str | None = None, at: str | None = None) -> File:
-        """Return one file."""
+        """Return a file's metadata, optionally for a given version or time."""
         return self._shown(await self._client.look_up(await self._readable(path), version=version, at=at))
 
     async def current(self, path: str) -> File:
-        """Return a file as it is now, for the condition of a change: a program need not be allowed to read it."""
+        """Return a file's current metadata for a conditional request. This needs no read permission."""
         if self._program is not None:
             guard, look = self._program
             guard.key.check_reach(path := await (await look()).contents.spelling(spellings(path)), as_folder=True)
@@ -127,14 +132,16 @@ class FileView:
         return refused + [one if isinstance(one, FailedFile) else self._told(one) for one in stored]
 
     async def _stored_as(self, path: str) -> str:
-        """Return the key under which a reader finds this name: S3 and disks may have stored another normal form."""
+        """Return the path under which a name is already stored, since S3 or a backup may have used another Unicode
+        form.
+        """
         if not unicodedata.is_normalized("NFC", path):
             with suppress(NotFoundError):
                 return (await self._client.look_up(path)).key
         return path
 
     async def check_write(self, path: str, options: PutArguments) -> None:
-        """Raise why a file may not be stored so."""
+        """Raise an error if the caller may not store a file at this path with these options."""
         if self._backed_up is not None:
             await self._backed_up.check_upload(await connection_of(self._client, keys=True), path)
         if self._program is None:
@@ -197,7 +204,10 @@ class FileView:
     async def remove(
         self, path: str, *, version: str | None, recursive: bool, expected: Expected | None
     ) -> list[RemovedFile]:
-        """Remove a file or a folder. A program that may not delete only hides them: no version goes."""
+        """Remove a file or folder.
+
+        An access key without delete permission only hides the files, and keeps all versions.
+        """
         if self._program is not None:
             guard, look = self._program
             sight = await look()
@@ -211,7 +221,7 @@ class FileView:
 
 
 def hiding(sight: Sight, view: PathView) -> Edit:
-    """Return the edit that sets a marker on a key, unless it shows nothing."""
+    """Return the edit that hides a file with a delete marker; an empty edit if there is no current file."""
     if view.current is None:
         return Edit()
     now_ns = int(sight.connection.clock.now() * 1e9)
@@ -219,7 +229,7 @@ def hiding(sight: Sight, view: PathView) -> Edit:
 
 
 async def hide(sight: Sight, path: str, expected: Expected | None, *, recursive: bool) -> list[RemovedFile]:
-    """Set markers on a file or on the files in a folder; the settings of that stay."""
+    """Hide a file, or all files in a folder, with delete markers. A bucket's settings are kept."""
     connection, files = sight.connection, sight.files
 
     def decide(view: PathView) -> Edit:

@@ -1,4 +1,4 @@
-"""A home as programs reach it: by keys of their own, and while no person is there to give a passphrase."""
+"""The client behind the gateways, which serves programs with access keys while nobody can enter a passphrase."""
 
 from __future__ import annotations
 
@@ -28,11 +28,14 @@ from capsa.core.files.pages import DEFAULT_SHAPE
 from capsa.core.files.safe_saves import SafeSaves
 
 _UNATTENDED_SECONDS: Final = 300.0
-"""How long keys from a file or the keychain are used, before it is looked whether that still opens them."""
+"""How long keys unlocked from a passphrase file or the keychain are used before that source is checked again."""
 
 
 class GatewayClient(AsyncClient):
-    """Gives requests their views. Use it in an `async with` statement."""
+    """A client that gives each HTTP, S3 or WebDAV request a view limited by its access key.
+
+    Use it with `async with`.
+    """
 
     def __init__(self, home: str | os.PathLike[str]) -> None:
         super().__init__(home, on_incomplete=lambda error: None)
@@ -50,15 +53,17 @@ class GatewayClient(AsyncClient):
         return self
 
     def files(self, key: AccessKey) -> FileView:
-        """Return the files that a key reaches, as people name them."""
+        """Return the HTTP API's view of the files that an access key may use."""
         return FileView(self, (self._guard(key), self._look))
 
     async def objects(self, key: AccessKey) -> ObjectView:
-        """Return them by their exact names, as they are now; `LockedError` if the owner's keys cannot be opened."""
+        """Return the S3 view of the files that an access key may use; `LockedError` if the owner's keys are locked."""
         return ObjectView(self._guard(key), await self._look(), self._look, self._room)
 
     async def drive(self, key: AccessKey) -> DriveView:
-        """Return them as a drive has them; raises as `objects`."""
+        """Return the WebDAV view of the files that an access key may use; `LockedError` if the owner's keys are
+        locked.
+        """
         return DriveView(await self.objects(key), self._saves)
 
     def _guard(self, key: AccessKey) -> Guard:
@@ -66,7 +71,9 @@ class GatewayClient(AsyncClient):
         return Guard(key, self.access_keys, self._backed_up, self.clock)
 
     async def _looking_back(self, at: When | None, path: str) -> CommandContext:
-        """Show only the owner's files: a key for programs does not reach what members publish."""
+        """Return a connection for reading as of a time, limited to the owner's files: access keys exclude published
+        folders.
+        """
         connection = await super()._looking_back(at, path)
         return replace(connection, view=await connection.shown()) if SIGN in path else connection
 

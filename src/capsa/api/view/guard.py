@@ -1,4 +1,4 @@
-"""Decide whether a program may do something now: by its key, and by the folders that are backed up."""
+"""Authorise gateway requests: enforce the rights of access keys, and keep backup folders read-only."""
 
 from __future__ import annotations
 
@@ -25,42 +25,44 @@ from capsa.runtime import Clock
 
 
 class Sight:
-    """A connection with open keys, and the catalog at one moment. Requests share it until that changes."""
+    """A connection with unlocked keys, and one state of the catalog. Requests share it until the catalog changes."""
 
     def __init__(self, connection: CommandContext, contents: CurrentContents) -> None:
         self.connection = connection
         self.contents = contents
         self.rules: dict[str, FolderRules] = {}
-        """Those of the top-level folders that were found."""
+        """A cache of the bucket settings of top-level folders, by name."""
 
     @cached_property
     def files(self) -> FileWriter:
-        """Return what writes the catalog."""
+        """Return the writer that stores files and commits them to the catalog."""
         return self.connection.files()
 
     async def rules_of(self, path: str) -> FolderRules | None:
-        """Return the settings that a key has, if it is a bucket."""
+        """Return the S3 bucket settings of a stored path; None unless it is a top-level folder with such settings."""
         entry = None if SEPARATOR in path else (await self.contents.look_up(path)).current
         return None if entry is None else labels_of(entry).rules
 
     async def check_not_lockable(self, path: str) -> None:
-        """Raise `DeniedError` for a bucket with Object Lock, which is to be moved or removed."""
+        """Raise `DeniedError` if a path that is about to be moved or removed is a bucket with Object Lock."""
         if (rules := await self.rules_of(path)) and rules.lockable:
             raise DeniedError(f"{path} is a bucket with Object Lock.", "Empty it, then remove it through S3.")
 
     async def check_no_default_retention(self, path: str) -> None:
-        """Raise `DeniedError` for a key that is to be written without the retention of its bucket."""
+        """Raise `DeniedError` if a path is in a bucket with a default retention, which this write would not apply."""
         top = as_stored_path(path).partition(SEPARATOR)[0]
         if (rules := await self.rules_of(top)) and rules.retention:
             raise DeniedError(f"{top} retains all that programs store in it.", "Give a retention, or use S3.")
 
 
 Look: TypeAlias = Callable[[], Awaitable[Sight]]
-"""Returns the catalog as it is now."""
+"""A function that returns the current catalog, together with an unlocked connection."""
 
 
 class BackedUpFolders:
-    """The keys of the folders that this computer backs up, or of which any has left a snapshot."""
+    """A cached set of the stored folders that are backups: scheduled here, or backed up by any of the owner's
+    computers.
+    """
 
     def __init__(self, root: Path) -> None:
         self._root = root
@@ -70,7 +72,10 @@ class BackedUpFolders:
         self._roots: object = None
 
     async def find(self, sight: Sight) -> frozenset[str]:
-        """Return them. Snapshots are read again only if their part of the catalog has more entries."""
+        """Return the stored paths of all backup folders.
+
+        Snapshots are reread only if their catalog entries have changed in number.
+        """
         contents = sight.contents
         if (roots := [root and root.id for root in contents.roots.values()]) != self._roots:
             paths = PathRange.under(FOLDER + SEPARATOR)
@@ -82,7 +87,10 @@ class BackedUpFolders:
         return self._found[1] | self._in_settings()
 
     async def find_around(self, sight: Sight, path: str, *, as_folder: bool = False) -> str | None:
-        """Return a backed-up folder that contains a key; `as_folder`, also one that lies in it."""
+        """Return a backup folder that contains a path, or None.
+
+        If `as_folder` is true, a backup inside the path counts too.
+        """
         inside = path + SEPARATOR
         for folder in await self.find(sight):
             if inside.startswith(folder + SEPARATOR) or (as_folder and folder.startswith(inside)):
@@ -108,7 +116,7 @@ class BackedUpFolders:
 
 
 class Guard:
-    """Watches over one request of a program. Its methods raise `DeniedError`."""
+    """Checks the permissions of one request against its access key. Its methods raise `DeniedError`."""
 
     def __init__(self, key: AccessKey, keys: AccessKeys, backed_up: BackedUpFolders, clock: Clock) -> None:
         self.key = key
@@ -117,24 +125,24 @@ class Guard:
         self._clock = clock
 
     def check_valid(self) -> None:
-        """Check that the key still holds: an upload may outlast it."""
+        """Check that the access key has neither expired nor been removed, which may happen during an upload."""
         if self._keys.find(self.key.id) is None:
             raise DeniedError(f"The key {self.key.name} was removed.")
         self.key.check_valid(self._clock.now())
 
     async def while_valid(self, pieces: AsyncIterable[bytes]) -> AsyncIterator[bytes]:
-        """Yield the pieces of an upload for as long as the key holds."""
+        """Pass on the data of an upload, raising `DeniedError` as soon as the access key is no longer valid."""
         async for piece in pieces:
             self.check_valid()
             yield piece
 
     def check_read(self, path: str) -> None:
-        """Check that it may read a file."""
+        """Check that the access key may read the file at a stored path."""
         self.key.need(Right.READ)
         self.key.check_reach(path)
 
     def narrow(self, prefix: str) -> str:
-        """Return the beginning of the keys that it may list, of those that begin with `prefix`."""
+        """Restrict a listing's prefix to the access key's folder, and return the prefix to list."""
         self.key.need(Right.READ)
         if self.key.leads_to_folder(prefix):
             return self.key.folder and self.key.folder + SEPARATOR
@@ -142,11 +150,17 @@ class Guard:
         return prefix
 
     def removal_right(self) -> Right:
-        """Return by which right it removes files: with `ADD` alone, that only hides them."""
+        """Return the right that a removal requires.
+
+        An access key that may add but not delete uses `ADD`, and only hides files.
+        """
         return Right.DELETE if Right.DELETE in self.key.rights or Right.ADD not in self.key.rights else Right.ADD
 
     async def check_change(self, sight: Sight, path: str, *rights: Right, as_folder: bool = False) -> None:
-        """Check that it may change a file by these rights; `as_folder`, also all that lies in it."""
+        """Check that the access key has the given rights on a path, and that the path is not part of a backup.
+
+        If `as_folder` is true, the check covers everything below the path too.
+        """
         self.check_valid()
         self.key.need(*rights)
         self.key.check_reach(path, as_folder=as_folder)

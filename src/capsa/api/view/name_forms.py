@@ -1,11 +1,11 @@
 """Keep a WebDAV client from changing a file through a name that differs from the file's only in its Unicode form.
 
-All forms of a name have the same key, because macOS decomposes the names that other systems compose. But on Linux and
-Windows, two files can have such names, and a client that copies both would unknowingly replace the first. So each
-version records the form in which its name was sent, listings show that form, and a change must use it.
+All forms of a name have the same stored path, because macOS decomposes the names that other systems compose. But on
+Linux and Windows, two files can have such names, and a client that copies both would unknowingly replace the first. So
+each version records the form in which its name was sent, listings show that form, and a change must use it.
 
-An `exact_name` is the last part of a path, as a client has sent it. It is None for a client on whose system all forms
-of a name are the same file. Such a client may use any form.
+The parameter `exact_name` is the last part of a path, as a client has sent it. It is None for a client on whose system
+all forms of a name are the same file. Such a client may use any form.
 """
 
 from __future__ import annotations
@@ -37,7 +37,10 @@ def check_renaming(source: Item, name_form: bytes | None) -> None:
 
 
 def name_form_for(item: Item, exact_name: bytes | None) -> bytes | None:
-    """Return the `Filing.name_form` of an item's next version. Without an `exact_name`, the item keeps its form."""
+    """Return the exact Unicode spelling of the name to record with an item's next version; empty for the normal form.
+
+    If `exact_name` is None, the item keeps its recorded spelling.
+    """
     if exact_name is not None:
         return b"" if exact_name == Item(item.path).name else exact_name
     filing = _filing_of(item)

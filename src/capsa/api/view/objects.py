@@ -1,4 +1,6 @@
-"""Files as objects: by their exact names (`capsa.core.files.exact_names`), with labels, versions and delete markers.
+"""Present stored files as S3 objects, with exact names, metadata labels, versions and delete markers.
+
+`capsa.core.files.exact_names` maps object names to stored paths.
 
 A write succeeds only once another node has the file and its name, unless no copies are wanted: programs delete their
 originals after that. An answer that gaps in the catalog could make wrong is an `IncompleteError`.
@@ -37,13 +39,15 @@ from capsa.core.ids import CLAIM_ID_SIZE, Buffer, format_id
 from capsa.errors import CapsaError, ChangedError, NotFoundError, UsageError
 
 REPLACEABLE_ID: Final = "null"
-"""The id of the version of a key that was stored without versioning."""
+"""The S3 version id of an object that was stored without versioning."""
 _BEYOND_NAMES: Final = PATH_SIZE_MAX + 2
-"""No name has so many characters: further ones change no comparison."""
+"""A length greater than that of any object name. Listing arguments can be cut to it without changing the result."""
 _UNKNOWN: Final = "It is not known whether this exists"
 
 Condition: TypeAlias = Callable[[VersionEntry | None], None]
-"""Sees the version that a change is about when that is recorded, and refuses by raising."""
+"""A precondition that is called with the affected version when a change is committed, and raises an error to refuse
+it.
+"""
 
 
 class NoFolderError(NotFoundError):
@@ -51,21 +55,25 @@ class NoFolderError(NotFoundError):
 
 
 class Listed(Struct, frozen=True, gc=False):
-    """A name with its `layers`, the newest first; without any, it stands for all names that begin so."""
+    """An entry in an object listing: an object with its versions, or a common prefix."""
 
     name: str
     layers: tuple[Layer, ...] = ()
+    """The object's versions and delete markers, the newest first; empty for a common prefix."""
 
 
 def id_of(layer: Layer) -> str:
-    """Return the id by which programs ask for a version or a marker."""
+    """Return the S3 version id of a file version or a delete marker."""
     if is_replaceable(layer):
         return REPLACEABLE_ID
     return format_id(layer.id if isinstance(layer, Marker) else lasting_id(layer, labels_of(layer)))
 
 
 class ObjectView:
-    """What one request of a program sees, and may change. Its methods raise `DeniedError`, and `NoFolderError`."""
+    """The object operations for one S3 request, limited by its access key.
+
+    Methods raise `DeniedError` and `NoFolderError`.
+    """
 
     def __init__(self, guard: Guard, sight: Sight, look: Look, room: IntakeBuffers) -> None:
         self.guard = guard
@@ -78,13 +86,13 @@ class ObjectView:
         return self.sight.connection.clock.now()
 
     async def refresh(self) -> None:
-        """Look again, after a wait for the program."""
+        """Reload the catalog, which may have changed while the request was waiting for its client."""
         self.sight = await self._look()
 
     # --- reading
 
     async def rules(self, name: str) -> FolderRules:
-        """Return the settings of the top-level folder that a name begins with. A program's own always exists."""
+        """Return the settings of the bucket that contains an object. The access key's own bucket always exists."""
         top, sight, program = name.partition(SEPARATOR)[0], self.sight, self.guard.key
         path = stored_form(top)
         is_own = bool(program.folder) and program.leads_to_folder(path + SEPARATOR)
@@ -126,10 +134,11 @@ class ObjectView:
     async def listing(
         self, prefix: str, delimiter: str, low: str, limit: int, *, history: bool = False
     ) -> list[Listed]:
-        """Return up to `limit` names from `low` on that begin with a prefix, in the order of their bytes.
+        """List the objects with a prefix in byte order, as S3 does. `low` is the inclusive start of the listing.
 
-        Those that have the `delimiter` behind the prefix are listed once, up to that; unless this is lower than `low`.
-        Each has its current version or, with `history`, all layers. Links, and files that have no name, are left out.
+        Names with the delimiter after the prefix are combined into one common prefix, which is omitted if it sorts
+        before the start. Each object has its current version, or all versions and delete markers if `history` is true.
+        Links, and files without a valid object name, are omitted.
         """
         contents, stored = self.sight.contents, stored_form(prefix)
         within = prefix if (narrowed := self.guard.narrow(stored)) == stored else narrowed
@@ -153,7 +162,9 @@ class ObjectView:
     # --- writing
 
     async def destination(self, name: str, retain_until: int, condition: Condition | None = None) -> Destination:
-        """Return how an object is to be stored; raise why it cannot be, as far as is known before its bytes come."""
+        """Check an upload before its data arrives, and return its storage parameters, such as the path and number of
+        copies.
+        """
         path = await self._check_write(name, retain_until)
         view = await self.sight.contents.look_up(path)
         _check_target(view, name, condition)
@@ -170,10 +181,10 @@ class ObjectView:
         retain_until: int = 0,
         condition: Condition | None = None,
     ) -> VersionEntry:
-        """Store an object, as a new version even of the same bytes.
+        """Store a stream as a new version of an object, even if its content is unchanged.
 
-        `finish` is called behind the last byte: it checks them, and returns their labels. If anything raises, the key
-        stays as it was.
+        `finish` is called after the last byte, to verify the data and return the object's metadata labels. If an error
+        is raised, the object stays as it was.
         """
         to = await self.with_default_retention(name, await self.destination(name, retain_until, condition))
         intake = self.sight.files.intake(to, self.room)
@@ -186,12 +197,16 @@ class ObjectView:
         return await self.record(name, arrival, condition)
 
     async def with_default_retention(self, name: str, to: Destination) -> Destination:
-        """Return a destination that is retained as its folder's settings say, unless it has a retention."""
+        """Apply the bucket's default retention to an upload's storage parameters, unless they already have a
+        retention.
+        """
         seconds = (await self.rules(name)).retention
         return replace_fields(to, retain_until=int(self.now) + 1 + seconds) if seconds and not to.retain_until else to
 
     async def arrive(self, name: str, intake: Intake, to: Destination, content: Content, labels: Labels) -> NewVersion:
-        """Return the version of an object whose bytes have all come."""
+        """Build the uncommitted version of an object whose data has been received, after checking the permissions
+        again.
+        """
         if _is_folder(name) and content.size:
             raise UsageError("A name that ends with a slash is a folder, and can have no content.")
         await self.refresh()
@@ -205,7 +220,10 @@ class ObjectView:
     async def copy(
         self, source: VersionEntry, name: str, labels: Labels, *, retain_until: int, condition: Condition | None
     ) -> VersionEntry:
-        """Store a version that `layers` returned under a name, with these labels; only its root page is sent."""
+        """Copy an object version to another name, with new metadata.
+
+        Only its root tree page is sent, and no content.
+        """
         to = await self.with_default_retention(name, await self.destination(name, retain_until, condition))
         if (source.kind is Kind.FOLDER) != _is_folder(name):
             raise UsageError("Only the name of a folder ends with a slash.")
@@ -218,7 +236,7 @@ class ObjectView:
         return copied
 
     async def record(self, name: str, arrival: NewVersion, condition: Condition | None) -> VersionEntry:
-        """Add a version that has arrived to the catalog."""
+        """Commit a prepared object version to the catalog, if the precondition holds."""
         keeping = Keeping.UNREPLACEABLE if is_replaceable(arrival.entry) else Keeping.ALL
 
         def decide(view: PathView) -> Edit:
@@ -232,7 +250,10 @@ class ObjectView:
         return changed.version
 
     async def retain(self, version: VersionEntry, until: int) -> None:
-        """Retain a version that `layers` returned for longer; it keeps its id and its place in the history."""
+        """Extend a version's retention (Object Lock) until a Unix time.
+
+        It keeps its id and its place in the history.
+        """
         await self.guard.check_change(self.sight, version.key, Right.LOCK, as_folder=version.kind is Kind.FOLDER)
         self.guard.key.check_lock(until, self.now)
         labels = labels_of(version)
@@ -253,7 +274,7 @@ class ObjectView:
         await mover.require_separate_copies(f"{version.key} is retained", {arrival.claim.id})
 
     async def submit(self, change: Change) -> Changed:
-        """Record a change that was checked."""
+        """Commit a change to the catalog. The caller has already checked the permissions."""
         return await self.sight.connection.commits.submit(self.sight.files.catalog, change)
 
     async def _check_write(self, name: str, retain_until: int) -> str:
@@ -274,9 +295,9 @@ class ObjectView:
     # --- deleting
 
     async def delete(self, name: str, version: str | None, condition: Condition | None) -> Edit:
-        """Delete an object as its folder's settings and the program's rights say, or remove one layer of it by its id.
+        """Delete an object according to the bucket's versioning and the access key's rights, or one version by its id.
 
-        Deleting what is not there is no error. Raises `RetainedError` for a layer that cannot be removed yet.
+        Deleting a missing object is not an error. Raises `RetainedError` for a version that is still locked.
         """
         rules, keeping, is_folder = await self.rules(name), await self._keeping(name), _is_folder(name)
         try:
@@ -322,7 +343,9 @@ def _all_endings(view: PathView) -> Iterable[str]:
 
 
 def _layers(view: PathView, of_folder: bool) -> list[Layer]:
-    """Return the history of a key as a file, or as a folder; nothing while its current version is something else."""
+    """Return a path's versions and delete markers of one type, file or folder; none if its current version is of
+    another.
+    """
     wanted = SEPARATOR if of_folder else ""
     if view.current is not None and _ending(view.current) != wanted:
         return []

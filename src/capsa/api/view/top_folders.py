@@ -1,4 +1,4 @@
-"""Top-level folders as programs list, make, set up and remove them. Their settings are labels of their own entries."""
+"""List, create, configure and remove S3 buckets, which are top-level folders with settings in their catalog entries."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class TakenError(RefusedError):
 
 
 async def list_top_folders(view: ObjectView) -> list[TopFolder]:
-    """Return those that a program reaches, by their names."""
+    """Return the top-level folders (S3 buckets) that the access key may use, sorted by name."""
     program, contents = view.guard.key, view.sight.contents
     if program.folder:
         return [TopFolder(program.folder.partition(SEPARATOR)[0], program.created * 10**9)]
@@ -57,7 +57,7 @@ async def list_top_folders(view: ObjectView) -> list[TopFolder]:
 
 
 async def is_unused(view: ObjectView, name: str) -> bool:
-    """Whether the catalog has no such folder, and the program could make it."""
+    """Whether a top-level folder (S3 bucket) does not exist yet, and is within the access key's reach."""
     try:
         await view.rules(name)
     except NoFolderError:
@@ -68,7 +68,7 @@ async def is_unused(view: ObjectView, name: str) -> bool:
 
 
 async def make_top_folder(view: ObjectView, name: str, rules: FolderRules) -> None:
-    """Make a folder that `is_unused`."""
+    """Create a top-level folder (S3 bucket) with the given settings. Check the name with `is_unused` first."""
     path = path_of_name(name)
     rights = (Right.ADD, Right.LOCK) if rules.lockable else (Right.ADD,)
     await view.guard.check_change(view.sight, path, *rights, as_folder=True)
@@ -79,7 +79,10 @@ async def make_top_folder(view: ObjectView, name: str, rules: FolderRules) -> No
 
 
 async def change_rules(view: ObjectView, name: str, change: Callable[[FolderRules], FolderRules]) -> None:
-    """Give a folder the settings that `change` returns for those that it has."""
+    """Update a bucket's settings, such as versioning.
+
+    The function `change` maps the old settings to the new settings.
+    """
     path, before = path_of_name(name), await view.rules(name)
     view.guard.key.check_reach(path, as_folder=True)
     view.guard.key.need(Right.DELETE)
@@ -92,7 +95,7 @@ async def change_rules(view: ObjectView, name: str, change: Callable[[FolderRule
 
 
 async def remove_top_folder(view: ObjectView, name: str) -> None:
-    """Remove a folder; `NotEmptyError`."""
+    """Remove a top-level folder (S3 bucket). Raises `NotEmptyError` if it has files, even hidden files."""
     path = path_of_name(name)
     await view.rules(name)
     await view.guard.check_change(view.sight, path, Right.DELETE, as_folder=True)
@@ -106,7 +109,9 @@ async def remove_top_folder(view: ObjectView, name: str) -> None:
 
 @asynccontextmanager
 async def keeping_top_folder(view: ObjectView, name: str) -> AsyncIterator[None]:
-    """Let a folder outlast the deletion of its last file, also one that only its files had made."""
+    """Wrap a deletion so that the bucket still exists afterwards, even if it existed only implicitly through its
+    files.
+    """
     await view.rules(name)
     path = stored_form(name)
     is_implied = not view.guard.key.folder and (await view.sight.contents.look_up(path)).current is None

@@ -1,4 +1,4 @@
-"""A catalog or a snapshot as folders with names in them, as a file system has it."""
+"""Present the flat paths of a catalog or snapshot as a directory tree."""
 
 from __future__ import annotations
 
@@ -16,10 +16,11 @@ from capsa.core.files.pages import Kind
 
 
 class Item(Struct, frozen=True, gc=False):
-    """A file, a link or a folder. A folder that only its files make has no `version`."""
+    """A file, link or folder in the directory tree."""
 
     path: str
     version: VersionEntry | None = None
+    """The item's catalog entry; None for a folder that exists only implicitly, because it contains files."""
 
     @property
     def kind(self) -> Kind:
@@ -27,25 +28,32 @@ class Item(Struct, frozen=True, gc=False):
 
     @property
     def name(self) -> bytes:
-        """Return its name in its folder, as a disk would have it."""
+        """Return the item's file name, as the bytes that a file system would use."""
         return unspell(last_part(self.path)) if self.version is None else listed_name(self.version)
 
 
 class Children(Struct, frozen=True):
-    """Some of what a folder holds; `rest` is where the listing goes on, if it does."""
+    """One batch of a folder's entries."""
 
     items: list[Item]
     rest: str | None = None
+    """The stored path at which the next batch starts; None if this is the last batch."""
 
 
 class Tree:
-    """Where two computers made a file and a folder of one name at the same time, it has the file."""
+    """A read-only directory tree over a catalog or snapshot.
+
+    If two computers concurrently created a file and a folder with the same name, the tree shows the file.
+    """
 
     def __init__(self, contents: CatalogView) -> None:
         self._contents = contents
 
     async def stored_path_of(self, path: bytes) -> str:
-        """Return the key that a path is stored under, or else would be: all normal forms of a name find its file."""
+        """Convert a file system path to its existing or future stored path.
+
+        Any Unicode form of a name finds its file.
+        """
         if path.isascii() and (plain := path.decode()).isprintable():
             return plain
         folder = ""
@@ -60,14 +68,17 @@ class Tree:
         return folder[:-1]
 
     async def find(self, stored_path: str) -> Item | None:
-        """Return what has this key; the empty one is the folder of everything."""
+        """Return the file or folder at a stored path, or None. The empty path is the root folder."""
         if not stored_path:
             return Item(stored_path)
         view = await self._contents.look_up(stored_path)
         return item_of(view) if view.current is not None or await self._contents.is_folder(stored_path) else None
 
     async def children(self, folder: str, limit: int, start: str = "") -> Children:
-        """Return up to `limit` items of a folder, from the key `start` on. What lies deeper is not read."""
+        """Return a batch of a folder's direct children, beginning at the stored path `start`.
+
+        Subfolders are not read.
+        """
         return await self._contents.drive(self._children(folder and folder + SEPARATOR, limit, start))
 
     def _children(self, prefix: str, limit: int, start: str) -> Steps[Children]:
@@ -89,7 +100,7 @@ class Tree:
 
 
 def item_of(view: PathView) -> Item:
-    """Return the file or folder that a key shows. It has no version if nothing is stored under the key itself."""
+    """Convert a path's catalog entries to a tree item, which has no version if nothing is stored at the path itself."""
     version = view.current
     if view.metadata and (
         version is None or (version.kind is Kind.FOLDER and version.lamport < view.metadata[0].lamport)

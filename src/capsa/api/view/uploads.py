@@ -1,7 +1,8 @@
-"""Objects that come in parts, in any order. Each part is encrypted as it arrives; the end only writes pages and claims.
+"""S3 multipart uploads. Each part is encrypted as it arrives, so completion only writes tree pages and claims.
 
-The home's folder `uploads` has a folder for each upload, with its encrypted record and those of its parts, so that it
-outlasts the node. An upload's id is the claim under which its blocks wait, and begins with its time.
+The data directory's `uploads` folder has a subfolder for each upload, with encrypted records of the upload and its
+parts, so that uploads survive a restart. An upload's id is the id of the claim under which its blocks wait, and begins
+with the upload's start time.
 """
 
 from __future__ import annotations
@@ -39,13 +40,13 @@ from capsa.stores.ownership import make_folder, write_file
 
 FOLDER: Final = "uploads"
 LIFETIME_SECONDS: Final = 6 * 86400
-"""Nodes keep blocks that no claim covers for a day longer."""
+"""The time after which an unfinished multipart upload expires. Nodes keep unclaimed blocks for one day longer."""
 UPLOADS_MAX: Final = 10_000
 _RECORD: Final = "upload"
 _TIME_SIZE: Final = 5
 _ID: Final = re.compile(f"[0-9a-f]{{{2 * CLAIM_ID_SIZE}}}")
 _HASHED_AT_ONCE: Final = 256 * 1024 * 1024
-"""Bytes of other parts that the sender of one waits for."""
+"""The limit on the bytes of already received parts that one part's request hashes before it returns."""
 _SWEEP_SECONDS: Final = 60
 
 
@@ -64,7 +65,7 @@ class Upload(Struct, frozen=True):
 
     @property
     def begun(self) -> int:
-        """Return its Unix time."""
+        """Return the Unix time at which the upload began."""
         return _begun(self.id)
 
     @property
@@ -74,16 +75,17 @@ class Upload(Struct, frozen=True):
 
 @dataclass
 class _Progress:
-    """The BLAKE3 of the first parts of an upload, which needs one pass in order; `hashed` tells each by its chunks."""
+    """The running BLAKE3 hash of a multipart upload, which must process the parts in order."""
 
     turn: asyncio.Lock = field(default_factory=asyncio.Lock)
     hasher: blake3 = field(default_factory=blake3)
     hashed: list[bytes] = field(default_factory=list)
+    """A fingerprint of each part hashed so far, which reveals whether the part was replaced later."""
     head: bytes = b""
 
 
 class Uploads:
-    """The unfinished uploads of a home. Each belongs to the program that began it."""
+    """This computer's unfinished multipart uploads. Each belongs to the access key that began it."""
 
     def __init__(self, root: Path) -> None:
         self._folder = root / FOLDER
@@ -99,7 +101,7 @@ class Uploads:
         retain_until: int,
         sums: Checksum | None,
     ) -> Upload:
-        """Begin an upload, whose checksum is to be of the kind of `sums`."""
+        """Begin a multipart upload. `sums` selects the algorithm and type of the object's checksum."""
         to, connection = await view.destination(name, retain_until), view.sight.connection
         if self._count >= UPLOADS_MAX or abs(view.now - self._swept) > _SWEEP_SECONDS:
             self._count = len(await self._sweep(view))
@@ -116,7 +118,10 @@ class Uploads:
         return upload
 
     async def find(self, view: ObjectView, name: str, identifier: str) -> Upload:
-        """Return an upload to an object; `NoUploadError`. A program that may delete also finds those of others."""
+        """Look up a multipart upload by object name and id. Raises `NoUploadError`.
+
+        Using another access key's upload requires delete permission.
+        """
         await view.rules(name)
         view.guard.key.check_reach(stored_form(name))
         is_due = _ID.fullmatch(identifier) and view.now < _begun(identifier) + LIFETIME_SECONDS
@@ -128,7 +133,7 @@ class Uploads:
         return Upload(identifier, found[0])
 
     async def all(self, view: ObjectView, prefix: str) -> list[Upload]:
-        """Return the uploads to names that begin so, by name and age."""
+        """List the unfinished uploads whose object names begin with a prefix, sorted by name and then by age."""
         within, found = view.guard.narrow(stored_form(prefix)), []
         for identifier in await self._sweep(view):
             with suppress(IntegrityError):
@@ -138,7 +143,7 @@ class Uploads:
         return sorted(reached, key=lambda one: (one.record.name, one.id))
 
     async def parts(self, view: ObjectView, upload: Upload, numbers: Sequence[int]) -> list[PartRecord]:
-        """Return those of these parts that have come."""
+        """Return the records of the parts with the given numbers, skipping parts that have not been received."""
         return await self._read(view.sight.connection, upload.id, [str(one) for one in numbers], PartRecord)
 
     async def numbers(self, view: ObjectView, upload: Upload) -> list[int]:
@@ -155,21 +160,26 @@ class Uploads:
         observe: Observer,
         finish: Callable[[], Labels],
     ) -> PartRecord:
-        """Take a part, durably, in place of an earlier one of this number; the rest is as for `ObjectView.write`."""
+        """Store one part of an upload durably, replacing any earlier part with the same number.
+
+        The callbacks are the same as for `ObjectView.write`.
+        """
         record, connection = upload.record, view.sight.connection
         await view.guard.check_change(view.sight, stored_path := path_of_name(record.name), Right.ADD)
         to = Destination(stored_path, upload.claim, record.copies, record.secret)
         try:
             chunks = await view.sight.files.intake(to, view.room).take_part(pieces, observe)
         except CapsaError:
-            await self.find(view, record.name, upload.id)  # the node takes no blocks of one that was aborted
+            # If the upload was aborted, the node refuses its blocks, so report that cause instead.
+            await self.find(view, record.name, upload.id)
             raise
         sums = finish()
         view.guard.check_valid()
         algorithm, checksum = (sums.checksum.algorithm, sums.checksum.value) if sums.checksum else ("", b"")
         part = PartRecord(number, int(view.now), sums.md5, algorithm, checksum, tuple(chunks))
         await self._write(connection, upload.id, str(number), part)
-        with suppress(CapsaError):  # the end tells of it
+        # Completing the upload reports any error that persists.
+        with suppress(CapsaError):
             await self._hash_ahead(view, upload)
         return part
 
@@ -208,7 +218,10 @@ class Uploads:
             await self._end(view.sight.connection, upload.id)
 
     async def _hash_ahead(self, view: ObjectView, upload: Upload) -> None:
-        """Hash the parts that have lined up, unless another request does so: little is left for the end."""
+        """Hash the consecutive parts received so far, so that completion is fast.
+
+        Do nothing if another request is hashing.
+        """
         progress, size = self._progress.setdefault(upload.id, _Progress()), 0
         if not progress.turn.locked():
             async with progress.turn:
@@ -322,5 +335,6 @@ def _names_in(folder: Path) -> list[str]:
 
 def _remove(folder: Path) -> None:
     with suppress(OSError):
-        remove_file(folder / _RECORD)  # first: what is left of it without this is no upload
+        # The record is removed first, because without it the remaining files no longer count as an upload.
+        remove_file(folder / _RECORD)
     shutil.rmtree(folder, ignore_errors=True)

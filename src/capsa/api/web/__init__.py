@@ -1,4 +1,4 @@
-"""Where a home answers HTTP and how browsers are let in (`endpoint`), and its own `certificates`.
+"""The address, tokens and login links of the node's HTTP server (`endpoint`), and its TLS `certificates`.
 
 May use, of the packages beside it: `home`.
 """

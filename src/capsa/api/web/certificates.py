@@ -31,11 +31,11 @@ from capsa.stores.ownership import write_file
 _FILE: Final = "http.certificate"
 _PUBLIC_FILE: Final = "certificate.pem"
 _LASTS: Final = timedelta(days=800)
-"""Phones take none that lasts longer than 825 days."""
+"""The validity period of a new certificate. Phones reject certificates that are valid for more than 825 days."""
 _RENEWED: Final = timedelta(days=30)
 _CLOCKS_DIFFER: Final = timedelta(days=1)
 _HOST_NAME: Final = re.compile(r"[\w-]+(\.[\w-]+)*", re.ASCII)
-"""Clients reject the whole authority if one of its name constraints is malformed."""
+"""The host names that may go into a certificate. Clients reject an authority that has a malformed name constraint."""
 _SIGNS_CERTIFICATES: Final = x509.KeyUsage(
     digital_signature=False,
     content_commitment=False,
@@ -59,7 +59,7 @@ class OwnCertificate(Struct, frozen=True):
 
 
 def own_certificate(root: Path, clock: Clock) -> OwnCertificate:
-    """Return the certificate of a home; make it if there is none, or it ends soon."""
+    """Return the node's own TLS certificate, creating a new certificate if it is missing or expires soon."""
     path, now = root / _FILE, datetime.fromtimestamp(clock.now(), UTC)
     certificate = None
     with suppress(OSError, ValueError):

@@ -1,9 +1,9 @@
-"""Where a home's node answers HTTP, and the token by which it knows its owner's programs.
+"""The listening address of the node's HTTP server, and the secrets with which the owner's programs log in.
 
-http.address   where the node answers, or did so last; empty or absent if it answers nowhere
-s3.address     the same for S3, and dav.address for WebDAV
-http.token     a secret that allows all that the owner can do through HTTP, except on this computer's own folders
-http.local     a secret by which `capsa web` shows that it runs on this computer; it is never printed
+http.address   the server's current or last URL; empty or absent if the server is off
+s3.address     the URL of the S3 server; dav.address is the URL of the WebDAV server
+http.token     a secret that allows everything that the owner can do through HTTP, except on local folders
+http.local     a secret with which `capsa web` proves that it runs on this computer; it is never printed
 """
 
 from __future__ import annotations
@@ -31,16 +31,16 @@ _TOKEN_FILE: Final = "http.token"
 _LOCAL_FILE: Final = "http.local"
 _TOKEN_SIZE: Final = 32
 LOCAL_HEADER: Final = "Capsa-Local"
-"""Carries the local secret."""
+"""The HTTP header with the secret that proves that a request comes from this computer."""
 LOCAL_MARK: Final = "local"
-"""How the codes of `capsa web` begin."""
+"""The prefix of the login codes for `capsa web`, which also give access to this computer's folders."""
 
 
 def listen_for_http(root: Path, address: HttpAddress | None) -> tuple[socket.socket, str]:
-    """Listen, and return the socket and its URL.
+    """Open the HTTP server's listening socket, and return the socket and its URL.
 
-    Without an `address`, it is the usual port, or the one that was used last, or any: several homes run on one machine.
-    An `address` that was given is used, or refused by `RefusedError`.
+    If no address is given, try the last used port, the default port and then any free port, since several nodes may run
+    on one machine. An explicit address that cannot be used raises `RefusedError`.
     """
     if address is not None:
         return _listen(address, address.port)
@@ -76,7 +76,7 @@ def _last_port(root: Path) -> int:
 
 
 def saved_address(root: Path, frontend: str = "http") -> str:
-    """Return where the node answers, or did so last; nothing if it does not."""
+    """Return the last recorded URL of the node's HTTP, S3 or WebDAV server; an empty string if the server is off."""
     try:
         return (root / f"{frontend}.address").read_text()
     except OSError:
@@ -84,7 +84,7 @@ def saved_address(root: Path, frontend: str = "http") -> str:
 
 
 def save_address(root: Path, url: str, frontend: str = "http") -> None:
-    """Write down where the node answers HTTP, for this home's commands; nothing for a node that does not."""
+    """Record a server's URL in the data directory, for commands to find. An empty URL means that the server is off."""
     if url == saved_address(root, frontend):
         return
     try:
@@ -95,24 +95,27 @@ def save_address(root: Path, url: str, frontend: str = "http") -> None:
 
 
 async def find_address(root: Path) -> str | None:
-    """Return the URL at which the home's running node answers HTTP, empty if it does not; None if no node runs."""
+    """Return the URL of the running node's HTTP server; an empty string if HTTP is off, and None if no node runs."""
     return saved_address(root) if await has_node(DataDirectory.open(root)) else None
 
 
 def read_token(root: Path) -> str:
-    """Return the token that opens the home's HTTP API, a secret; make it if there is none."""
+    """Return the secret bearer token of the HTTP API, creating it on first use."""
     return _read_secret(root / _TOKEN_FILE)
 
 
 def read_local_secret(root: Path) -> str:
-    """Return the secret that only programs in the home know, as `read_token`; empty if the disk takes none."""
-    with suppress(CapsaError):  # the page still opens
+    """Return the secret that proves that a client runs on this computer, creating it on first use; empty on a disk
+    error.
+    """
+    # The web UI can still be opened without this secret.
+    with suppress(CapsaError):
         return _read_secret(root / _LOCAL_FILE)
     return ""
 
 
 def was_opened_here(root: Path) -> bool:
-    """Whether `capsa web` has ever opened the home's page."""
+    """Whether `capsa web` has ever opened the web UI for this data directory."""
     return os.path.lexists(root / _LOCAL_FILE)
 
 
@@ -122,25 +125,29 @@ def _read_secret(path: Path) -> str:
             if token := path.read_text(errors="replace").strip():
                 return token
         write_file(path, urlsafe_b64encode(SystemEntropy().take(_TOKEN_SIZE)).rstrip(b"=") + b"\n")
-        return path.read_text().strip()  # of two that make one, both use the same
+        # The file is read back, so that two processes that create it at once use the same secret.
+        return path.read_text().strip()
     except OSError as error:
         raise from_os_error(error, f"{path} cannot be used") from None
 
 
 def new_code(entropy: Entropy, *, local: bool = False) -> str:
-    """Return a secret that lets one browser in; a `local` one also lets it reach this computer's folders."""
+    """Generate a one-time login code for a browser.
+
+    If `local` is true, it also gives access to this computer's folders.
+    """
     return LOCAL_MARK * local + entropy.take(16).hex()
 
 
 def link_of(url: str, code: str) -> str:
-    """Return the link with which a browser shows a code."""
+    """Return the web UI's login link for a one-time code."""
     return f"{url}/login?code={code}"
 
 
 def ask_login(url: str, token: str, tls: ssl.SSLContext | None, local_secret: str = "") -> str:
-    """Return a link that lets one browser in at this URL, once; the node makes it for the home's token. It blocks.
+    """Request a one-time login link for the web UI from the node, authenticating with the API token. This blocks.
 
-    `tls` knows the node at an `https` address.
+    `tls` is the context that verifies the node's certificate at an `https` URL.
     """
     from http.client import HTTPException  # here, since each start of a node would load these
     from urllib.request import HTTPSHandler, ProxyHandler, Request, build_opener
