@@ -8,14 +8,14 @@ import socket
 
 import pytest
 
-from capsa.api.health.self_test.control import Greeter, Hearer
+from capsa.api.health.self_test.control import Greeter, Receiver
 from capsa.platform import sockets
 
 LOOPBACK = ("127.0.0.1", 0)
 
 
 async def hear(address):
-    _, hearer = await asyncio.get_running_loop().create_connection(Hearer, *address)
+    _, hearer = await asyncio.get_running_loop().create_connection(Receiver, *address)
     return await hearer.heard
 
 

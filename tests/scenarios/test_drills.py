@@ -15,7 +15,7 @@ from capsa.api.drill.unattended import UnattendedDrill
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.folder import DataDirectory
 from capsa.api.keystore import keychain, kit
-from capsa.api.keystore.unlock import stop_keeping
+from capsa.api.keystore.unlock import lock_node_keys
 from capsa.api.members.revoke import revoke
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import list_snapshots
@@ -552,7 +552,7 @@ def test_the_node_ends_its_try_when_the_keys_are_locked(family, monkeypatch):
         trying = asyncio.create_task(unattended.try_once())
         await asyncio.sleep(100)
         assert not trying.done()
-        await stop_keeping(connection.link)
+        await lock_node_keys(connection.link)
         with pytest.raises(LockedError):
             await asyncio.wait_for(trying, 10)
         assert not read_drills(family.root).problem

@@ -8,7 +8,7 @@ import pytest
 
 from capsa.api.drill.run import drill
 from capsa.api.health.assessment import ask_health
-from capsa.api.members.loss import foresee
+from capsa.api.members.loss import predict_loss
 from capsa.api.members.revoke import revoke
 from capsa.api.targets.listing import list_targets
 from capsa.api.targets.tasks import remove_target
@@ -108,7 +108,7 @@ def test_a_target_does_not_lower_the_copies_that_members_should_have(tell):
         found = await health(ann)
         assert (found.safety != "safe", found.complete) == (True, 0)
         assert "Also on usb" in found.sentence
-        assert (await ann.at("ann", foresee, {ann.circle.members["ann"].device.node})).lost == 0
+        assert (await ann.at("ann", predict_loss, {ann.circle.members["ann"].device.node})).lost == 0
 
     tell(story, friends=["ben"])
 
@@ -120,7 +120,7 @@ def test_a_disk_is_a_second_copy_of_the_files_that_it_has(tell):
         await ann.update()
         await ann.put("later", wait=True)
         for name in ("ann", "ben"):
-            loss = await ann.at("ann", foresee, {ann.circle.members[name].device.node})
+            loss = await ann.at("ann", predict_loss, {ann.circle.members[name].device.node})
             assert (loss.files, loss.one_copy, loss.fewer, loss.targets) == (2, 1, 2, ("usb",))
 
     tell(story, friends=["ben"])
@@ -131,7 +131,7 @@ def test_a_disk_that_stands_for_the_local_copy_does_not_count_twice(tell):
         await ann.add(ann.usb)
         await ann.put("photo", local_copy=False)
         await ann.update()
-        assert (await ann.at("ann", foresee, set())).one_copy == 1
+        assert (await ann.at("ann", predict_loss, set())).one_copy == 1
 
     tell(story)
 
@@ -142,7 +142,7 @@ async def lose_the_only_holder(ann):
     await ann.snapshot()
     await ann.update()
     await ann.circle.cut_power("ben")
-    assert (await ann.at("ann", foresee, {ann.circle.members["ben"].device.node})).safe
+    assert (await ann.at("ann", predict_loss, {ann.circle.members["ben"].device.node})).safe
     await ann.at("ann", revoke, "ben", now=True)
     await asyncio.sleep(10)
 

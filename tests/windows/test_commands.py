@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from capsa.api.home.settings import read_settings
-from capsa.api.keystore.unattended import WAYS
+from capsa.api.keystore.unattended import UNATTENDED_ADVICE
 from capsa.frontends.cli import main
 from capsa.frontends.cli.commands import unlock
 from capsa.frontends.cli.exits import Exit
@@ -47,6 +47,6 @@ def test_hints_name_nothing_that_windows_lacks(tmp_path, capfd):
     assert run(tmp_path, "access", "add", "restic", "--folder", "a $(b)") == Exit.DONE
     said = capfd.readouterr().out
     assert "$env:RESTIC_REPOSITORY = 's3:http://127.0.0.1:4750/a $(b)'" in said
-    for text in (said, WAYS.text, unlock.EXPLANATION, OVERSTRAINED_HINT):
+    for text in (said, UNATTENDED_ADVICE.text, unlock.EXPLANATION, OVERSTRAINED_HINT):
         assert not [word for word in ("export ", "systemd", "ulimit") if word in text]
-    assert WAYS.web == "Under Settings, let capsa unlock your keys."
+    assert UNATTENDED_ADVICE.web == "Under Settings, let capsa unlock your keys."

@@ -11,7 +11,7 @@ from pathlib import Path
 import platformdirs
 import pytest
 
-from capsa.api.desktop.local_folders import look_into, typed_folder, usual_folders
+from capsa.api.desktop.local_folders import list_subfolders, typed_folder, usual_folders
 from capsa.api.home.backup_settings import parse_folders
 from capsa.api.home.places import abbreviated, doubt_about, local, portable
 from capsa.api.home.target_places import SystemPlaces
@@ -104,8 +104,8 @@ def test_the_chooser_takes_drive_letters_and_leaves_out_hidden_folders(tmp_path)
     for name in ("AppData", "Photos"):
         (tmp_path / name).mkdir()
     ctypes.windll.kernel32.SetFileAttributesW(str(tmp_path / "AppData"), 2)
-    assert look_into(str(tmp_path)).folders == ("Photos",)
-    root = look_into(tmp_path.anchor)
+    assert list_subfolders(str(tmp_path)).folders == ("Photos",)
+    root = list_subfolders(tmp_path.anchor)
     assert (root.above, root.separator, tmp_path.anchor in root.drives) == (None, "\\", False)
 
 

@@ -3,32 +3,32 @@
 Use it from here, or as `capsa.Client` and so on:
 
 - `Client`, and `AsyncClient` for asyncio: files, versions, the bin, copies, members
-- `create_home`, `join`, `recover`: a home to begin with
-- `run_node`: the home's node, within a program
+- `create_home`, `join`, `recover`: create a data directory
+- `run_node`: run a node inside a program
 - `local_cluster`: several nodes on this computer, for tests
 
 A method of a client calls one function of these packages, and so does a command.
 
 | to do this | look into |
 |---|---|
-| use a home | `async_client` on `open_home`, and `blocking_client`; `results`: what they return |
-| run its node | `node_runner`; beside it `schedule` (backups) and `chores`; `web`: where it answers HTTP |
+| use the Python API | `async_client` on `open_home`, and `blocking_client`; `results`: what they return |
+| run a node | `node_runner`; beside it `schedule` (backups) and `chores`; `web`: where it answers HTTP |
 | back up a folder, and restore it | `backup`, `restore` |
 | keep a complete copy on a disk, a share or a bucket | `targets` |
 | put, get, copy, move, remove, restore | `files` |
-| serve programs by their keys, through S3, WebDAV and HTTP | `view` |
+| serve programs with access keys, through S3, WebDAV and HTTP | `view` |
 | show files and snapshots in a folder | `mount` |
 | list, look up, share; find, add up | `catalog`; `search` |
 | make snapshots, and read files as they were | `snapshots` |
 | let all members read a folder | `publications` |
-| make and find small pictures of photos | `thumbnails` |
+| make and find thumbnails of photos | `thumbnails` |
 | verify, repair, offload, evict, leave | `copies` |
 | run several nodes on this computer | `cluster` |
-| try a recovery | `drill` |
+| run a test restore | `drill` |
 | status, metrics, `doctor` | `health` |
 | list, invite and revoke members | `members` |
-| open the owner's keys, print the kit | `keystore` |
-| make a home, read its settings, connect to its node | `home`, on which all others stand |
+| unlock the owner's keys, print the recovery kit | `keystore` |
+| create a data directory, read its settings, connect to its node | `home`, which all other packages use |
 """
 
 from __future__ import annotations

@@ -273,7 +273,7 @@ class AsyncClient(OpenHome):
         The file is written completely or not at all.
         """
         return await get.get_file(
-            await self._for(key, at, version),
+            await self._context_for_file(key, at, version),
             key,
             target,
             version=_text(version),
@@ -295,7 +295,7 @@ class AsyncClient(OpenHome):
 
         Repeating the call resumes an interrupted download.
         """
-        connection = await self._showing(at, prefix)
+        connection = await self._context_for_prefix(at, prefix)
         asked = Selection.spellings(prefix)
         async for result in get.get_folder(connection, asked, Path(target), overwrite=overwrite, progress=progress):
             if isinstance(result, FailedFile):
@@ -306,27 +306,27 @@ class AsyncClient(OpenHome):
     @may_be_incomplete
     async def open(self, key: str, *, version: str | int | None = None, at: When | None = None) -> AsyncStoredFile:
         """Open a file for reading, given by its stored path or a cap."""
-        return await get.open_file(await self._for(key, at, version), key, _text(version))
+        return await get.open_file(await self._context_for_file(key, at, version), key, _text(version))
 
     async def read(self, key: str, *, version: str | int | None = None, at: When | None = None) -> bytes:
         """Return the whole content of a file, given by its stored path or a cap."""
         async with await self.open(key, version=version, at=at) as file:
             return await file.read()
 
-    async def _for(self, what: str, at: When | None, version: str | int | None) -> CommandContext:
+    async def _context_for_file(self, what: str, at: When | None, version: str | int | None) -> CommandContext:
         """Return the context in which to read a stored path or a cap.
 
         The owner's keys are unlocked only for a path. A cap needs no keys, and already names one version.
         """
         point_in_time.check_alone(at, what, version)
-        return self._open if looks_like_cap(what) else await self._looking_back(at, what)
+        return self._open if looks_like_cap(what) else await self._context_at(at, what)
 
-    async def _looking_back(self, at: When | None, key: str) -> CommandContext:
+    async def _context_at(self, at: When | None, key: str) -> CommandContext:
         return await point_in_time.catalog_at(await self._unlocked(), at, key)
 
-    async def _showing(self, at: When | None, prefix: str) -> CommandContext:
+    async def _context_for_prefix(self, at: When | None, prefix: str) -> CommandContext:
         """Return the context in which to list a prefix, which may be inside a published folder."""
-        connection = await self._looking_back(at, prefix)
+        connection = await self._context_at(at, prefix)
         return await view_now(connection, (prefix,)) if await leads_into_album(connection, prefix) else connection
 
     # --- the catalog
@@ -337,7 +337,7 @@ class AsyncClient(OpenHome):
 
         `at` lists the files as they were at an earlier time.
         """
-        async for copies in listing.list_files(await self._showing(at, prefix), prefix_spellings(prefix)):
+        async for copies in listing.list_files(await self._context_for_prefix(at, prefix), prefix_spellings(prefix)):
             yield file_of(copies.version, copies)
 
     @may_be_incomplete
@@ -349,7 +349,7 @@ class AsyncClient(OpenHome):
         `prefix` is the folder's path with a trailing `/`. To get the next page, pass the result's `next` as `after`. If
         `delimiter` is empty, all files whose paths begin with the prefix are listed, and no folders.
         """
-        connection = await self._showing(at, prefix)
+        connection = await self._context_for_prefix(at, prefix)
         return await listing.browse(connection, prefix, delimiter=delimiter, after=after, limit=limit)
 
     @may_end_incomplete
@@ -377,7 +377,7 @@ class AsyncClient(OpenHome):
     @may_be_incomplete
     async def look_up(self, key: str, *, version: str | int | None = None, at: When | None = None) -> File:
         """Return the metadata of a file or one of its versions. Unlike `info`, this asks no other computer."""
-        return await listing.look_up(await self._for(key, at, version), key, _text(version))
+        return await listing.look_up(await self._context_for_file(key, at, version), key, _text(version))
 
     @may_be_incomplete
     async def info(self, key: str, *, at: When | None = None) -> File:
@@ -385,7 +385,7 @@ class AsyncClient(OpenHome):
 
         If another of your computers stored the file, the members are asked for their copies.
         """
-        return await holders.describe(await self._looking_back(at, key), key)
+        return await holders.describe(await self._context_at(at, key), key)
 
     @may_be_incomplete
     async def details(self, key: str, *, at: When | None = None) -> FileDetails:
@@ -393,7 +393,7 @@ class AsyncClient(OpenHome):
 
         Unlike `info`, this reads the file's first block.
         """
-        return await get.read_details(await self._looking_back(at, key), key)
+        return await get.read_details(await self._context_at(at, key), key)
 
     @may_be_incomplete
     async def holders(self, key: str, *, version: str | int | None = None) -> Holders:
@@ -413,7 +413,7 @@ class AsyncClient(OpenHome):
 
         Unlike the `cap` attribute of a `movable` file, this cap stays valid after compaction.
         """
-        return (await share(await self._looking_back(at, key), spellings(key))).cap
+        return (await share(await self._context_at(at, key), spellings(key))).cap
 
     @may_be_incomplete
     async def copy(
@@ -635,7 +635,7 @@ class AsyncClient(OpenHome):
         Another member's photo is never decoded, so it has only the small thumbnail which that member generated.
         """
         refuse_caps(key)
-        connection = await self._for(key, at, version)
+        connection = await self._context_for_file(key, at, version)
         return await self._viewer.picture(connection, key, _text(version), large=large, abandoned=abandoned)
 
     async def update_thumbnails(self) -> int:

@@ -26,11 +26,11 @@ from capsa.errors import CapsaError, LostConnectionError, UsageError
 P = ParamSpec("P")
 T = TypeVar("T")
 _BUFFER_SIZE: Final = 256 * 1024
-_TOGETHER: Final = 256
+_BATCH_SIZE: Final = 256
 """The number of listing entries that are fetched from the background thread in one batch."""
 
 
-def _waits_for(
+def _blocking_method(
     method: Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[Client, P], T]:
     """Wrap a coroutine method of `AsyncClient` as a blocking method of `Client`."""
@@ -43,12 +43,12 @@ def _waits_for(
     return call
 
 
-def _each_of(
-    method: Callable[Concatenate[AsyncClient, P], AsyncIterator[T]], *, together: int = 1
+def _blocking_iterator(
+    method: Callable[Concatenate[AsyncClient, P], AsyncIterator[T]], *, batch_size: int = 1
 ) -> Callable[Concatenate[Client, P], Iterator[T]]:
     """Wrap an async generator method of `AsyncClient` as a blocking generator method of `Client`.
 
-    `together` is the number of items that are fetched from the background thread at a time.
+    `batch_size` is the number of items that are fetched from the background thread at a time.
     """
 
     @wraps(method)
@@ -57,7 +57,7 @@ def _each_of(
         items = method(loop.client, *args, **options)
         try:
             while True:
-                some, error = loop.run(_take(items, together))
+                some, error = loop.run(_take(items, batch_size))
                 yield from some
                 if error is not None:
                     raise error
@@ -93,7 +93,7 @@ class Client:
         """
         self._make = lambda: AsyncClient(home, passphrase=passphrase, on_incomplete=on_incomplete)
         self._lock = threading.Lock()
-        self._loop: _Loop | None = None
+        self._loop: _ClientThread | None = None
         self._closed = False
 
     def __enter__(self) -> Self:
@@ -117,30 +117,30 @@ class Client:
         """Return the names of your other computers that did not answer when the catalog was last read."""
         return self._opened().client.unanswered
 
-    def _opened(self) -> _Loop:
+    def _opened(self) -> _ClientThread:
         with self._lock:
             if self._closed:
                 raise UsageError("This client is closed.", "Make a new one.")
             if self._loop is None or self._loop.process != os.getpid():  # after a fork no thread is left
-                self._loop = _Loop(self._make)
+                self._loop = _ClientThread(self._make)
                 weakref.finalize(self, self._loop.end).atexit = False
             return self._loop
 
-    put = _waits_for(AsyncClient.put)
-    write = _waits_for(AsyncClient.write)
-    write_several = _waits_for(AsyncClient.write_several)
-    put_folder = _each_of(AsyncClient.put_folder)
+    put = _blocking_method(AsyncClient.put)
+    write = _blocking_method(AsyncClient.write)
+    write_several = _blocking_method(AsyncClient.write_several)
+    put_folder = _blocking_iterator(AsyncClient.put_folder)
 
-    backup = _waits_for(AsyncClient.backup)
-    restore_folder = _waits_for(AsyncClient.restore_folder)
-    restore_as_tar = _waits_for(AsyncClient.restore_as_tar)
-    dismiss_restore = _waits_for(AsyncClient.dismiss_restore)
-    stop_backup = _waits_for(AsyncClient.stop_backup)
-    continue_backup = _waits_for(AsyncClient.continue_backup)
+    backup = _blocking_method(AsyncClient.backup)
+    restore_folder = _blocking_method(AsyncClient.restore_folder)
+    restore_as_tar = _blocking_method(AsyncClient.restore_as_tar)
+    dismiss_restore = _blocking_method(AsyncClient.dismiss_restore)
+    stop_backup = _blocking_method(AsyncClient.stop_backup)
+    continue_backup = _blocking_method(AsyncClient.continue_backup)
 
-    get = _waits_for(AsyncClient.get)
-    get_folder = _each_of(AsyncClient.get_folder)
-    read = _waits_for(AsyncClient.read)
+    get = _blocking_method(AsyncClient.get)
+    get_folder = _blocking_iterator(AsyncClient.get_folder)
+    read = _blocking_method(AsyncClient.read)
 
     def open(self, key: str, *, version: str | int | None = None, at: When | None = None) -> io.BufferedReader:
         """Open a file, given by its stored path or a cap, as a seekable binary file with read-ahead."""
@@ -148,93 +148,93 @@ class Client:
         opened = loop.run(loop.client.open(key, version=version, at=at))
         return io.BufferedReader(_StoredFile(loop, opened), _BUFFER_SIZE)
 
-    ls = _each_of(AsyncClient.ls, together=_TOGETHER)
-    find = _each_of(AsyncClient.find, together=_TOGETHER)
-    browse = _waits_for(AsyncClient.browse)
-    search = _waits_for(AsyncClient.search)
-    look_up = _waits_for(AsyncClient.look_up)
-    usage = _waits_for(AsyncClient.usage)
-    info = _waits_for(AsyncClient.info)
-    details = _waits_for(AsyncClient.details)
-    holders = _waits_for(AsyncClient.holders)
-    history = _waits_for(AsyncClient.history)
-    share = _waits_for(AsyncClient.share)
-    copy = _waits_for(AsyncClient.copy)
-    move = _waits_for(AsyncClient.move)
-    remove = _waits_for(AsyncClient.remove)
-    trash = _each_of(AsyncClient.trash, together=_TOGETHER)
-    empty_trash = _waits_for(AsyncClient.empty_trash)
-    empty_target_trash = _waits_for(AsyncClient.empty_target_trash)
-    restore = _waits_for(AsyncClient.restore)
-    restore_removed = _each_of(AsyncClient.restore_removed)
-    restore_at = _each_of(AsyncClient.restore_at)
-    acknowledge = _waits_for(AsyncClient.acknowledge)
-    acknowledge_bad_sectors = _waits_for(AsyncClient.acknowledge_bad_sectors)
-    acknowledge_lost_catalogs = _waits_for(AsyncClient.acknowledge_lost_catalogs)
-    acknowledge_unreadable_records = _waits_for(AsyncClient.acknowledge_unreadable_records)
-    meant = _waits_for(AsyncClient.meant)
+    ls = _blocking_iterator(AsyncClient.ls, batch_size=_BATCH_SIZE)
+    find = _blocking_iterator(AsyncClient.find, batch_size=_BATCH_SIZE)
+    browse = _blocking_method(AsyncClient.browse)
+    search = _blocking_method(AsyncClient.search)
+    look_up = _blocking_method(AsyncClient.look_up)
+    usage = _blocking_method(AsyncClient.usage)
+    info = _blocking_method(AsyncClient.info)
+    details = _blocking_method(AsyncClient.details)
+    holders = _blocking_method(AsyncClient.holders)
+    history = _blocking_method(AsyncClient.history)
+    share = _blocking_method(AsyncClient.share)
+    copy = _blocking_method(AsyncClient.copy)
+    move = _blocking_method(AsyncClient.move)
+    remove = _blocking_method(AsyncClient.remove)
+    trash = _blocking_iterator(AsyncClient.trash, batch_size=_BATCH_SIZE)
+    empty_trash = _blocking_method(AsyncClient.empty_trash)
+    empty_target_trash = _blocking_method(AsyncClient.empty_target_trash)
+    restore = _blocking_method(AsyncClient.restore)
+    restore_removed = _blocking_iterator(AsyncClient.restore_removed)
+    restore_at = _blocking_iterator(AsyncClient.restore_at)
+    acknowledge = _blocking_method(AsyncClient.acknowledge)
+    acknowledge_bad_sectors = _blocking_method(AsyncClient.acknowledge_bad_sectors)
+    acknowledge_lost_catalogs = _blocking_method(AsyncClient.acknowledge_lost_catalogs)
+    acknowledge_unreadable_records = _blocking_method(AsyncClient.acknowledge_unreadable_records)
+    meant = _blocking_method(AsyncClient.meant)
 
-    albums = _waits_for(AsyncClient.albums)
-    publish = _waits_for(AsyncClient.publish)
-    unpublish = _waits_for(AsyncClient.unpublish)
-    search_albums = _waits_for(AsyncClient.search_albums)
-    save_album = _waits_for(AsyncClient.save_album)
-    thumbnail = _waits_for(AsyncClient.thumbnail)
-    update_thumbnails = _waits_for(AsyncClient.update_thumbnails)
+    albums = _blocking_method(AsyncClient.albums)
+    publish = _blocking_method(AsyncClient.publish)
+    unpublish = _blocking_method(AsyncClient.unpublish)
+    search_albums = _blocking_method(AsyncClient.search_albums)
+    save_album = _blocking_method(AsyncClient.save_album)
+    thumbnail = _blocking_method(AsyncClient.thumbnail)
+    update_thumbnails = _blocking_method(AsyncClient.update_thumbnails)
 
-    snapshot = _waits_for(AsyncClient.snapshot)
-    snapshots = _waits_for(AsyncClient.snapshots)
-    diff = _each_of(AsyncClient.diff, together=_TOGETHER)
-    bring_back = _waits_for(AsyncClient.bring_back)
-    forget_snapshots = _waits_for(AsyncClient.forget_snapshots)
+    snapshot = _blocking_method(AsyncClient.snapshot)
+    snapshots = _blocking_method(AsyncClient.snapshots)
+    diff = _blocking_iterator(AsyncClient.diff, batch_size=_BATCH_SIZE)
+    bring_back = _blocking_method(AsyncClient.bring_back)
+    forget_snapshots = _blocking_method(AsyncClient.forget_snapshots)
 
-    backups = _waits_for(AsyncClient.backups)
-    restore_backup = _waits_for(AsyncClient.restore_backup)
-    resume_backup = _waits_for(AsyncClient.resume_backup)
-    dismiss_backup = _waits_for(AsyncClient.dismiss_backup)
+    backups = _blocking_method(AsyncClient.backups)
+    restore_backup = _blocking_method(AsyncClient.restore_backup)
+    resume_backup = _blocking_method(AsyncClient.resume_backup)
+    dismiss_backup = _blocking_method(AsyncClient.dismiss_backup)
 
-    targets = _waits_for(AsyncClient.targets)
-    add_target = _waits_for(AsyncClient.add_target)
-    sync_targets = _waits_for(AsyncClient.sync_targets)
-    remove_target = _waits_for(AsyncClient.remove_target)
-    import_target = _waits_for(AsyncClient.import_target)
+    targets = _blocking_method(AsyncClient.targets)
+    add_target = _blocking_method(AsyncClient.add_target)
+    sync_targets = _blocking_method(AsyncClient.sync_targets)
+    remove_target = _blocking_method(AsyncClient.remove_target)
+    import_target = _blocking_method(AsyncClient.import_target)
 
-    wait = _waits_for(AsyncClient.wait)
-    verify = _waits_for(AsyncClient.verify)
-    repair = _waits_for(AsyncClient.repair)
-    drill = _waits_for(AsyncClient.drill)
-    compact = _waits_for(AsyncClient.compact)
-    offload = _waits_for(AsyncClient.offload)
+    wait = _blocking_method(AsyncClient.wait)
+    verify = _blocking_method(AsyncClient.verify)
+    repair = _blocking_method(AsyncClient.repair)
+    drill = _blocking_method(AsyncClient.drill)
+    compact = _blocking_method(AsyncClient.compact)
+    offload = _blocking_method(AsyncClient.offload)
 
-    status = _waits_for(AsyncClient.status)
-    peers = _waits_for(AsyncClient.peers)
-    members = _waits_for(AsyncClient.members)
-    revoke = _waits_for(AsyncClient.revoke)
-    replaceable = _waits_for(AsyncClient.replaceable)
-    replace = _waits_for(AsyncClient.replace)
-    health = _waits_for(AsyncClient.health)
-    figures = _waits_for(AsyncClient.figures)
-    find_failure = _waits_for(AsyncClient.find_failure)
-    check_room = _waits_for(AsyncClient.check_room)
-    balance = _waits_for(AsyncClient.balance)
-    evict = _waits_for(AsyncClient.evict)
-    copies = _waits_for(AsyncClient.copies)
-    router = _waits_for(AsyncClient.router)
-    set_router = _waits_for(AsyncClient.set_router)
-    use_card = _waits_for(AsyncClient.use_card)
-    away = _waits_for(AsyncClient.away)
-    leave = _each_of(AsyncClient.leave)
-    what_if = _waits_for(AsyncClient.what_if)
-    traffic = _each_of(AsyncClient.traffic)
-    events = _each_of(AsyncClient.events)
-    rotate = _waits_for(AsyncClient.rotate)
-    card = _waits_for(AsyncClient.card)
-    invite = _waits_for(AsyncClient.invite)
+    status = _blocking_method(AsyncClient.status)
+    peers = _blocking_method(AsyncClient.peers)
+    members = _blocking_method(AsyncClient.members)
+    revoke = _blocking_method(AsyncClient.revoke)
+    replaceable = _blocking_method(AsyncClient.replaceable)
+    replace = _blocking_method(AsyncClient.replace)
+    health = _blocking_method(AsyncClient.health)
+    figures = _blocking_method(AsyncClient.figures)
+    find_failure = _blocking_method(AsyncClient.find_failure)
+    check_room = _blocking_method(AsyncClient.check_room)
+    balance = _blocking_method(AsyncClient.balance)
+    evict = _blocking_method(AsyncClient.evict)
+    copies = _blocking_method(AsyncClient.copies)
+    router = _blocking_method(AsyncClient.router)
+    set_router = _blocking_method(AsyncClient.set_router)
+    use_card = _blocking_method(AsyncClient.use_card)
+    away = _blocking_method(AsyncClient.away)
+    leave = _blocking_iterator(AsyncClient.leave)
+    what_if = _blocking_method(AsyncClient.what_if)
+    traffic = _blocking_iterator(AsyncClient.traffic)
+    events = _blocking_iterator(AsyncClient.events)
+    rotate = _blocking_method(AsyncClient.rotate)
+    card = _blocking_method(AsyncClient.card)
+    invite = _blocking_method(AsyncClient.invite)
 
-    keys = _waits_for(AsyncClient.keys)
-    unlock = _waits_for(AsyncClient.unlock)
-    lock = _waits_for(AsyncClient.lock)
-    kit = _waits_for(AsyncClient.kit)
+    keys = _blocking_method(AsyncClient.keys)
+    unlock = _blocking_method(AsyncClient.unlock)
+    lock = _blocking_method(AsyncClient.lock)
+    kit = _blocking_method(AsyncClient.kit)
 
 
 async def _take(items: AsyncIterator[T], count: int) -> tuple[list[T], CapsaError | None]:
@@ -258,7 +258,7 @@ async def _close(items: AsyncIterator[Any]) -> None:
         await close()
 
 
-class _Loop:
+class _ClientThread:
     """A background thread that runs an event loop with an open `AsyncClient`."""
 
     def __init__(self, make: Callable[[], AsyncClient]) -> None:
@@ -340,7 +340,7 @@ class _Loop:
 class _StoredFile(io.RawIOBase):
     """A blocking `io.RawIOBase` adapter for an `AsyncStoredFile`."""
 
-    def __init__(self, loop: _Loop, file: AsyncStoredFile) -> None:
+    def __init__(self, loop: _ClientThread, file: AsyncStoredFile) -> None:
         self._loop = loop
         self._file = file
 

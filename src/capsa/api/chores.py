@@ -14,8 +14,8 @@ from capsa.api.snapshots.notes import is_reconciliation_due
 from capsa.errors import CapsaError
 from capsa.runtime import Clock
 
-RECONCILE_LOOK_S: Final = 3600.0
-DRILL_LOOK_S: Final = 900.0
+RECONCILE_POLL_S: Final = 3600.0
+DRILL_POLL_S: Final = 900.0
 _log = logging.getLogger(__name__)
 
 

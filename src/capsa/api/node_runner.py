@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from capsa.advice import at_terminal
 from capsa.api import chores
 from capsa.api.health import notifications
-from capsa.api.health.event_log import logged_life
+from capsa.api.health.event_log import log_lifecycle
 from capsa.api.home.addresses import advertised_addresses, listen_addresses, peer_addresses
 from capsa.api.home.folder import DataDirectory, home_folder
 from capsa.api.home.node_factory import make_node
@@ -43,14 +43,14 @@ from capsa.runtime import Lane, Workers, flat_task_group
 if TYPE_CHECKING:
     from capsa.api.async_client import AsyncClient
 
-__all__ = ["LOCK_SECONDS", "Beside", "Ready", "completed", "run_home", "run_node"]
+__all__ = ["LOCK_SECONDS", "BackgroundTask", "Ready", "merge_settings", "run_home", "run_node"]
 
 LOCK_SECONDS: Final = 10.0
 """How long a starting node waits for another program to release the lock on the data directory."""
 
 Frontend: TypeAlias = Callable[["AsyncClient"], Awaitable[None]]
 """A function that serves a user interface, such as the web UI, through a client while the node runs."""
-Beside: TypeAlias = Callable[[], Awaitable[None]]
+BackgroundTask: TypeAlias = Callable[[], Awaitable[None]]
 """A background task that starts when the node is ready, and is cancelled before the node stops."""
 
 
@@ -105,14 +105,14 @@ async def run_node(
         await asyncio.to_thread(apply_option, DataDirectory.open(root).root, map_port)
     # This node serves no web UI.
     save_address(root, "")
-    beside = [_shown(frontend, root) for frontend in (*frontends, *faces)]
+    beside = [_frontend_task(frontend, root) for frontend in (*frontends, *faces)]
     while await run_home(
-        root, completed(given, root), lambda is_ready: ready(is_ready.listen), beside=beside, plugins=plugins
+        root, merge_settings(given, root), lambda is_ready: ready(is_ready.listen), beside=beside, plugins=plugins
     ):
         pass
 
 
-def _shown(frontend: Frontend, root: Path) -> Beside:
+def _frontend_task(frontend: Frontend, root: Path) -> BackgroundTask:
     async def show() -> None:
         from capsa.api.async_client import AsyncClient  # here, since `capsa up` passes no frontends
 
@@ -128,7 +128,7 @@ def _rate_limit(limit: int | str | None) -> int | None:
     return None if limit is None else check_rate_limit(limit)
 
 
-def completed(given: HomeSettings, root: Path) -> HomeSettings:
+def merge_settings(given: HomeSettings, root: Path) -> HomeSettings:
     """Return the saved settings, overridden by the given settings.
 
     If no capacity was ever set, it defaults to half of the free disk space.
@@ -153,14 +153,14 @@ async def run_home(
     ready: Callable[[Ready], None],
     waiting: Callable[[HomeInUseError], None] = lambda _: None,
     *,
-    beside: Sequence[Beside] = (),
+    beside: Sequence[BackgroundTask] = (),
     asked: Callable[[bool], None] = lambda again: None,
     until_exit: bool = False,
     plugins: Sequence[Transport] = (),
 ) -> bool:
     """Run the node and its scheduled backups until it is cancelled or told to stop; return whether to restart.
 
-    The node shuts down cleanly in both cases. `settings` must come from `completed`. `asked` is called when the user
+    The node shuts down cleanly in both cases. `settings` comes from `merge_settings`. `asked` is called when the user
     requests a stop or a restart. `beside` are further background tasks; an error in one stops the node, and is raised
     here.
 
@@ -177,7 +177,7 @@ async def run_home(
             node = make_node(home, workers, settings, router=router, probe=system_probe(), plugins=plugins)
             supervisor = Supervisor(home, settings, workers, SystemClock(), node.is_paused, node.are_backups_paused)
             beside = (*beside, supervisor.run, *_chores(root, settings, workers, supervisor))
-            async with logged_life(node.look, partial(notifications.show_event, root, settings)) as life:
+            async with log_lifecycle(node.look, partial(notifications.show_event, root, settings)) as life:
                 again = await _run_until_asked(node, life.began(ready, settings.capacity), beside, asked)
                 life.asked(again=again)
                 return again
@@ -185,7 +185,7 @@ async def run_home(
         workers.close()
 
 
-def _chores(root: Path, settings: HomeSettings, workers: Workers, supervisor: Supervisor) -> Iterator[Beside]:
+def _chores(root: Path, settings: HomeSettings, workers: Workers, supervisor: Supervisor) -> Iterator[BackgroundTask]:
     """Yield the periodic jobs that the settings ask for."""
     notify = partial(notifications.notify_if_wanted, root, settings)
     yield partial(chores.repeat, notifications.LOOK_S, notify, "no notification on the desktop", logging.WARNING)
@@ -195,11 +195,11 @@ def _chores(root: Path, settings: HomeSettings, workers: Workers, supervisor: Su
 
     yield partial(chores.repeat, notifications.LOOK_S, alert, "no alert was sent", logging.WARNING)
     reconcile = partial(chores.reconcile_unattended, root, SystemClock(), supervisor.is_occupied)
-    yield partial(chores.repeat, chores.RECONCILE_LOOK_S, reconcile, "claims are not reconciled now")
+    yield partial(chores.repeat, chores.RECONCILE_POLL_S, reconcile, "claims are not reconciled now")
     if size := SAMPLE_SIZE if settings.drill is None else settings.drill:
         share = (settings.repair_share or REPAIR_PERCENT) / 100
         drill = partial(chores.drill_if_due, root, SystemClock(), size, share, supervisor.is_occupied)
-        yield partial(chores.repeat, chores.DRILL_LOOK_S, drill, "no drill now")
+        yield partial(chores.repeat, chores.DRILL_POLL_S, drill, "no drill now")
     if settings.on_problem:
         from capsa.api.health.alarms import Alarms
 
@@ -207,9 +207,9 @@ def _chores(root: Path, settings: HomeSettings, workers: Workers, supervisor: Su
 
 
 async def _run_until_asked(
-    node: Node, ready: Callable[[Ready], None], beside: Sequence[Beside], asked: Callable[[bool], None]
+    node: Node, ready: Callable[[Ready], None], beside: Sequence[BackgroundTask], asked: Callable[[bool], None]
 ) -> bool:
-    async def run(one: Beside) -> None:
+    async def run(one: BackgroundTask) -> None:
         NODE_BESIDE.set(node.answer)
         await one()
 

@@ -18,9 +18,16 @@ from capsa.api.health.status import Status, read_status, watch_events
 from capsa.api.home.connection import SETTLE_SECONDS, CommandContext, connect_home
 from capsa.api.home.folder import home_folder, note_words_shown
 from capsa.api.home.router import Router, ask_router, set_router
-from capsa.api.keystore.held import HeldKeys, Opening
+from capsa.api.keystore.held import HeldKeys, UnlockedKeys
 from capsa.api.keystore.kit import make_kit
-from capsa.api.keystore.unlock import Passphrase, are_lent, look_at_keys, stop_keeping, unlock_home, unlock_with
+from capsa.api.keystore.unlock import (
+    Passphrase,
+    lock_node_keys,
+    must_borrow_keys,
+    read_keys_state,
+    unlock_home,
+    unlock_with,
+)
 from capsa.api.members import network
 from capsa.api.members.choices import CopyPolicy, ask_copy_policy, set_copies
 from capsa.api.members.network import Absence, announce_absence
@@ -109,16 +116,16 @@ class OpenHome:
             self._held = HeldKeys(self._open, self._open_keys)
         return await self._held.connection()
 
-    async def _open_keys(self, connection: CommandContext) -> Opening:
-        return Opening(
-            await self._unlock(connection.home, connection.link), are_lent(connection.home, self._passphrase)
+    async def _open_keys(self, connection: CommandContext) -> UnlockedKeys:
+        return UnlockedKeys(
+            await self._unlock(connection.home, connection.link), must_borrow_keys(connection.home, self._passphrase)
         )
 
     # --- the owner's keys
 
     async def keys(self) -> KeysState:
         """Return whether your keys are protected by a passphrase, and whether they are unlocked."""
-        return await look_at_keys(self._open)
+        return await read_keys_state(self._open)
 
     async def unlock(self, passphrase: str, *, time: str = "8h") -> KeysState:
         """Have the running node keep your keys unlocked for the given duration, like `capsa unlock`."""
@@ -135,7 +142,7 @@ class OpenHome:
 
     async def lock(self) -> None:
         """Have the running node discard the unlocked keys."""
-        await stop_keeping(self._open.link)
+        await lock_node_keys(self._open.link)
 
     # --- the network
 

@@ -107,9 +107,9 @@ class _LaneThreads:
         if self._waking is not loop:
             self._waking = loop
             with suppress(RuntimeError):  # it is closed, and nobody waits
-                loop.call_soon_threadsafe(self._tell)
+                loop.call_soon_threadsafe(self._deliver_results)
 
-    def _tell(self) -> None:
+    def _deliver_results(self) -> None:
         # Reset this first, so that a job that finishes from now on wakes the loop again.
         self._waking = None
         while self._ended:

@@ -9,7 +9,7 @@ from capsa.api.backup.command import backup
 from capsa.api.backup.jobs.editing import stop_backup
 from capsa.api.backup.jobs.listing import list_backups
 from capsa.api.desktop.backups import add_backup, back_up_soon, list_local_backups
-from capsa.api.desktop.local_folders import look_into, typed_folder, usual_folders
+from capsa.api.desktop.local_folders import list_subfolders, typed_folder, usual_folders
 from capsa.api.members.replacement import replace_computer
 from capsa.api.publications.folders import publish
 from capsa.errors import CapsaError, NotFoundError, RefusedError, UsageError
@@ -26,9 +26,9 @@ def test_only_folders_that_can_be_chosen_are_listed(user):
     fill(user, "b/x", "A/x", ".hidden/x", "file", "cafe/x")
     (user / os.fsdecode(b"\xff")).mkdir()
     (user / "loop").symlink_to("loop")
-    assert (look_into().folders, look_into().above) == (("A", "b", "cafe"), str(user.parent))
+    assert (list_subfolders().folders, list_subfolders().above) == (("A", "b", "cafe"), str(user.parent))
     with pytest.raises(CapsaError, match="file cannot be opened"):
-        look_into("~/file")
+        list_subfolders("~/file")
 
 
 @pytest.mark.parametrize("form", ["~/My Photos/", " {}/My Photos\n", "'{}/My Photos'", "file://{}/My%20Photos"])

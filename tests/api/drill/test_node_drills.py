@@ -24,7 +24,7 @@ from tests.node.network import live, secret_of, until, write
 
 @pytest.mark.full
 async def test_a_node_drills_once_its_keys_are_open(tmp_path, monkeypatch, caplog):
-    monkeypatch.setattr(chores, "DRILL_LOOK_S", 0.05)
+    monkeypatch.setattr(chores, "DRILL_POLL_S", 0.05)
     monkeypatch.setattr(keychain, "recall_keys", lambda home: None)
     monkeypatch.delenv("CAPSA_PASSPHRASE", raising=False)
     caplog.set_level(logging.DEBUG, chores.__name__)

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.api.files.after_put import Before, Mirror
+from capsa.api.files.after_put import Mirror, SnapshotCallback
 from capsa.api.files.put_run import PutRun
 from capsa.api.files.sources import PutSources
 from capsa.api.home.connection import CommandContext, connect_home
@@ -71,7 +71,7 @@ async def put(
     borders: ScanLimits = ScanLimits(),  # noqa: B008 - immutable
     limit: str = "10%",
     options: PutOptions = NEW,
-    before: Before = no_snapshot,
+    before: SnapshotCallback = no_snapshot,
 ) -> list[str]:
     """Store a folder, and mirror it; return the keys that went, and those that failed to with a `!`."""
     files = ann.files()

@@ -10,7 +10,7 @@ import pytest
 from capsa.api.backup.jobs.status import KeptRecords, write_records
 from capsa.api.health.backups import check_backups
 from capsa.api.home.folder import DataDirectory
-from capsa.api.keystore.unattended import note_given
+from capsa.api.keystore.unattended import record_passphrase_source
 from capsa.api.results import KeysState
 from capsa.core.backup.history import FolderHistory
 from capsa.core.health.diagnosis.findings import Level
@@ -41,7 +41,7 @@ def faults(folder, keys=OPEN):
 
 
 def test_a_folder_that_is_empty_or_gone(pictures, monkeypatch):
-    monkeypatch.setattr("capsa.api.health.backups._LOOK_SECONDS", 60.0)
+    monkeypatch.setattr("capsa.api.health.backups._DISK_TIMEOUT_SECONDS", 60.0)
     assert not faults(pictures)
     (pictures / "sea").unlink()  # as where its disk is not mounted
     assert "Pictures will fail" in faults(pictures)
@@ -53,10 +53,10 @@ def test_locked_keys_unless_a_run_can_open_them(pictures, monkeypatch):
     monkeypatch.setattr("capsa.api.keystore.keychain.recall_keys", lambda home: None)
     assert "the keys are locked" in faults(pictures, LOCKED)
     monkeypatch.setenv("CAPSA_PASSPHRASE", "as the node was given it")
-    note_given(pictures.parent)
+    record_passphrase_source(pictures.parent)
     assert not faults(pictures, LOCKED)
     monkeypatch.delenv("CAPSA_PASSPHRASE")
-    note_given(pictures.parent)
+    record_passphrase_source(pictures.parent)
     assert "the keys are locked" in faults(pictures, LOCKED)
     monkeypatch.setattr("capsa.api.keystore.keychain.recall_keys", lambda home: b"entropy")
     assert not faults(pictures, LOCKED)
@@ -79,7 +79,7 @@ def test_a_disk_that_hangs_holds_up_no_health_status_and_is_asked_once(pictures,
             answers.wait()
         return scandir(path)
 
-    monkeypatch.setattr("capsa.api.health.backups._LOOK_SECONDS", 0.01)
+    monkeypatch.setattr("capsa.api.health.backups._DISK_TIMEOUT_SECONDS", 0.01)
     monkeypatch.setattr(os, "scandir", hang)
     try:
         assert not faults(pictures)

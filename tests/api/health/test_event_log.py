@@ -48,5 +48,5 @@ async def test_a_disk_that_cannot_be_asked_once_is_asked_again(monkeypatch: pyte
             raise failures.pop()
         again.set()
 
-    async with event_log.logged_life(look), asyncio.timeout(10):
+    async with event_log.log_lifecycle(look), asyncio.timeout(10):
         await again.wait()

@@ -13,7 +13,7 @@ import capsa
 from capsa.api.backup.jobs.status import write_troubles
 from capsa.api.desktop.backups import add_backup
 from capsa.api.health import event_log
-from capsa.api.health.notifications import look_in_process, notification, notifier_of, show_event
+from capsa.api.health.notifications import check_in_subprocess, notification, notifier_of, show_event
 from capsa.api.home.settings import HomeSettings
 from capsa.api.node_runner import run_home
 from capsa.api.web.endpoint import read_local_secret
@@ -59,7 +59,7 @@ async def test_a_backup_that_has_failed_for_days_is_shown_once(tmp_path, program
         old = Trouble(time.time() - 3 * 86400, "", time.time(), ran_s=3000)
         write_troubles(ann.home.root, {Problem.BACKUP: old}, "notified.json")
         for _ in range(2):
-            await look_in_process(ann.home.root, program, 900.0)
+            await check_in_subprocess(ann.home.root, program, 900.0)
     [shown] = (tmp_path / "shown").read_text().splitlines()
     assert "--urgency=critical" in shown and "backup of Pictures will fail" in shown and "stop its backup" in shown
 

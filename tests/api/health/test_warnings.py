@@ -41,7 +41,7 @@ def test_a_damaged_note_on_the_recovery_words_means_that_they_were_not_shown(tmp
 
 
 async def test_a_problem_is_not_announced_as_over_while_its_record_is_unreadable(tmp_path, monkeypatch):
-    monkeypatch.setattr(Alarms, "_tell", tell := mock.AsyncMock(return_value=True))
+    monkeypatch.setattr(Alarms, "_send_alarm", tell := mock.AsyncMock(return_value=True))
 
     async def events_after_a_day():
         await alarms.look({}, 86400.0, mock.Mock(findings=check_warnings(tmp_path)))

@@ -146,13 +146,13 @@ async def test_a_lost_computer_is_replaced_before_the_long_look_at_what_it_took_
     async with household(tmp_path) as house:
         await put(await house.connect("ann"), fill(tmp_path / "docs", "a"), copies=0)
         await house.lose("ann")
-        new, foresee, replaced = await house.recover("new"), loss.foresee, []
+        new, predict_loss, replaced = await house.recover("new"), loss.predict_loss, []
 
         async def watched(connection, nodes):
             replaced.extend(await predecessors(connection))
-            return await foresee(connection, nodes)
+            return await predict_loss(connection, nodes)
 
-        monkeypatch.setattr(loss, "foresee", watched)
+        monkeypatch.setattr(loss, "predict_loss", watched)
         assert "docs/a" in (await replace_computer(new, "ann")).revocation.loss.names
         assert replaced == [house.network.node("ann")]
 

@@ -261,7 +261,7 @@ async def assert_not_decoded(client, path, **which):
 @pytest.mark.parametrize("streamed", [False, True])
 async def test_no_photo_of_another_member_is_decoded_nor_any_copy_of_it(house, ann, originals, monkeypatch, streamed):
     if streamed:
-        monkeypatch.setattr(album_copy, "_SIZE_TOGETHER", 10)
+        monkeypatch.setattr(album_copy, "_BATCH_SIZE_MAX", 10)
     bob = await house.client("bob")
     await bob.write_several([NewFile("Oslo/a.jpg", photo("lime")), NewFile("Oslo/b.txt", photo("black"))])
     await bob.publish("Oslo")

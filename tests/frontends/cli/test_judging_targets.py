@@ -14,7 +14,7 @@ from capsa.api.backup import pipeline
 from capsa.api.drill.record import read_drills
 from capsa.api.drill.unattended import UnattendedDrill
 from capsa.api.home.settings import read_settings
-from capsa.api.members.loss import foresee
+from capsa.api.members.loss import predict_loss
 from capsa.api.schedule.run import keep_folder
 from capsa.api.targets import addresses
 from capsa.client.listings.pages import ListingPages
@@ -359,7 +359,7 @@ def test_a_target_on_the_same_disk_counts_for_nothing(ann, monkeypatch):
     assert not ann.last("snapshots")[1]["complete"]
     assert "this disk only" in ann.text("doctor", "--verbose")
     assert ann("wait", "--timeout", "1s")[0] == 4
-    assert ann.call(lambda connection: foresee(connection, {connection.home.node})).lost == 2
+    assert ann.call(lambda connection: predict_loss(connection, {connection.home.node})).lost == 2
 
 
 def test_wait_ends_when_a_target_has_the_files(ann):
@@ -375,9 +375,9 @@ def test_wait_ends_when_a_target_has_the_files(ann):
 
 def test_losing_this_computer_loses_only_what_no_target_has(ann):
     ann.back_up()
-    assert ann.call(lambda connection: foresee(connection, {connection.home.node})).safe
+    assert ann.call(lambda connection: predict_loss(connection, {connection.home.node})).safe
     ann.back_up_unplugged()
-    loss = ann.call(lambda connection: foresee(connection, {connection.home.node}))
+    loss = ann.call(lambda connection: predict_loss(connection, {connection.home.node}))
     assert (loss.lost, "docs/film" in loss.names) == (1, False)
 
 

@@ -9,7 +9,7 @@ import time
 import pytest
 
 from capsa.api.backup import run
-from capsa.api.members.loss import foresee
+from capsa.api.members.loss import predict_loss
 from capsa.api.runtime import SystemClock
 from capsa.api.targets import addresses
 from capsa.client.copies.replication import ask_summary
@@ -206,7 +206,7 @@ def test_rot_that_a_drill_has_met_counts_until_an_update_has_replaced_it(ann):
     rot(ann.usb)
     assert ann("drill")[0] == 5
     assert target(ann)["condition"] == "damaged" and target(ann)["files"] < 2
-    assert ann.call(lambda connection: foresee(connection, {connection.home.node})).lost
+    assert ann.call(lambda connection: predict_loss(connection, {connection.home.node})).lost
     assert ann.last("target", "sync")[1]["update"]["repaired"] == 1
     assert ann("drill")[0] == 0
 

@@ -223,7 +223,7 @@ def test_a_block_that_is_lost_is_an_error_not_a_missing_file(home):
 
 def test_a_gap_in_the_catalog_fails_the_listings_that_it_may_shorten_until_it_closes(home, monkeypatch):
     monkeypatch.setattr(volume, "FRESH_SECONDS", 0)
-    monkeypatch.setattr(volume, "_DOUBT_SECONDS", 0)
+    monkeypatch.setattr(volume, "_RETRY_SECONDS", 0)
     with capsa.Client(home) as client:
         client.write("d/a", b"a")
     run_well(home, "snapshot", "--name", "tax")
@@ -253,7 +253,7 @@ def test_a_gap_in_the_catalog_fails_the_listings_that_it_may_shorten_until_it_cl
 @pytest.mark.parametrize("count", [1, 2])
 def test_a_snapshot_whose_record_cannot_be_read_is_listed_and_gives_an_error(home, monkeypatch, count):
     monkeypatch.setattr(volume, "FRESH_SECONDS", 0)
-    monkeypatch.setattr(volume, "_DOUBT_SECONDS", 0)
+    monkeypatch.setattr(volume, "_RETRY_SECONDS", 0)
     for number in range(count):
         with capsa.Client(home) as client:
             client.write(f"{number}", b"")

@@ -39,7 +39,7 @@ _MOVED_MAX: Final = 256 * 1024 * 1024
 """The maximum number of bytes that one round of compaction moves, which limits its memory use."""
 _PIECES_MAX: Final = 40_000
 """The maximum number of pieces (blobs in packs) that one round of compaction moves, which limits its memory use."""
-_UNASKED_SHARE: Final = 20
+_AUTOMATIC_DIVISOR: Final = 20
 """An automatic compaction moves at most the live bytes divided by this number, or one round if that is more."""
 _ENTRY_SIZE: Final = 300
 """The approximate bytes that are uploaded for each file in a snapshot that compaction rewrites."""
@@ -85,7 +85,7 @@ async def preview_compaction(connection: CommandContext, *, puts: bool = False) 
 
 
 def _preview(survey: Survey) -> Compaction:
-    rewrite = survey.usage.choose(_alive(survey), DEFAULT_SHAPE)
+    rewrite = survey.usage.choose(_live_size(survey), DEFAULT_SHAPE)
     return _summary(survey, [rewrite] if _is_worth_it(survey, rewrite, asked=True) else [])
 
 
@@ -140,8 +140,8 @@ async def _compact(
         on_begin()
         first = survey = await _survey(connection, puts=puts)
         may_pack = (await ask_allowed_formats(connection.link)).for_owner
-        left = _alive(first) if asked else max(_MOVED_MAX, _alive(first) // _UNASKED_SHARE)
-        while may_pack and (budget := min(left, _MOVED_MAX, await _room(connection, survey))) > 0:
+        left = _live_size(first) if asked else max(_MOVED_MAX, _live_size(first) // _AUTOMATIC_DIVISOR)
+        while may_pack and (budget := min(left, _MOVED_MAX, await _write_budget(connection, survey))) > 0:
             rewrite = survey.usage.choose(budget, DEFAULT_SHAPE, _PIECES_MAX)
             is_repeat = any(rewrite.packs & earlier.packs for earlier in done)
             if is_repeat or not _is_worth_it(survey, rewrite, asked=asked):
@@ -202,7 +202,7 @@ async def _rules(connection: CommandContext, *, puts: bool) -> CompactionRules:
     return CompactionRules(connection.clock.now(), [folder.key for folder in published], puts)
 
 
-async def _room(connection: CommandContext, survey: Survey) -> int:
+async def _write_budget(connection: CommandContext, survey: Survey) -> int:
     """Return how many bytes compaction may write: at most half the free space, since old packs stay in the bins."""
     others = [one for one in await ask_peers(connection.link) if one.capacity and one.node != connection.home.node]
     room = await ask_room(connection.link)
@@ -213,7 +213,7 @@ async def _room(connection: CommandContext, survey: Survey) -> int:
     return min(budget, window_size(room.room)) if room and survey.has_remote else budget
 
 
-def _alive(survey: Survey) -> int:
+def _live_size(survey: Survey) -> int:
     return sum(use.alive for use in survey.usage.packs.values())
 
 
@@ -221,7 +221,7 @@ def _summary(survey: Survey, rewrites: list[Rewrite]) -> Compaction:
     return Compaction(
         packs=len(survey.usage.packs),
         size=sum(use.size for use in survey.usage.packs.values()),
-        alive=_alive(survey),
+        alive=_live_size(survey),
         rewritten=sum(len(one.packs) for one in rewrites),
         moved=sum(one.moved for one in rewrites),
         freed=sum(one.freed for one in rewrites),

@@ -10,7 +10,7 @@ from msgspec import Struct
 from capsa.advice import advise, at_terminal
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import looks
-from capsa.api.members.loss import try_to_foresee
+from capsa.api.members.loss import try_predict_loss
 from capsa.api.results import Loss
 from capsa.client.members import read_roster
 from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep, Readiness, judge_readiness
@@ -20,12 +20,12 @@ from capsa.core.signatures import encode_signed
 from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import RefusedError
 
-_LOOKS_MIN: Final = 10
+_STALLED_POLLS_MAX: Final = 10
 """The number of polls without progress after which leaving is given up.
 
 They take about twenty seconds, which gives other nodes time to answer.
 """
-_LOOK_SECONDS: Final = 60.0
+_PREDICTION_SECONDS: Final = 60.0
 """The time limit for predicting the data loss when a computer leaves the network without waiting."""
 
 
@@ -76,10 +76,14 @@ async def leave(connection: CommandContext, *, now: bool = False) -> AsyncIterat
         same = (reply.stuck, reply.alone, reply.others) == (before.stuck, before.alone, before.others)
         stuck = stuck + 1 if same and readiness is not Readiness.MOVING else 0
         before = reply
-        if stuck >= _LOOKS_MIN:
+        if stuck >= _STALLED_POLLS_MAX:
             await undo_leaving(connection)
             raise _refusal(readiness, reply)
-    loss = await try_to_foresee(connection, {connection.home.node}, _LOOK_SECONDS) if now and not reply.left else None
+    loss = (
+        await try_predict_loss(connection, {connection.home.node}, _PREDICTION_SECONDS)
+        if now and not reply.left
+        else None
+    )
     if not reply.left:
         reply = await connection.link.ask(Leave(LeaveStep.END, await _revoke(connection)), LeaveReply)
     yield _departure(reply, loss)

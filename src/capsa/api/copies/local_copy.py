@@ -34,7 +34,7 @@ _DROPS: Final = b"no"
 """The state of a folder whose last backup kept no local copy, though the setting `auto` may keep one later."""
 _DECLINED: Final = b"never"
 """The owner has chosen to keep no local copy, and `auto` follows that choice."""
-_RETURNS: Final = b"fetch"
+_FETCH_PENDING: Final = b"fetch"
 """The owner wants the local copy back, and not all of it has been fetched yet."""
 
 
@@ -48,32 +48,36 @@ async def wants_local_copy(
     the files, if known.
     """
     root = connection.home.root
-    earlier = {StateFiles(root).read(_note_of(path)) for path in sources.stored_paths}
+    earlier = {StateFiles(root).read(_state_file_name(path)) for path in sources.stored_paths}
     if choice == "auto" and _DECLINED in earlier:
         return False
     wants = await _choose(connection, sources, size, earlier) if choice == "auto" else choice == "yes"
     for path in sources.stored_paths:
         if choice != "auto":
             note_choice(root, path, choice)
-        elif not (wants and _RETURNS in earlier):
-            _write_note(root, path, _KEEPS if wants else _DROPS)
+        elif not (wants and _FETCH_PENDING in earlier):
+            _write_state(root, path, _KEEPS if wants else _DROPS)
     return wants
 
 
 def note_choice(root: Path, path: str, choice: str) -> None:
     """Remember that the owner has chosen auto, yes or no for the local copy of a folder."""
-    earlier = StateFiles(root).read(_note_of(path))
+    earlier = StateFiles(root).read(_state_file_name(path))
     if choice == "no":
-        _write_note(root, path, _DECLINED)
+        _write_state(root, path, _DECLINED)
     elif choice == "yes":
-        _write_note(root, path, _RETURNS if earlier in (_DROPS, _DECLINED, _RETURNS) else _KEEPS)
+        _write_state(root, path, _FETCH_PENDING if earlier in (_DROPS, _DECLINED, _FETCH_PENDING) else _KEEPS)
     elif earlier == _DECLINED:
-        _write_note(root, path, _DROPS)
+        _write_state(root, path, _DROPS)
 
 
 def keeps_local_copy(root: Path, path: str, choice: str) -> bool:
     """Whether a folder's backups keep a local copy under the given setting. For `auto`, the last backup decides."""
-    return StateFiles(root).read(_note_of(path)) not in (_DROPS, _DECLINED) if choice == "auto" else choice == "yes"
+    return (
+        StateFiles(root).read(_state_file_name(path)) not in (_DROPS, _DECLINED)
+        if choice == "auto"
+        else choice == "yes"
+    )
 
 
 async def find_other_places(connection: CommandContext) -> tuple[str, ...]:
@@ -95,7 +99,7 @@ async def fetch_local_copy(connection: CommandContext, path: str, progress: Prog
     The next call then tries again.
     """
     link, home = connection.link, connection.home
-    if StateFiles(home.root).read(_note_of(path)) != _RETURNS:
+    if StateFiles(home.root).read(_state_file_name(path)) != _FETCH_PENDING:
         return False
     contents = await connection.contents()
     preview = FileOffloader(link, contents, home=home.node, undo=True, dry_run=True)
@@ -108,16 +112,16 @@ async def fetch_local_copy(connection: CommandContext, path: str, progress: Prog
     fetcher = FileOffloader(link, contents, home=home.node, undo=True, progress=progress)
     if errors := [one.error async for one in fetcher.offload_under(Selection(path)) if one.error is not None]:
         raise errors[0]
-    _write_note(home.root, path, _KEEPS)
+    _write_state(home.root, path, _KEEPS)
     return True
 
 
-def _write_note(root: Path, path: str, value: bytes) -> None:
-    if (notes := StateFiles(root)).read(_note_of(path)) != value:
-        notes.write(_note_of(path), value)
+def _write_state(root: Path, path: str, value: bytes) -> None:
+    if (notes := StateFiles(root)).read(_state_file_name(path)) != value:
+        notes.write(_state_file_name(path), value)
 
 
-def _note_of(path: str) -> str:
+def _state_file_name(path: str) -> str:
     """Return the name of the state file that records whether a folder's last backup kept a local copy."""
     return f"local-copy-{blake3(path.encode()).hexdigest()[:16]}"
 
@@ -128,7 +132,7 @@ async def _choose(connection: CommandContext, sources: PutSources, size: int | N
     sample = [version for path in sources.stored_paths for version in await _first_versions(contents, path)][:BATCH_MAX]
     if (room := await ask_room(connection.link, [version.claim for version in sample])) is None:
         return True
-    if room.without_local_copy and _RETURNS not in earlier:
+    if room.without_local_copy and _FETCH_PENDING not in earlier:
         # A recovery also leaves content on the target alone, which says nothing about what the owner wants.
         was_recovered = not any(earlier) and any(version.dot.device != connection.home.node for version in sample)
         if not (room.to_targets and (was_recovered or earlier == {_KEEPS})):

@@ -41,7 +41,7 @@ from capsa.core.health.targets import advise_other_disk
 from capsa.errors import IncompleteError, UsageError
 
 INVALID_CAP: Final = "The shared cap of %s is invalid: another computer compacted the file. Share it again."
-_AGAIN_SECONDS: Final = 29 * 3600
+_RETRY_SECONDS: Final = 29 * 3600
 """The delay before retrying a reconciliation that missed members, chosen to fall on another time of day."""
 _log = logging.getLogger(__name__)
 
@@ -145,7 +145,7 @@ async def reconcile_if_due(connection: CommandContext) -> None:
         return
     is_new_home = last_reconciled(root) is None and len(await find_recorded_snapshots(connection)) <= 1
     if not is_new_home:
-        note_reconciled(root, now - WEEK_SECONDS + _AGAIN_SECONDS)  # in case this attempt fails
+        note_reconciled(root, now - WEEK_SECONDS + _RETRY_SECONDS)  # in case this attempt fails
         await renew_claims(connection)
         swept = await release_claims(connection)
         await count_needed(connection)

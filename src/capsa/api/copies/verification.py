@@ -37,7 +37,7 @@ from capsa.core.snapshots.listing import UNCLAIMED
 
 VerifiedVersion: TypeAlias = verification.VerifiedVersion
 
-_LOOK_SECONDS: Final = 0.5
+_POLL_SECONDS: Final = 0.5
 _NAMED_MAX: Final = 1000
 
 
@@ -145,7 +145,7 @@ async def verify_copies(
         await wait_for_inheritance(link)
         await disregard_unnamed(link, contents)
     verifier = CopyVerifier(link, deep=deep, repair=repair, progress=progress, shape=shape)
-    left = report = await _Pass(await NeededData.open(link, contents), verifier, on_version).run(within)
+    left = report = await _VerificationPass(await NeededData.open(link, contents), verifier, on_version).run(within)
     if not report.blocks and within is not None:
         raise nothing_under(path)
     if repair and report.missing:
@@ -153,7 +153,9 @@ async def verify_copies(
         while True:
             report.takers = await _finish_repairs(link)
             verifier = CopyVerifier(link, repair=True, shape=shape)
-            again = await _Pass(await NeededData.open(link, contents), verifier, lambda found: None).run(within)
+            again = await _VerificationPass(await NeededData.open(link, contents), verifier, lambda found: None).run(
+                within
+            )
             gained, left = left.missing - again.missing, again
             if not left.missing or gained <= 0:
                 break
@@ -161,7 +163,7 @@ async def verify_copies(
     return report
 
 
-class _Pass:
+class _VerificationPass:
     """One verification of needed data. A version that the catalog and snapshots share is read and reported once."""
 
     def __init__(
@@ -189,8 +191,10 @@ class _Pass:
         needed, report = self._needed, self._report
         needs = needed.everything() if within is None else (need async for _, need in needed.versions(within))
         async for batch in abatched(needs, BATCH_MAX):
-            await self._verify_listed([need for need in batch if need.view])
-            await self._verify_shown([(need.version, need) for need in batch if need.version and need.snapshots])
+            await self._verify_catalog_versions([need for need in batch if need.view])
+            await self._verify_snapshot_versions(
+                [(need.version, need) for need in batch if need.version and need.snapshots]
+            )
             await self._count_imported([one.version for one in batch if one.version and one.snapshots & self._imports])
             if pages := [(need.device, need.claim, need.block) for need in batch if need.version is None]:
                 await self._verifier.verify_pages(self._metadata, pages, needed.contents.copies)
@@ -211,7 +215,7 @@ class _Pass:
         report.sampled = tuple(self._verifier.sampled.values())
         return report
 
-    async def _verify_listed(self, needs: Sequence[Need]) -> None:
+    async def _verify_catalog_versions(self, needs: Sequence[Need]) -> None:
         """Verify versions of the catalog."""
         self._report.files += sum(
             need.entry is need.view.versions[0] for need in needs if need.view and need.view.versions
@@ -229,7 +233,7 @@ class _Pass:
                 self._imported_paths.add(path)
                 self._report.files += not view.versions
 
-    async def _verify_shown(self, shown: Sequence[tuple[VersionEntry, Need]]) -> None:
+    async def _verify_snapshot_versions(self, shown: Sequence[tuple[VersionEntry, Need]]) -> None:
         """Verify the file versions in snapshots. A version is verified again only if its claim lacks copies."""
         known = await ask_replication(self._needed.link, (version.claim for version, _ in shown))
 
@@ -286,7 +290,7 @@ async def _finish_repairs(link: ControlClient) -> int:
         reply = await link.ask(Repairs(), RepairsReply)
         if not reply.under_way:
             return reply.takers
-        await asyncio.sleep(_LOOK_SECONDS)
+        await asyncio.sleep(_POLL_SECONDS)
 
 
 async def _select(contents: CurrentContents, path: str) -> list[PathRange]:

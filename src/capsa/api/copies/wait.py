@@ -202,7 +202,7 @@ async def _locate_on_targets(connection: CommandContext, versions: Sequence[Vers
     return len(short), having
 
 
-async def list_short(connection: CommandContext) -> AsyncIterator[VersionCopies]:
+async def list_under_replicated(connection: CommandContext) -> AsyncIterator[VersionCopies]:
     """Yield all file versions that have too few copies, sorted by path."""
     contents = await connection.contents()
     async for copies in each_copies(connection.link, contents, home=connection.home.node, all_versions=True):

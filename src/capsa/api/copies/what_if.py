@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from capsa.advice import advise
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers
-from capsa.api.members.loss import foresee
+from capsa.api.members.loss import predict_loss
 from capsa.api.members.roster import find_nodes
 from capsa.api.results import Loss
 from capsa.client.members import read_roster
@@ -24,4 +24,4 @@ async def predict(connection: CommandContext, names: Iterable[str]) -> Loss:
     lost = {NodeId(peer.node) for name in names for peer in find_nodes(name, peers, roster.name_of)}
     if not lost:
         raise UsageError("No node was named.", advise("Name a node, an owner or a zone, as `capsa peers` lists them."))
-    return await foresee(connection, lost)
+    return await predict_loss(connection, lost)

@@ -31,7 +31,7 @@ class Archive:
         self._connection = connection
         self._contents = contents
         self._paths = paths
-        base, trusted = _folder_around(paths), not isinstance(contents, OthersContents)
+        base, trusted = _common_parent(paths), not isinstance(contents, OthersContents)
         self._archiver = Archiver(
             connection.link, connection.file_workers, Selection(base).prefix, trusted=trusted, lenient=lenient
         )
@@ -77,7 +77,7 @@ async def find_archive(
     elif await means_published(connection, asked[0]):
         contents = await open_published(connection, asked[0])
     else:
-        around = asked[0] if len(asked) == 1 else _folder_around(asked)
+        around = asked[0] if len(asked) == 1 else _common_parent(asked)
         contents = await (await catalog_at(connection, at, around)).shown()
     paths = {await contents.spelling(Selection.spellings(one)) for one in asked}
     for path, view in (await contents.look_up_all(paths - {""})).items():
@@ -87,6 +87,6 @@ async def find_archive(
     return Archive(connection, contents, outermost, lenient=lenient)
 
 
-def _folder_around(paths: Sequence[str]) -> str:
+def _common_parent(paths: Sequence[str]) -> str:
     """Return the deepest folder that contains all the given paths."""
     return commonprefix(list(paths)).rpartition(SEPARATOR)[0]  # noqa: RUF071 - it is cut at a separator

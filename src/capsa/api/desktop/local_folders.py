@@ -18,7 +18,7 @@ from capsa.platform.machine.drives import drive_roots, external_disks
 from capsa.platform.machine.paths import is_full_path, is_hidden
 
 _SHOWN_MAX: Final = 2000
-_LOOKED_AT_MAX: Final = 200_000
+_SCANNED_MAX: Final = 200_000
 
 
 class LocalFolder(Struct, frozen=True):
@@ -47,12 +47,12 @@ def typed_folder(text: str) -> Path:
     return entered(local(text))
 
 
-def look_into(text: str = "~") -> LocalFolder:
+def list_subfolders(text: str = "~") -> LocalFolder:
     """List the subfolders of a local folder. This blocks, and raises `CapsaError` if the folder cannot be read."""
     path, names = typed_folder(text), list[str]()
     try:
         with os.scandir(path) as entries:
-            for entry in islice(entries, _LOOKED_AT_MAX):
+            for entry in islice(entries, _SCANNED_MAX):
                 with suppress(OSError, UnicodeError):  # `capsa.toml` could not name it
                     if entry.name.encode() and not is_hidden(entry) and entry.is_dir():
                         names.append(entry.name)

@@ -17,7 +17,7 @@ from capsa.api.home.adjustments import adjust_node, ask_pause
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.router import allow_router
 from capsa.api.home.settings import HomeSettings, read_settings, write_settings
-from capsa.api.keystore.unlock import look_at_keys
+from capsa.api.keystore.unlock import read_keys_state
 from capsa.api.members.choices import rename_computer
 from capsa.api.members.network import ask_balance
 from capsa.api.results import moment_if
@@ -93,7 +93,7 @@ class NewPreferences(Struct, frozen=True):
 
 async def read_preferences(connection: CommandContext) -> Preferences:
     """Return the settings; the keys may be locked."""
-    home, sealed = connection.home, (await look_at_keys(connection)).passphrase
+    home, sealed = connection.home, (await read_keys_state(connection)).passphrase
     settings, pause = read_settings(home.root), await ask_pause(connection)
     return Preferences(
         (await connection.roster()).device_name(home.node) or home.name,

@@ -14,14 +14,14 @@ from capsa.api.drill.run import try_and_record
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_transfers
 from capsa.api.keystore.unattended import open_unattended
-from capsa.api.keystore.unlock import are_lent, ask_how_long
+from capsa.api.keystore.unlock import ask_unlocked_seconds, must_borrow_keys
 from capsa.client.catalog.current import ask_heads
 from capsa.client.drill.trial import DrillOptions
 from capsa.core.drill import SEED_SIZE, Drill
 from capsa.runtime import Lane, flat_task_group, loop_time
 
 _PAUSE_S: Final = 60.0
-_KEYS_LOOK_S: Final = 2.0
+_KEYS_POLL_S: Final = 2.0
 _BUSY_SIZE: Final = 4 * 1024**2
 """If this many bytes of copies are transferred between two checks, a put is active and the drill pauses.
 
@@ -42,7 +42,7 @@ class UnattendedDrill:
         self._size = size
         self._share = share
         self._backing_up = backing_up
-        self._line = asyncio.Lock()
+        self._fetch_lock = asyncio.Lock()
         self._stored = 0
 
     async def try_once(self) -> Drill | None:
@@ -61,7 +61,7 @@ class UnattendedDrill:
         try:
             async with flat_task_group() as group:
                 watching = group.create_task(self._watch_keys())
-                done = await try_and_record(connection, DrillOptions(self._size, seed, proven, self._turn))
+                done = await try_and_record(connection, DrillOptions(self._size, seed, proven, self._throttled))
                 watching.cancel()
         finally:
             await on_disk(Lane.DISK, write_proven, root, seed, proven)
@@ -71,16 +71,16 @@ class UnattendedDrill:
     async def _watch_keys(self) -> None:
         """Raise `LockedError` once keys that were taken from the node or the keychain are no longer there."""
         connection = self._connection
-        while connection.opened is None and are_lent(connection.home, None):
-            await asyncio.sleep(_KEYS_LOOK_S if await ask_how_long(connection.link) else _PAUSE_S)
+        while connection.opened is None and must_borrow_keys(connection.home, None):
+            await asyncio.sleep(_KEYS_POLL_S if await ask_unlocked_seconds(connection.link) else _PAUSE_S)
             await open_unattended(connection)
 
     @asynccontextmanager
-    async def _turn(self) -> AsyncIterator[None]:
+    async def _throttled(self) -> AsyncIterator[None]:
         """Throttle one fetch: wait until no backup or put is running, and afterwards pause in proportion to its
         duration.
         """
-        async with self._line:
+        async with self._fetch_lock:
             while True:
                 before = self._stored
                 self._stored = sum(node.copies_size for node in await ask_transfers(self._connection.link))

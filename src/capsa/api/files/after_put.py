@@ -35,7 +35,7 @@ from capsa.core.ids import NodeId
 from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError, NotFoundError, RefusedError, SurpriseError, UnreachableError, from_wire
 
-Before: TypeAlias = Callable[[], Awaitable[None]]
+SnapshotCallback: TypeAlias = Callable[[], Awaitable[None]]
 """A callback that makes a snapshot before files are removed, and raises `CapsaError` if it cannot."""
 
 
@@ -146,7 +146,7 @@ class Mirror:
         """Yield the missing files that would be removed or kept. Raises `RefusedError` if too many would be removed."""
         return self._compare([], preview=True)
 
-    async def carry_out(self, before: Before) -> AsyncIterator[Removed | SkippedFile]:
+    async def carry_out(self, before: SnapshotCallback) -> AsyncIterator[Removed | SkippedFile]:
         """Remove the stored files that were deleted locally, and yield each.
 
         A retained file stays, and has an error.
@@ -197,7 +197,7 @@ class Mirror:
                 gone += len(share.gone)
                 there += share.there
             if self._limit is not None:
-                _check(mirror.folder, gone, there + gone, self._limit)
+                _check_removal_limit(mirror.folder, gone, there + gone, self._limit)
             going.append(gone)
 
 
@@ -241,7 +241,7 @@ async def _remove(mirror: FolderMirror, most: int, gate: ReleaseGate, waiting: s
                 yield removed
 
 
-def _check(folder: StoredFolder, gone: int, files: int, limit: MirrorLimit) -> None:
+def _check_removal_limit(folder: StoredFolder, gone: int, files: int, limit: MirrorLimit) -> None:
     """Raise `RefusedError` if the number of deleted files exceeds the limit, or the folder is suspiciously empty."""
     name = shown(folder.folder)
     if gone > FEW and folder.is_empty:

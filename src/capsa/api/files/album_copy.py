@@ -32,8 +32,8 @@ from capsa.core.text.times import moment
 from capsa.core.thumbnails.references import attached_to
 from capsa.errors import CapsaError, IntegrityError, UsageError
 
-_FILES_TOGETHER: Final = 256
-_SIZE_TOGETHER: Final = 16 * 1024 * 1024
+_BATCH_FILES_MAX: Final = 256
+_BATCH_SIZE_MAX: Final = 16 * 1024 * 1024
 """The maximum bytes of files that are buffered in memory and stored as one batch. A larger file is streamed."""
 _PIECE_SIZE: Final = 1024 * 1024
 
@@ -49,12 +49,12 @@ async def save_published(connection: CommandContext, source: str, target: str) -
     source = await album.spelling(Selection.spellings(source))
     files = (one async for view in album.scan_folder(source) if (one := view.current) and one.kind is Kind.FILE)
     saved, errors = 0, list[CapsaError]()
-    async for versions in abatched(files, _FILES_TOGETHER):
+    async for versions in abatched(files, _BATCH_FILES_MAX):
         own, missing = await connection.contents(), dict[str, VersionEntry]()
         for version in versions:
             if stored_path := await _free_stored_path(own, target + version.key[len(source) :], version, missing):
                 missing[stored_path] = version
-        for some in batched(missing.items(), size_max=_SIZE_TOGETHER, size=lambda pair: pair[1].size):
+        for some in batched(missing.items(), size_max=_BATCH_SIZE_MAX, size=lambda pair: pair[1].size):
             errors = [*errors, *await _copy(connection, some, is_foreign=not album.is_own)][:1]
         saved += len(versions)
     if errors or not saved:
@@ -99,7 +99,7 @@ async def _copy(
             if (root.kind, root.size, root.digest) != (Kind.FILE, version.size, version.digest):
                 raise IntegrityError(f"{version.key} is not the file that its album lists.", "Tell that member.")
             async with AsyncStoredFile(reader, root, connection.room) as file:
-                if root.size <= _SIZE_TOGETHER:
+                if root.size <= _BATCH_SIZE_MAX:
                     small.append(NewFile(stored_path, data := await file.read(), modified))
                     thumbnails[blake3(data).digest()] = attached_to(version)
                     continue

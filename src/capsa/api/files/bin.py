@@ -19,7 +19,7 @@ from capsa.api.files.put_run import StoredDetails, result_of
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers
 from capsa.api.keystore.unlock import unlock_with
-from capsa.api.members.loss import foresee_emptying
+from capsa.api.members.loss import predict_bin_loss
 from capsa.api.results import FailedFile, Loss, RemovedFile, SkippedFile, TrashEntry, removal_result
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import Snapshot, find_backed_up
@@ -44,7 +44,7 @@ from capsa.core.snapshots.moments import EXAMPLES, parse_moment
 from capsa.core.text.times import moment
 from capsa.errors import CapsaError, NotFoundError, RefusedError, UnreachableError, UsageError
 
-_LOOK_SECONDS: Final = 30.0
+_PREDICTION_SECONDS: Final = 30.0
 _Found: TypeAlias = VersionEntry | FailedFile | SkippedFile
 """A removed version to restore, or the reason why a path has none."""
 
@@ -127,8 +127,8 @@ async def empty_bin(connection: CommandContext, *, preview: bool = False) -> Emp
         members = [one.name for one in shares if one.owner != connection.home.owner]
     with suppress(CapsaError, TimeoutError):  # this is how a full disk is freed: nothing must stand in its way
         keys = connection.opened or await unlock_with(None)(connection.home, connection.link)
-        async with asyncio.timeout(_LOOK_SECONDS):
-            loss = await foresee_emptying(replace(connection, opened=keys))
+        async with asyncio.timeout(_PREDICTION_SECONDS):
+            loss = await predict_bin_loss(replace(connection, opened=keys))
     if preview:
         return EmptiedBin(loss=loss, members=tuple(members))
     done = await connection.link.ask(EmptyBin(), BinEmptied)

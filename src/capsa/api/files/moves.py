@@ -45,10 +45,10 @@ async def copy_or_move(
 ) -> AsyncIterator[CopiedDetails]:
     """Copy or move a stored file or folder, and yield the result for each file.
 
-    See `find_ends` for how the two paths are interpreted.
+    See `resolve_source_and_target` for how the two paths are interpreted.
     """
     contents = await connection.contents()
-    found, path = await find_ends(contents, source, target)
+    found, path = await resolve_source_and_target(contents, source, target)
     chosen = None if version is None else pick(await contents.look_up(found), version)
     route = Route(found, path, move, new_version, merge or new_version, chosen, needs_holder, replaces, name_form)
     is_published = await check_route(connection, route)
@@ -62,7 +62,7 @@ async def copy_or_move(
         yield CopiedDetails(**asdict(file), source=moved.source, versions=moved.versions, away=moved.stored.away)
 
 
-async def find_ends(contents: CatalogView, source: str, target: str) -> tuple[str, str]:
+async def resolve_source_and_target(contents: CatalogView, source: str, target: str) -> tuple[str, str]:
     """Resolve the source and the destination of a copy or move to stored paths.
 
     A destination that ends in a slash, or is `.`, is the folder to copy into. Different Unicode spellings of a name

@@ -26,10 +26,10 @@ class AsyncStoredFile:
         check_is_file(root, "Open a file in it.")
         self._reader = reader
         self._root = root
-        self._room = room
-        self._place = 0
+        self._budget = room
+        self._position = 0
         self._end = root.size
-        self._here = b""
+        self._buffer = b""
         """The read buffer, with the file's bytes from the offset `_start`."""
         self._start = 0
         self._held = 0
@@ -58,81 +58,81 @@ class AsyncStoredFile:
 
     def tell(self) -> int:
         """Return the current read position."""
-        return self._place
+        return self._position
 
     def seek(self, offset: int, whence: int = io.SEEK_SET) -> int:
         """Set the read position, which may be beyond the end of the file, and return it."""
-        base = {io.SEEK_SET: 0, io.SEEK_CUR: self._place, io.SEEK_END: self.size}[whence]
+        base = {io.SEEK_SET: 0, io.SEEK_CUR: self._position, io.SEEK_END: self.size}[whence]
         if base + offset < 0:
             raise ValueError(f"negative seek position {base + offset}")
-        self._place = base + offset
-        return self._place
+        self._position = base + offset
+        return self._position
 
     async def pieces(self, wanted: range, size_max: int) -> AsyncGenerator[memoryview, None]:
         """Yield a range of the file's bytes in pieces, and close the file. Nothing beyond the range is fetched."""
         async with self:
-            self._place, self._end = wanted.start, wanted.stop
-            while self._place < wanted.stop:
-                yield await self.read_some(min(wanted.stop - self._place, size_max))
+            self._position, self._end = wanted.start, wanted.stop
+            while self._position < wanted.stop:
+                yield await self.read_some(min(wanted.stop - self._position, size_max))
 
     async def read(self, size: int = -1) -> bytes:
         """Read `size` bytes, or fewer at the end of the file. By default, read to the end."""
-        stop = self.size if size < 0 else min(self._place + size, self.size)
+        stop = self.size if size < 0 else min(self._position + size, self.size)
         pieces = []
-        while self._place < stop:
-            piece = (await self._piece())[: stop - self._place]
+        while self._position < stop:
+            piece = (await self._piece())[: stop - self._position]
             pieces.append(piece)
-            self._place += len(piece)
+            self._position += len(piece)
         return b"".join(pieces)
 
     async def read_some(self, size: int) -> memoryview:
         """Read up to `size` bytes, fetching more only if none are buffered. The result is empty only at the end."""
-        if self._place >= self.size:
+        if self._position >= self.size:
             return memoryview(b"")
         piece = (await self._piece())[:size]
-        self._place += len(piece)
+        self._position += len(piece)
         return piece
 
     async def _piece(self) -> memoryview:
         """Return the buffered bytes from the read position on, after filling the buffer if there are none."""
         if not self._root.entries:
-            return memoryview(self._root.inline)[self._place :]
+            return memoryview(self._root.inline)[self._position :]
         loop = asyncio.get_running_loop()
         self._busy = True
         try:
-            return await self._find()
+            return await self._fill_buffer()
         finally:
             self._busy, self._read_at = False, loop.time()
             if self._idle is None:
                 self._idle = loop.call_later(_IDLE_SECONDS, self._drop_idle, loop)
 
-    async def _find(self) -> memoryview:
-        offset = self._place - self._start
-        if not 0 <= offset < len(self._here):
-            goes_on = bool(self._here) and offset == len(self._here)
+    async def _fill_buffer(self) -> memoryview:
+        offset = self._position - self._start
+        if not 0 <= offset < len(self._buffer):
+            goes_on = bool(self._buffer) and offset == len(self._buffer)
             self._drop()
             if not goes_on:
-                await self._end_ahead()
+                await self._cancel_read_ahead()
             self._step = min(2 * self._step, _LARGEST_SIZE) if goes_on else _FIRST_SIZE
-            start, ahead, self._ahead = self._place, self._ahead, None
+            start, ahead, self._ahead = self._position, self._ahead, None
             if ahead is None:
-                self._held = self._room.take(self._step)
+                self._held = self._budget.take(self._step)
                 if not goes_on and self._held == _FIRST_SIZE:
                     start -= start % _FIRST_SIZE  # where a block begins
                 here = await self._fetch(start, self._held)
             else:
                 task, self._held = ahead
                 here = await task
-            self._here, self._start = here, start
+            self._buffer, self._start = here, start
             end = start + len(here)
             if goes_on and end < self._end:  # after a jump, the next read may be anywhere
-                taken = self._room.take(self._step)
+                taken = self._budget.take(self._step)
                 self._ahead = asyncio.create_task(self._fetch(end, taken)), taken
-        return memoryview(self._here)[self._place - self._start :]
+        return memoryview(self._buffer)[self._position - self._start :]
 
     async def _fetch(self, start: int, size: int) -> bytes:
         out = io.BytesIO()
-        async with self._room.fetches:
+        async with self._budget.fetches:
             await self._reader.read(self._root, out, start=start, stop=min(start + size, self._end))
         return out.getvalue()
 
@@ -146,23 +146,23 @@ class AsyncStoredFile:
         self._drop()
         if self._ahead is not None:
             (task, taken), self._ahead = self._ahead, None
-            self._room.give(taken)
+            self._budget.give(taken)
             _ignore(task)
 
     def _drop(self) -> None:
         """Free the read buffer, and return its bytes to the read-ahead budget."""
-        self._here = b""
-        self._room.give(self._held)
+        self._buffer = b""
+        self._budget.give(self._held)
         self._held = 0
 
-    async def _end_ahead(self) -> None:
+    async def _cancel_read_ahead(self) -> None:
         """Cancel the read-ahead task, and return its bytes to the budget."""
         if self._ahead is not None:
             (task, taken), self._ahead = self._ahead, None
             try:
                 await _end(task)
             finally:
-                self._room.give(taken)
+                self._budget.give(taken)
 
     async def close(self) -> None:
         """Cancel the read-ahead, and free the buffers. Further calls do nothing."""
@@ -170,7 +170,7 @@ class AsyncStoredFile:
             self._idle.cancel()
             self._idle = None
         self._drop()
-        await self._end_ahead()
+        await self._cancel_read_ahead()
 
     async def __aenter__(self) -> Self:
         return self

@@ -20,7 +20,7 @@ from capsa.api.files.moved_folders import track_folder
 from capsa.api.files.put_run import BeforeRemoval, PlannedFile, PutResult, PutRun, stored_or_raise
 from capsa.api.files.small_changes import write_small
 from capsa.api.files.sources import PutSources, is_folder, make_sources, stored_path_of
-from capsa.api.files.stream_bridge import arriving
+from capsa.api.files.stream_bridge import bridge_stream
 from capsa.api.home.connection import CommandContext
 from capsa.api.keywords import check_keywords
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile, StoredFile, narrow
@@ -155,7 +155,7 @@ def make_put_options(now: float, options: PutArguments, known: type = PutArgumen
     Raises `UsageError` for an invalid value, or for a name that the TypedDict `known` does not have.
     """
     check_keywords(options, known.__annotations__)
-    until, slack = _until(options.get("retain"), now)
+    until, slack = _retention_end(options.get("retain"), now)
     if options.get("needs_holder") and not options.get("wait", True):
         raise UsageError("A file that needs a holder must wait for it.", "Leave out needs_holder or wait.")
     copies = options.get("copies")
@@ -172,7 +172,7 @@ def make_put_options(now: float, options: PutArguments, known: type = PutArgumen
     )
 
 
-def _until(retain: str | timedelta | datetime | None, now: float) -> tuple[int, int]:
+def _retention_end(retain: str | timedelta | datetime | None, now: float) -> tuple[int, int]:
     if retain is None:
         return 0, 0
     if isinstance(retain, str):
@@ -195,7 +195,7 @@ async def put_file(
     if is_folder(path):
         raise UsageError(f"{path} is a folder.", "Use put_folder.")
     sources = PutSources([path], check_new_path(stored_path_of(path) if stored_path is None else stored_path))
-    return await _put_alone(connection, sources, put_options, progress)
+    return await _put_single(connection, sources, put_options, progress)
 
 
 async def write(
@@ -219,14 +219,14 @@ async def write(
                 return stored
             job = _job_of_bytes(stored_path, data, mtime_ns)
         elif isinstance(data, AsyncIterable):
-            arrived, workers = await stack.enter_async_context(arriving(data))
+            arrived, workers = await stack.enter_async_context(bridge_stream(data))
             connection, put_options = replace(connection, workers=workers), replace_options(put_options, upload=True)
             job = Job(stored_path, partial(StreamSource, arrived, mtime_ns=mtime_ns), repeatable=False)
         elif hasattr(data, "read"):
             job = Job(stored_path, partial(StreamSource, data, mtime_ns=mtime_ns), repeatable=False)
         else:
             raise UsageError(f"Only bytes can be stored, not {type(data).__name__}.", "Encode a text: text.encode().")
-        return await _put_alone(
+        return await _put_single(
             connection, PutSources(stored_path=stored_path, streams=[job]), put_options, progress, expected
         )
 
@@ -263,7 +263,7 @@ def _nanoseconds(modified: datetime | None) -> int | None:
     return (aware - _EPOCH) // timedelta(microseconds=1) * 1000
 
 
-async def _put_alone(
+async def _put_single(
     connection: CommandContext,
     sources: PutSources,
     put_options: PutOptions,

@@ -42,7 +42,7 @@ from capsa.errors import (
 )
 from capsa.runtime import Lane
 
-AGAIN_MAX: Final = 1000
+RETRIED_FILES_MAX: Final = 1000
 """The maximum number of files that a put retries because they changed while being read. Backups have no limit."""
 _LOCKED_PAUSE_S: Final = 2.0
 """The pause before locked files are tried again. A virus scanner releases a file within moments."""
@@ -123,15 +123,15 @@ class PutRun:
         self._options = put_options
         self._begin = begin
         self._before_removal = before_removal
-        self._aside: deque[PutResult] = deque()
+        self._queued_results: deque[PutResult] = deque()
         """Queued results for skipped, failed and removed files, to be yielded between those of the stored files."""
         self._begun: dict[str, tuple[float, Job]] = {}
         """The start time and the job of each file that has been opened but is not finished, by stored path."""
-        self._again: list[Job] = []
+        self._retries: list[Job] = []
         self._has_locked = False
         self._folders: set[str] = set()
         """The non-empty folders whose times and permissions are being stored."""
-        self._origins = _OriginNotes(sources.unstored)
+        self._origins = _OriginRecorder(sources.unstored)
 
     async def put(self, files: FileWriter, progress: Progress) -> AsyncIterator[PutResult]:
         """Store everything, and yield each file when it is durable and recorded; raises as `FileWriter.put`."""
@@ -152,26 +152,26 @@ class PutRun:
     async def _put_found(
         self, files: FileWriter, walked: Iterable[Found], progress: Progress
     ) -> AsyncIterator[PutResult]:
-        way, self._again = self._way(files), []
+        resolver, self._retries = self._clash_resolver(files), []
         async for found in self._put(files, self._jobs(walked), progress):
-            while self._aside:
-                yield self._aside.popleft()
-            error = await way.left_of(found.path, found.error, of_folder=found.path in self._folders)
+            while self._queued_results:
+                yield self._queued_results.popleft()
+            error = await resolver.resolve(found.path, found.error, of_folder=found.path in self._folders)
             # If a path clash was just resolved, the file is not reported yet, because it is stored again below.
             if found.error is None or error is not None:
                 stored = found if error is found.error else replace(found, error=error)
-                if self._is_reported(stored.path, stored.error) and not self._takes_again(stored):
+                if self._is_reported(stored.path, stored.error) and not self._queue_retry(stored):
                     yield self._result(stored)
-        while self._aside:
-            yield self._aside.popleft()
-        if again := way.paths:
+        while self._queued_results:
+            yield self._queued_results.popleft()
+        if again := resolver.paths:
             async for stored in self._put(files, self._jobs_of(again), progress):
-                if self._is_reported(stored.path, stored.error) and not self._takes_again(stored):
+                if self._is_reported(stored.path, stored.error) and not self._queue_retry(stored):
                     yield self._result(stored)
-        if self._again:
+        if self._retries:
             if self._has_locked:
                 await asyncio.sleep(_LOCKED_PAUSE_S)
-            jobs = (replace(job, size=None, fingerprint=None, open=partial(self._reopen, job)) for job in self._again)
+            jobs = (replace(job, size=None, fingerprint=None, open=partial(self._reopen, job)) for job in self._retries)
             async for stored in self._put(files, jobs, progress):
                 yield self._result(stored)
 
@@ -198,31 +198,31 @@ class PutRun:
 
     async def preview(self, files: FileWriter) -> AsyncIterator[PutResult]:
         """Report what `put` would do, without doing it."""
-        way = self._way(files, dry_run=True)
+        resolver = self._clash_resolver(files, dry_run=True)
         async for found in files.preview(self._jobs(self._changes()), self._options):
-            while self._aside:
-                yield self._aside.popleft()
-            error = await way.left_of(found.path, found.error, of_folder=found.path in self._folders)
+            while self._queued_results:
+                yield self._queued_results.popleft()
+            error = await resolver.resolve(found.path, found.error, of_folder=found.path in self._folders)
             self._begun.pop(found.path, None)
             self._note(found.path, error)
             if not self._is_reported(found.path, error):
                 continue
             if error is not None:
                 yield FailedFile(found.path, error)
-            else:  # it is new if other keys would make way for it
+            else:  # a file that would replace clashing entries counts as new
                 what = found.what if found.error is None and found.what else ChangeKind.NEW
                 yield PlannedFile(found.path, found.size, what, found.metadata_changed)
-        while self._aside:
-            yield self._aside.popleft()
+        while self._queued_results:
+            yield self._queued_results.popleft()
         if findings := self._sources.findings:
-            for folder in way.admitted_folders:
+            for folder in resolver.admitted_folders:
                 findings.note(folder, is_folder=True)
 
     def _result(self, stored: Stored) -> StoredDetails | FailedFile:
         begun = self._begun.pop(stored.path, None)
         return result_of(stored, 0.0 if begun is None else round(time.monotonic() - begun[0], 3))
 
-    def _way(self, files: FileWriter, *, dry_run: bool = False) -> WayMaker:
+    def _clash_resolver(self, files: FileWriter, *, dry_run: bool = False) -> ClashResolver:
         """Return the object that removes stored entries whose paths clash with new files.
 
         Only a file found by scanning a folder may cause a removal, since only that proves that the old entry is gone
@@ -231,20 +231,22 @@ class PutRun:
         may_replace = (
             self._sources.lies_in_folder if self._options.new_version and self._sources.replaces else lambda _: False
         )
-        return WayMaker(files.remover, may_replace, self._aside.append, dry_run=dry_run, before=self._before_removal)
+        return ClashResolver(
+            files.remover, may_replace, self._queued_results.append, dry_run=dry_run, before=self._before_removal
+        )
 
     def _jobs(self, walked: Iterable[Found]) -> Iterator[Job]:
         """Yield a job for each scanned entry to store, and queue the results of skipped and failed entries."""
         for found in walked:
             if isinstance(found, Skipped):
-                self._aside.append(SkippedFile(found.path, found.what))
+                self._queued_results.append(SkippedFile(found.path, found.what))
                 if self._sources.findings is not None:
                     self._sources.findings.note_skipped(found)
                 elif isinstance(found, Placeholder):
                     self._sources.placeholders.add(found)
             elif isinstance(found, Stored):
                 self._note(found.path, found.error)
-                self._aside.append(result_of(found))
+                self._queued_results.append(result_of(found))
             elif found.folder_metadata:
                 self._folders.add(found.path)
                 yield found
@@ -263,13 +265,13 @@ class PutRun:
         self._folders.discard(path)
         return error is not None and not isinstance(error, RefusedError)
 
-    def _takes_again(self, stored: Stored) -> bool:
+    def _queue_retry(self, stored: Stored) -> bool:
         """Queue a file for a retry if it changed while being read, and return whether it was queued."""
         changed = isinstance(stored.error, ChangedError) and stored.path in self._begun
-        are_too_many = len(self._again) >= AGAIN_MAX and not self._sources.takes_changing
+        are_too_many = len(self._retries) >= RETRIED_FILES_MAX and not self._sources.takes_changing
         if not changed or not self._begun[stored.path][1].repeatable or are_too_many:
             return False
-        self._again.append(self._begun[stored.path][1])
+        self._retries.append(self._begun[stored.path][1])
         self._has_locked |= isinstance(stored.error, FileLockedError)
         return True
 
@@ -289,7 +291,7 @@ class PutRun:
         return source
 
 
-class WayMaker:
+class ClashResolver:
     """Resolves path clashes: if a stored file is now a folder or the reverse, it moves the old entry to the bin."""
 
     def __init__(
@@ -332,7 +334,7 @@ class WayMaker:
     def _cleared(self) -> set[str]:
         return {place for place, error in self._tried.items() if error is None}
 
-    async def left_of(self, path: str, error: CapsaError | None, *, of_folder: bool = False) -> CapsaError | None:
+    async def resolve(self, path: str, error: CapsaError | None, *, of_folder: bool = False) -> CapsaError | None:
         """Try to resolve a file's path clash by removing the old entries, and return the remaining error, or None.
 
         If one of the entries is retained, none is removed. Nor is anything removed for a folder's metadata
@@ -383,7 +385,7 @@ class WayMaker:
         return None
 
 
-class _OriginNotes:
+class _OriginRecorder:
     """Records in the journal, in batches, which local path each stored file came from."""
 
     def __init__(self, unstored: set[tuple[int, int]]) -> None:

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 
 from capsa.advice import at_terminal
 from capsa.api.catalog.lookup import find_paths, refuse_caps
-from capsa.api.files.small_changes import remove_plainly
+from capsa.api.files.small_changes import remove_small
 from capsa.api.home.connection import CommandContext
 from capsa.api.results import FailedFile, RemovedFile, removal_result
 from capsa.api.snapshots.forget import ShownPaths, check_all_searched, find_showing, take_out
@@ -120,7 +120,7 @@ async def remove(
     removal = Removal([path], version=version, recursive=recursive)
     if version is None and not recursive:
         [stored] = await find_paths(connection, [spellings(path)])
-        if removed := await remove_plainly(connection, stored, expected):
+        if removed := await remove_small(connection, stored, expected):
             return [removed]
     if recursive:
         [prefix], now = await find_paths(connection, [Selection.spellings(path)]), connection.clock.now()

@@ -229,7 +229,9 @@ class RunSnapshot:
         self._lamport = contents.lamport
         self.away = [stored_path for stored_path in self.away if await contents.is_folder(stored_path)]
         self._findings.passed.update(self.away)
-        count = partial(count_changes, now=contents, folder=self.stored_path, shown=self._shown, verbose=verbose)
+        count = partial(
+            count_changes, now=contents, folder=self.stored_path, shown=self._included_versions, verbose=verbose
+        )
         with suppress(IntegrityError, NotFoundError, UnreachableError):  # else the list of the last one is not there
             if self.before and self.before.id == self._findings.snapshot and self._findings.changed_paths is not None:
                 tally = await count(self._listing(), paths=self._findings.changed_paths)
@@ -258,7 +260,9 @@ class RunSnapshot:
             else Difference(self._findings.snapshot, PathRanges(map(PathRange.only, stored_paths)))
         )
         async with snapshot_service(self._connection) as service:
-            made = await service.make(self.stored_path, run=self.record(owns=owns), shown=self._shown, since=since)
+            made = await service.make(
+                self.stored_path, run=self.record(owns=owns), shown=self._included_versions, since=since
+            )
         return await check_snapshot(self._connection, Snapshot.of(made))
 
     async def checkpoint(self) -> None:
@@ -317,12 +321,12 @@ class RunSnapshot:
             continues=self._continues,
         )
 
-    def _shown(self, view: PathView) -> Sequence[VersionEntry]:
+    def _included_versions(self, view: PathView) -> Sequence[VersionEntry]:
         """Return the versions of a path to include in the snapshot: those that this run read, even if newer ones
         exist.
         """
         self._last_change = max(self._last_change, view.lamport)
-        entries = [one for one in current_of(view) if self._shows(one)]
+        entries = [one for one in current_of(view) if self._includes(one)]
         for place, entry in enumerate(entries):
             versions = view.metadata if entry.is_folder_metadata else view.versions
             if len(versions) > 1:
@@ -332,7 +336,7 @@ class RunSnapshot:
         self._findings.check_shown(view.path, entries)
         return sorted(entries, key=lambda one: one.dot) if len(entries) > 1 else entries
 
-    def _shows(self, version: VersionEntry) -> bool:
+    def _includes(self, version: VersionEntry) -> bool:
         """Whether a version belongs in the snapshot, because this run found it or it is carried over.
 
         Unreadable files are carried over, and so are files that an unfinished restore has yet to write. So is a file

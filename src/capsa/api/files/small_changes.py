@@ -32,7 +32,7 @@ async def write_small(
     if len(data) > INLINE_SIZE_MAX or not options.wait:
         return None
     check_put_path(path)
-    if (seen := await _look(connection, path, expected)) is None:
+    if (seen := await _look_up_checked(connection, path, expected)) is None:
         return None
     before = seen.current
     if before and not (options.new_version and before.kind is Kind.FILE and before.digest != blake3(data).digest()):
@@ -56,9 +56,9 @@ async def write_small(
     )
 
 
-async def remove_plainly(connection: CommandContext, path: str, expected: Expected | None) -> RemovedFile | None:
+async def remove_small(connection: CommandContext, path: str, expected: Expected | None) -> RemovedFile | None:
     """Remove a file with few versions in a group commit; None if this fast path does not apply."""
-    seen = await _look(connection, path, expected)
+    seen = await _look_up_checked(connection, path, expected)
     if seen is None or not 0 < len(seen.versions) <= REMOVES_MAX:
         return None
 
@@ -75,7 +75,7 @@ async def remove_plainly(connection: CommandContext, path: str, expected: Expect
     return RemovedFile(path, len(seen.versions), sum(version.size for version in seen.versions))
 
 
-async def _look(connection: CommandContext, path: str, expected: Expected | None) -> PathView | None:
+async def _look_up_checked(connection: CommandContext, path: str, expected: Expected | None) -> PathView | None:
     """Return a path's versions; None if the catalog is incomplete or forked.
 
     Raises `SurpriseError` if the current version fails the condition `expected`.

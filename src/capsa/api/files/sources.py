@@ -151,7 +151,7 @@ def make_sources(
     finds. Raises `UsageError` for an invalid pattern, or if two sources would get the same stored path.
     """
     if stored_path is None:
-        _check_apart(paths)
+        _check_distinct_paths(paths)
     found = (folder_id(root) for root in homes if root is not None)
     borders = ScanLimits(
         frozenset(each for each in found if each is not None), virtual_devices(paths), own_devices(paths)
@@ -169,7 +169,7 @@ def _open_stream(open_: Callable[[], InputStream]) -> StreamSource:
     return StreamSource(stream, close=stream.close)
 
 
-def _check_apart(paths: Sequence[str]) -> None:
+def _check_distinct_paths(paths: Sequence[str]) -> None:
     """Raise `UsageError` if two different local files or folders would get the same stored path.
 
     The contents of `.` are stored at the top level, so they can clash too. Naming a source twice is allowed. Unreadable

@@ -17,12 +17,12 @@ AHEAD_MAX: Final = 4 * 1024 * 1024
 
 
 @asynccontextmanager
-async def arriving(pieces: AsyncIterable[bytes]) -> AsyncIterator[tuple[ArrivingBytes, ThreadWorkers]]:
+async def bridge_stream(pieces: AsyncIterable[bytes]) -> AsyncIterator[tuple[StreamBridge, ThreadWorkers]]:
     """Provide a blocking reader for an asynchronous stream, and separate worker threads in which to read it.
 
     Separate threads keep a slow sender from blocking other work. Errors from `pieces` are raised by the reader.
     """
-    stream, workers = ArrivingBytes(), ThreadWorkers()
+    stream, workers = StreamBridge(), ThreadWorkers()
     feeding = asyncio.create_task(_feed(stream, pieces))
     try:
         yield stream, workers
@@ -33,7 +33,7 @@ async def arriving(pieces: AsyncIterable[bytes]) -> AsyncIterator[tuple[Arriving
         workers.close()
 
 
-async def _feed(stream: ArrivingBytes, pieces: AsyncIterable[bytes]) -> None:
+async def _feed(stream: StreamBridge, pieces: AsyncIterable[bytes]) -> None:
     try:
         await stream.wanted.wait()  # what is refused for its name need not be sent
         async for piece in pieces:
@@ -44,7 +44,7 @@ async def _feed(stream: ArrivingBytes, pieces: AsyncIterable[bytes]) -> None:
         stream.end()
 
 
-class ArrivingBytes:
+class StreamBridge:
     """A stream that one thread reads, and the event loop fills."""
 
     def __init__(self) -> None:

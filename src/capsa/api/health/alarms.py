@@ -91,16 +91,16 @@ class Alarms:
             seen = with_unknown(before, seen)
         self._troubles, alarms = judge(before, seen, self._clock.now(), passed_s)
         for alarm in alarms:  # one after the other, so that there is never more than one command
-            if not await self._tell(alarm, health_status):
+            if not await self._send_alarm(alarm, health_status):
                 trouble = self._troubles.get(alarm.problem) or before[alarm.problem]
                 self._troubles[alarm.problem] = unheard(trouble, alarm, self._retry_s)
         if alarms or self._troubles != before:
             await self._workers.run(Lane.DISK, write_troubles, self._root, dict(self._troubles), self._file)
 
-    def _words(self, alarm: Alarm) -> Sequence[str]:
+    def _command_line(self, alarm: Alarm) -> Sequence[str]:
         return self._command
 
-    async def _tell(self, alarm: Alarm, health_status: HealthStatus | None) -> bool:
+    async def _send_alarm(self, alarm: Alarm, health_status: HealthStatus | None) -> bool:
         """Run the alert command with the details of an alarm, and return whether it succeeded."""
         facts = {
             "problem": alarm.problem.value,
@@ -118,7 +118,7 @@ class Alarms:
         inherited = {name: value for name, value in os.environ.items() if name != VARIABLE}
         environment = {**inherited, **{f"CAPSA_{name.upper()}": value for name, value in facts.items()}}
         try:
-            process = await start_group(*self._words(alarm), stdin=PIPE, stdout=DEVNULL, env=environment)
+            process = await start_group(*self._command_line(alarm), stdin=PIPE, stdout=DEVNULL, env=environment)
         except OSError as error:
             _log.warning("%s cannot be run: %s: %s", self._name, self._command[0], error.strerror)
             return False
@@ -148,7 +148,7 @@ class DesktopAlarms(Alarms):
     def _problems_of(self, health_status: HealthStatus) -> Mapping[Problem, str]:
         return health_status.web_problems
 
-    def _words(self, alarm: Alarm) -> Sequence[str]:
+    def _command_line(self, alarm: Alarm) -> Sequence[str]:
         return notification(self._command[0], alarm)
 
 
@@ -169,7 +169,7 @@ class RemoteAlarms(Alarms):
         if health_status is not None and is_all_well(health_status, self._troubles):
             await self._send(PING)
 
-    async def _tell(self, alarm: Alarm, health_status: HealthStatus | None) -> bool:
+    async def _send_alarm(self, alarm: Alarm, health_status: HealthStatus | None) -> bool:
         return await self._send(alert_of(alarm, DataDirectory.open(self._root).name))
 
     async def _send(self, alert: Alert) -> bool:

@@ -23,7 +23,7 @@ from capsa.api.home.adjustments import ask_pause
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import NodeStatus, ask_peers, ask_status
 from capsa.api.keystore.kit import were_words_shown
-from capsa.api.keystore.unlock import look_at_keys, only_unlocked, unlock_with
+from capsa.api.keystore.unlock import only_unlocked, read_keys_state, unlock_with
 from capsa.api.results import KeysState, moment_if
 from capsa.api.targets.listing import Target, ask_targets, describe_targets, overdue_days
 from capsa.client.catalog.cache import CatalogCache
@@ -163,7 +163,7 @@ async def _assess(connection: CommandContext, patience: float | None) -> Assessm
         summary = _guess_summary(connection, status, heads, findings)
     findings += check_lost_catalogs([one.computer for one in summary.lost_catalogs])
     with suppress(HomeError, LockedError):
-        keys = await look_at_keys(connection)
+        keys = await read_keys_state(connection)
     pause = await ask_pause(connection)
     # If the backups are spared, there is no other node either, so the owner has nothing that waits.
     reason = None if pause.spares_backups else pause.pause_reason
@@ -193,7 +193,7 @@ async def _assess(connection: CommandContext, patience: float | None) -> Assessm
         pause_reason=reason,
     )
     if status.blocks and judge_files(facts).safety is Safety.EMPTY:
-        facts = structs.replace(facts, guests=await _find_guests(connection))
+        facts = structs.replace(facts, guests=await _find_hosted_owners(connection))
     can_recover = await _can_recover(connection)
     health_status = judge(HealthFacts(facts, tuple(findings), connection.facts.refusal, can_recover), local_now)
     described = tuple(await describe_targets(connection, targets, summary)) if targets else ()
@@ -233,7 +233,7 @@ async def _count(connection: CommandContext, patience: float | None) -> tuple[Gr
                 with suppress(CapsaError):  # then the last list holds
                     await refresh_backups(connection, contents)
                 if summary and summary.is_count_due and (patience is None or _is_worth_counting(summary, connection)):
-                    _allow_for(summary.entries, limit, patience)
+                    _extend_timeout(summary.entries, limit, patience)
                     await look_for_changes(connection, contents, summary.marks.heads)
                     await count_files(link, contents, summary, connection.clock.now())
                     summary = await ask_summary(link)
@@ -265,7 +265,7 @@ async def _compare_unattended(connection: CommandContext, summary: GradeSummary)
         unlocked.catalog.clear()
 
 
-def _allow_for(entries: int, limit: asyncio.Timeout, patience: float | None) -> None:
+def _extend_timeout(entries: int, limit: asyncio.Timeout, patience: float | None) -> None:
     """Extend the time limit in proportion to a large catalog."""
     if patience is not None and entries > _QUICK_ENTRIES_MAX:
         limit.reschedule(loop_time() + patience * entries / _QUICK_ENTRIES_MAX)
@@ -285,7 +285,7 @@ async def _find_binned(connection: CommandContext) -> BinShare | None:
     return None
 
 
-async def _find_guests(connection: CommandContext) -> tuple[BalanceLine, ...]:
+async def _find_hosted_owners(connection: CommandContext) -> tuple[BalanceLine, ...]:
     """Return the other owners whose data this node holds."""
     with suppress(DiskError, UnknownKindError):
         return tuple(line for line in (await connection.link.ask(Balance(), BalanceReply)).owners if line.kept_for)

@@ -26,7 +26,7 @@ from capsa.core.schedule import next_run_by
 from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError
 
-_LOOK_SECONDS: Final = 0.2
+_DISK_TIMEOUT_SECONDS: Final = 0.2
 _GATEWAYS: Final = {"s3": "S3", "dav": "WebDAV"}
 _LOOK_THERE: Final = advise("Run `capsa status` there.", web="Open capsa on that computer.")
 _LOOK_THERE_OR_UNLOCK: Final = advise(
@@ -50,10 +50,10 @@ def check_backups(
         needed.append(now)
     if needed and keys is not None and keys.passphrase:
         from capsa.api.keystore.keychain import recall_keys  # here, since few homes need them
-        from capsa.api.keystore.unattended import has_own_way
+        from capsa.api.keystore.unattended import has_passphrase_source
 
         until = keys.until.timestamp() if keys.until else 0.0
-        if has_own_way(home) or (until <= max(now, *needed) and recall_keys(home)):
+        if has_passphrase_source(home) or (until <= max(now, *needed) and recall_keys(home)):
             until = math.inf
     if gateways and until <= now:
         remedy = advise(
@@ -65,7 +65,9 @@ def check_backups(
         )
     for job, history in known:
         # The command of `before` may mount the folder.
-        unreadable = "" if job.before or job.stdin_from else _look_at(job.folder, history.files, job.exclude_file)
+        unreadable = (
+            "" if job.before or job.stdin_from else _find_read_problem(job.folder, history.files, job.exclude_file)
+        )
         findings.append(check_backup(job, history, now, unreadable=unreadable, open_until=until, pause=pause))
     for one in watched_folders(home.root):
         if one.problem:
@@ -132,7 +134,7 @@ def _check_settings(home: DataDirectory) -> list[Finding]:
     return []
 
 
-def _look_at(folder: str, files: int, exclude_files: Iterable[str] = ()) -> str:
+def _find_read_problem(folder: str, files: int, exclude_files: Iterable[str] = ()) -> str:
     """Return why a backup could not read a folder now; "" if it could, or if the disk does not answer in time.
 
     A hung disk blocks one daemon thread. The next backup reports the hang.
@@ -151,5 +153,5 @@ def _look_at(folder: str, files: int, exclude_files: Iterable[str] = ()) -> str:
     if all(thread.name != name for thread in threading.enumerate()):
         thread = threading.Thread(target=look, name=name, daemon=True)
         thread.start()
-        thread.join(_LOOK_SECONDS)
+        thread.join(_DISK_TIMEOUT_SECONDS)
     return reasons[-1]

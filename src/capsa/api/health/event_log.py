@@ -19,18 +19,18 @@ LOOK_SECONDS: Final = 60.0
 """The interval between checks for events. The first check waits too, so that online peers can answer."""
 
 _log = logging.getLogger("capsa")
-_Look: TypeAlias = Callable[[], Awaitable[Observation | None]]
+_Observe: TypeAlias = Callable[[], Awaitable[Observation | None]]
 _Show: TypeAlias = Callable[[str], Awaitable[None]]
 
 
 @asynccontextmanager
-async def logged_life(look: _Look, show: _Show | None = None) -> AsyncIterator[Life]:
+async def log_lifecycle(look: _Observe, show: _Show | None = None) -> AsyncIterator[LifecycleLog]:
     """Log the start, events and stop of the node that runs inside this context.
 
     `look` is called once a minute to get the node's state. `show` receives the entries that are also desktop
     notifications, and must not raise.
     """
-    life = Life()
+    life = LifecycleLog()
     logging_events = asyncio.create_task(_log_events(look, show))
     try:
         yield life
@@ -48,7 +48,7 @@ async def logged_life(look: _Look, show: _Show | None = None) -> AsyncIterator[L
         life.end()
 
 
-class Life:
+class LifecycleLog:
     """Logs when a node starts, and why it stops. Nothing is logged for a node that fails to start."""
 
     def __init__(self) -> None:
@@ -83,7 +83,7 @@ class Life:
             _log_entry(Entry(f"The node stopped after {show_seconds(ran_s)}. {self.why}", {"seconds": round(ran_s)}))
 
 
-async def _log_events(look: _Look, show: _Show | None) -> None:
+async def _log_events(look: _Observe, show: _Show | None) -> None:
     """Poll the node's state once a minute, and log new events, until cancelled."""
     events = EventLog()
     while True:

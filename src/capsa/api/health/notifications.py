@@ -37,13 +37,13 @@ def notifier_of(root: Path, settings: HomeSettings) -> str | None:
 async def notify_if_wanted(root: Path, settings: HomeSettings) -> None:
     """Check the node's health and show problems on the desktop, if notifications are enabled."""
     if program := notifier_of(root, settings):
-        await look_in_process(root, program, LOOK_S)
+        await check_in_subprocess(root, program, LOOK_S)
 
 
 async def alert_if_wanted(root: Path, settings: HomeSettings) -> None:
     """Check the node's health and report to the ntfy topic or the healthcheck URL, if either is configured."""
     if (to := Destinations.of(settings)).urls:
-        await look_in_process(root, to, LOOK_S)
+        await check_in_subprocess(root, to, LOOK_S)
 
 
 async def show_event(root: Path, settings: HomeSettings, text: str) -> None:
@@ -62,7 +62,7 @@ async def show_event(root: Path, settings: HomeSettings, text: str) -> None:
         _log.warning("no notification on the desktop: %r", error)
 
 
-async def look_in_process(root: Path, to: str | Destinations, passed_s: float) -> None:
+async def check_in_subprocess(root: Path, to: str | Destinations, passed_s: float) -> None:
     """Run one health check in a child process, which sends the alerts that are due.
 
     The check reads the catalog, so a separate process keeps an idle node's memory small. `to` is the desktop

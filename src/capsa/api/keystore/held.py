@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.settings import SETTINGS_FILE
-from capsa.api.keystore.unlock import ask_how_long
+from capsa.api.keystore.unlock import ask_unlocked_seconds
 from capsa.client.batches import SharedAnswer
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.keys import OwnerKeys
@@ -25,7 +25,7 @@ _IDLE_SECONDS: Final = 5.0
 _FACTS_SECONDS: Final = 5.0
 
 
-class Opening(Struct, frozen=True):
+class UnlockedKeys(Struct, frozen=True):
     """The owner's unlocked keys, with the conditions for caching them."""
 
     keys: OwnerKeys
@@ -38,7 +38,9 @@ class Opening(Struct, frozen=True):
 class HeldKeys:
     """A cache of one client's unlocked keys, and of the catalog data that was decrypted with them."""
 
-    def __init__(self, connection: CommandContext, open_keys: Callable[[CommandContext], Awaitable[Opening]]) -> None:
+    def __init__(
+        self, connection: CommandContext, open_keys: Callable[[CommandContext], Awaitable[UnlockedKeys]]
+    ) -> None:
         self._locked = connection
         self._open_keys = open_keys
         self._keystore = os.fspath(connection.home.keystore_file)
@@ -74,7 +76,7 @@ class HeldKeys:
             await self.refresh()
         if (held := self._held) is not None:
             has_changed = any(_stamp_of(file) != stamp for file, stamp in self._stamps.items())
-            if has_changed or (self._lent and not await ask_how_long(held.link)):
+            if has_changed or (self._lent and not await ask_unlocked_seconds(held.link)):
                 self.drop()
         if (held := self._held) is None:
             stamps = {file: _stamp_of(file) for file in (self._keystore, self._settings)}

@@ -9,7 +9,7 @@ from capsa.api.home.folder import DataDirectory
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.keystore.unattended import (
     CREDENTIAL,
-    WAYS,
+    UNATTENDED_ADVICE,
     can_service_open,
     passphrase_file,
     renew_saved,
@@ -56,7 +56,7 @@ async def _warn_if_node_is_locked_out(home: DataDirectory) -> Advice:
         )
     if file:
         return advise("Scheduled backups will fail until you write the new passphrase into {file}.", file=file)
-    return Advice.of("Scheduled backups will not run while the keys are locked.") + WAYS
+    return Advice.of("Scheduled backups will not run while the keys are locked.") + UNATTENDED_ADVICE
 
 
 async def does_unlock(home: DataDirectory, passphrase: str) -> bool:

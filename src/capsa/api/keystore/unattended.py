@@ -19,7 +19,7 @@ from capsa.api.home.folder import SAVED_FILE, DataDirectory
 from capsa.api.home.places import absolute
 from capsa.api.home.settings import HomeSettings, settings_or_defaults, write_settings
 from capsa.api.keystore.keychain import recall_keys
-from capsa.api.keystore.unlock import VARIABLE, Unlocker, look_at_keys, only_unlocked, unlock_with
+from capsa.api.keystore.unlock import VARIABLE, Unlocker, only_unlocked, read_keys_state, unlock_with
 from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.key_file import PASSPHRASE_FILE_SIZE_MAX, SealedKeystore, passphrases_in_file
 from capsa.errors import CapsaError, LockedError, RefusedError, UsageError, from_os_error
@@ -31,8 +31,8 @@ from capsa.stores.ownership import write_file, write_unsynced
 
 CREDENTIAL: Final = "capsa-passphrase"
 """The name of the credential that systemd may give the node (systemd.exec(5), `LoadCredentialEncrypted=`)."""
-MEANING: Final = "Anyone who can read that file and the data directory can read and remove all your files."
-WAYS: Final = platform_wording(
+FILE_WARNING: Final = "Anyone who can read that file and the data directory can read and remove all your files."
+UNATTENDED_ADVICE: Final = platform_wording(
     advise(
         "Run `capsa unlock --unattended --passphrase-file FILE` or, on a desktop, `capsa unlock --keychain`; or give "
         "the node's service the systemd credential {credential}.",
@@ -106,7 +106,7 @@ def _credential() -> Path | None:
     return Path(folder, CREDENTIAL) if folder and os.path.exists(Path(folder, CREDENTIAL)) else None  # noqa: PTH110
 
 
-def note_given(root: Path) -> None:
+def record_passphrase_source(root: Path) -> None:
     """Record in the data directory whether this node process got a passphrase from its environment or systemd."""
     with suppress(OSError):
         if os.environ.get(VARIABLE) or _credential():
@@ -120,7 +120,7 @@ def was_node_given_passphrase(home: DataDirectory) -> bool:
     return os.path.exists(home.root / _GIVEN_FILE)  # noqa: PTH110
 
 
-def has_own_way(home: DataDirectory) -> bool:
+def has_passphrase_source(home: DataDirectory) -> bool:
     """Whether the node has a passphrase file, or was started with a passphrase. The passphrase is not verified."""
     file = passphrase_file(home)
     return was_node_given_passphrase(home) or (file is not None and os.path.exists(file))  # noqa: PTH110
@@ -145,16 +145,18 @@ async def can_open_unattended(connection: CommandContext, *, verify: bool = Fals
 
     With `verify`, a passphrase file counts only if it has the right passphrase. That check takes a tenth of a second.
     """
-    keys, home = await look_at_keys(connection), connection.home
+    keys, home = await read_keys_state(connection), connection.home
     is_open = keys.until is not None and keys.until.timestamp() > connection.clock.now() + _LONG_ENOUGH_S
-    is_trusted = was_node_given_passphrase(home) if verify else has_own_way(home)
+    is_trusted = was_node_given_passphrase(home) if verify else has_passphrase_source(home)
     return is_open or is_trusted or await can_service_open(home)
 
 
 async def check_unattended(connection: CommandContext) -> None:
     """Raise `LockedError`, with the ways to change that, if scheduled backups would soon find the keys locked."""
     if not await can_open_unattended(connection, verify=True):
-        raise NoWayError("The backup was not scheduled, because the node would find the keys locked.", WAYS)
+        raise NoWayError(
+            "The backup was not scheduled, because the node would find the keys locked.", UNATTENDED_ADVICE
+        )
 
 
 class NoWayError(LockedError):
@@ -201,7 +203,7 @@ async def save_passphrase(home: DataDirectory, passphrase: str) -> None:
         await choose_passphrase_file(home, home.root / SAVED_FILE)
     except CapsaError as error:  # for example, the file system lets other users read every file
         _delete_saved_if_unused(home)
-        raise RefusedError(f"The passphrase cannot be saved for backups. {error.message}", WAYS) from None
+        raise RefusedError(f"The passphrase cannot be saved for backups. {error.message}", UNATTENDED_ADVICE) from None
 
 
 async def renew_saved(home: DataDirectory, passphrase: str | None) -> None:

@@ -106,7 +106,7 @@ def unlock_with(passphrase: Passphrase) -> Unlocker:
     return Unlocker(passphrase)
 
 
-def are_lent(home: DataDirectory, passphrase: Passphrase) -> bool:
+def must_borrow_keys(home: DataDirectory, passphrase: Passphrase) -> bool:
     """Whether a program must borrow the unlocked keys from the node, because it lacks the required passphrase."""
     has_none = passphrase is only_unlocked or (passphrase is None and not os.environ.get(VARIABLE))
     return has_none and isinstance(home.keystore(), SealedKeystore)
@@ -140,11 +140,11 @@ async def unlock_home(
     return _kept_for(connection, (await connection.link.ask(KeepKeys(entropy, seconds), KeysKept)).seconds)
 
 
-async def look_at_keys(connection: CommandContext) -> KeysState:
+async def read_keys_state(connection: CommandContext) -> KeysState:
     """Return whether the keys have a passphrase, and until when they are unlocked."""
     if isinstance(connection.home.keystore(), OpenKeystore):
         return KeysState(passphrase=False, unlocked=True)
-    return _kept_for(connection, await ask_how_long(connection.link))
+    return _kept_for(connection, await ask_unlocked_seconds(connection.link))
 
 
 def _kept_for(connection: CommandContext, seconds: int) -> KeysState:
@@ -152,13 +152,13 @@ def _kept_for(connection: CommandContext, seconds: int) -> KeysState:
     return KeysState(passphrase=True, unlocked=seconds > 0, until=until)
 
 
-async def stop_keeping(link: ControlClient) -> None:
+async def lock_node_keys(link: ControlClient) -> None:
     """Have the local node discard the unlocked keys."""
     with suppress(UnknownKindError):  # a node of an earlier version keeps none
         await link.ask(DropKeys(), Done)
 
 
-async def ask_how_long(link: ControlClient) -> int:
+async def ask_unlocked_seconds(link: ControlClient) -> int:
     """Return for how many more seconds the local node keeps the keys unlocked; 0 if they are locked."""
     try:
         return (await link.ask(AreKeysKept(), KeysKept)).seconds

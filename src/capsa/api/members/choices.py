@@ -20,7 +20,7 @@ from capsa.core.members.statements import choose_copies, rename_device
 from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError, RefusedError
 
-_ENOUGH: Final = 3
+_SUGGESTED_MAX: Final = 3
 
 
 class CopyPolicy(Struct, frozen=True):
@@ -47,7 +47,7 @@ async def ask_copy_policy(connection: CommandContext) -> CopyPolicy:
     answering = {one.node for one in peers if one.state == "alive" and one.seen_seconds_ago >= 0}
     holders = {one.node for one in peers if one.capacity > 0 and one.node != home.node}
     reachable = len(holders & answering)
-    suggested = max(copies, min(reachable, _ENOUGH))
+    suggested = max(copies, min(reachable, _SUGGESTED_MAX))
     if suggested > copies and _is_anybody_recovering(connection, roster, answering):
         suggested = copies
     return CopyPolicy(copies, len(holders), suggested, reachable)
@@ -78,7 +78,7 @@ async def set_copies(connection: CommandContext, copies: int) -> CopyPolicy:
         choices = [sign(number, created=created) for created, number in enumerate(steps, first)]
         await publish(connection.link, choices[::-1])  # the one that counts goes first
     if (now := await ask_copy_policy(connection)).copies != copies:
-        raise _not_taken()
+        raise _rejection_error()
     return now
 
 
@@ -102,8 +102,8 @@ async def rename_computer(connection: CommandContext, name: str) -> None:
         renaming = rename_device(connection.keys.signing, home.network, home.node, name, created=created)
         await publish(connection.link, [renaming])
         if name != (await connection.roster()).device_name(home.node):
-            raise _not_taken()
+            raise _rejection_error()
 
 
-def _not_taken() -> RefusedError:
+def _rejection_error() -> RefusedError:
     return RefusedError("The network did not accept this change.", "Wait until you are a member, then try again.")

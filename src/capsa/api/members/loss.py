@@ -83,7 +83,7 @@ class LossCount:
         return replace(Loss((), 0, 0, 0, 0, 0), names=names, silent=silent, targets=targets, **self._counts)
 
 
-async def foresee(connection: CommandContext, nodes: Collection[NodeId]) -> Loss:
+async def predict_loss(connection: CommandContext, nodes: Collection[NodeId]) -> Loss:
     """Predict how losing some nodes would affect the files of all the owner's computers, and of other members."""
     link, home = connection.link, connection.home.node
     peers, contents = await ask_peers(link), await connection.contents()
@@ -161,7 +161,7 @@ async def _count_last_metadata(
     return count
 
 
-async def try_to_foresee(
+async def try_predict_loss(
     connection: CommandContext, nodes: Collection[NodeId], seconds: float | None = None
 ) -> Loss | None:
     """Predict the data loss if some nodes were gone; None if that fails or times out.
@@ -170,11 +170,11 @@ async def try_to_foresee(
     """
     with suppress(CapsaError, TimeoutError):
         async with asyncio.timeout(seconds):
-            return await foresee(connection, nodes)
+            return await predict_loss(connection, nodes)
     return None
 
 
-async def foresee_emptying(connection: CommandContext) -> Loss:
+async def predict_bin_loss(connection: CommandContext) -> Loss:
     """Predict which of the owner's removed versions would be unrecoverable if this computer's bin were emptied."""
     link, home = connection.link, connection.home.node
     count = LossCount()

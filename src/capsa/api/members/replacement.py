@@ -15,10 +15,10 @@ from capsa.advice import advise, at_terminal
 from capsa.api.home.connection import CommandContext
 from capsa.api.members.alert_urls import restore_alert_urls
 from capsa.api.members.inheritance import drop_large_local_copies
-from capsa.api.members.loss import try_to_foresee
+from capsa.api.members.loss import try_predict_loss
 from capsa.api.members.lost_catalogs import find_lost_catalogs
 from capsa.api.members.revoke import Revocation, revoke
-from capsa.api.members.roster import ID_SHOWN, MemberDevice, ask_members, is_called
+from capsa.api.members.roster import ID_SHOWN, MemberDevice, ask_members, matches_name_or_id
 from capsa.client.members import publish
 from capsa.core.control.catalog import HearAll, HeardAll
 from capsa.core.health.lost_catalogs import warn_of_lost_catalogs
@@ -97,7 +97,7 @@ async def replace_computer(connection: CommandContext, name: str) -> Replacement
     old, roster = NodeId(parse_id(lost.node)), await connection.roster()
     if lost.state == "alive":
         raise RefusedError(
-            f"{_called(old, roster)} still answers, so it was not replaced.",
+            f"{_label(old, roster)} still answers, so it was not replaced.",
             advise(
                 "If it was stolen, run `capsa revoke {old} --stolen`; otherwise switch it off. Then run "
                 "`capsa recover --replaces={old}`.",
@@ -130,7 +130,7 @@ async def replace_computer(connection: CommandContext, name: str) -> Replacement
     if revocation.changed:  # otherwise the recovery has warned already
         with suppress(CapsaError):
             notes += warn_of_lost_catalogs(await find_lost_catalogs(connection))
-    loss = await try_to_foresee(connection, {old}) if revocation.changed else None  # last, since it may take long
+    loss = await try_predict_loss(connection, {old}) if revocation.changed else None  # last, since it may take long
     return Replacement(lost.node, lost.name, replace(revocation, loss=loss), notes)
 
 
@@ -151,11 +151,11 @@ async def _newest_roster(connection: CommandContext) -> Roster:
 def _find(word: str, devices: Mapping[NodeId, MemberDevice], roster: Roster) -> NodeId:
     """Return the computer with a given name or id. If it was replaced under the same name, return the latest."""
     wanted = word.strip().casefold()
-    matching = [node for node, one in devices.items() if wanted and is_called(wanted, node, one.name)]
+    matching = [node for node, one in devices.items() if wanted and matches_name_or_id(wanted, node, one.name)]
     if len({roster.successor_of(node) for node in matching}) == 1:
         return max(matching, key=lambda node: len(roster.predecessors(node)))
     listed = ", ".join(
-        f"{_called(node, roster)}{f' last seen {show_day(seen.timestamp())}' if (seen := devices[node].seen) else ''}"
+        f"{_label(node, roster)}{f' last seen {show_day(seen.timestamp())}' if (seen := devices[node].seen) else ''}"
         for node in matching or devices
     )
     if matching:
@@ -179,7 +179,7 @@ def _to_replace(named: NodeId, here: NodeId, revoked: Container[NodeId], roster:
 def _replaced_by_another(old: NodeId, roster: Roster) -> RefusedError:
     last = roster.successor_of(old)
     return RefusedError(
-        f"{_called(old, roster)} is replaced by {_called(last, roster)} already.",
+        f"{_label(old, roster)} is replaced by {_label(last, roster)} already.",
         advise(
             "If that one is lost, too, run `capsa recover --replaces={last}`.",
             web="If that one is lost, too, replace that one.",
@@ -188,7 +188,7 @@ def _replaced_by_another(old: NodeId, roster: Roster) -> RefusedError:
     )
 
 
-def _called(node: NodeId, roster: Roster) -> str:
+def _label(node: NodeId, roster: Roster) -> str:
     return f"{roster.device_name(node) or 'The computer'} ({_short(node)})"
 
 

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from capsa.advice import Advice, advise, at_terminal
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import PeerLine, ask_peers
-from capsa.api.members.loss import rescue, try_to_foresee
+from capsa.api.members.loss import rescue, try_predict_loss
 from capsa.api.members.lost_catalogs import record_lost_catalogs
 from capsa.api.members.network import ask_balance
 from capsa.api.members.roster import ID_SHOWN, Member, MemberDevice, device_of, find_subjects, member_of
@@ -30,7 +30,7 @@ from capsa.core.members.statements import CHAIN_NAME
 from capsa.core.text.quantities import join
 from capsa.errors import CapsaError, RefusedError, UsageError
 
-_AFTERWARDS_SECONDS: Final = 10.0
+_PREDICTION_SECONDS: Final = 10.0
 """The time limit for finding out which files were lost with a stolen device, after revoking it."""
 
 
@@ -157,11 +157,11 @@ async def revoke(
         raise UsageError("Only a device can be stolen.", advise("Name one of yours: `capsa members` lists them."))
     if plan.nodes and not (now or stolen):
         if preview:
-            return replace(found, loss=await _look(connection, plan))
+            return replace(found, loss=await _predict_plan_loss(connection, plan))
         fetched, hindrance = await rescue(connection.link, plan.nodes, progress)
-        loss = await _look(connection, plan)
+        loss = await _predict_plan_loss(connection, plan)
         if lose is not None and (loss is None or loss.endangered > lose):
-            raise _too_much(loss, hindrance)
+            raise _loss_error(loss, hindrance)
         # That may have taken hours: what is signed must keep the members who joined meanwhile.
         shown = {one.node for one in found.devices}
         done = await revoke(connection, found.subject, with_invitees=with_invitees, shown=shown, now=True)
@@ -177,7 +177,9 @@ async def revoke(
         await record_lost_catalogs(connection)
     if not stolen:
         return replace(found, told=told)
-    return replace(found, told=told, secret=secret, loss=await _look(connection, plan, _AFTERWARDS_SECONDS))
+    return replace(
+        found, told=told, secret=secret, loss=await _predict_plan_loss(connection, plan, _PREDICTION_SECONDS)
+    )
 
 
 def _check_not_revoked(word: str, own: Sequence[MemberEntry], peers: Mapping[bytes, PeerLine]) -> None:
@@ -191,13 +193,15 @@ def _check_not_revoked(word: str, own: Sequence[MemberEntry], peers: Mapping[byt
         )
 
 
-async def _look(connection: CommandContext, plan: RevocationPlan, seconds: float | None = None) -> Loss | None:
+async def _predict_plan_loss(
+    connection: CommandContext, plan: RevocationPlan, seconds: float | None = None
+) -> Loss | None:
     """Predict how a planned revocation affects the files of the remaining members; None if that fails."""
-    loss = await try_to_foresee(connection, plan.nodes or {NodeId(plan.subject)}, seconds)
+    loss = await try_predict_loss(connection, plan.nodes or {NodeId(plan.subject)}, seconds)
     return loss and replace(loss, others=tuple(one for one in loss.others if parse_id(one.owner) not in plan.leaving))
 
 
-def _too_much(loss: Loss | None, hindrance: Advice) -> RefusedError:
+def _loss_error(loss: Loss | None, hindrance: Advice) -> RefusedError:
     what = (
         f"files of yours may be lost, such as {loss.names[0]!r}"
         if loss and loss.names

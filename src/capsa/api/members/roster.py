@@ -24,7 +24,7 @@ from capsa.core.members.roster import Roster
 from capsa.core.text.times import moment
 from capsa.errors import NotFoundError, UsageError
 
-_NEAR_MAX: Final = 3
+_SUGGESTIONS_MAX: Final = 3
 """The maximum number of similar names to suggest for an unknown name."""
 ID_SHOWN: Final = 12
 """The length of an abbreviated id, as `capsa peers` prints it and as commands accept it."""
@@ -98,17 +98,17 @@ def find_subjects(word: str, entries: Sequence[MemberEntry], peers: Mapping[byte
             return [subject]
     present, past = list[bytes](), list[bytes]()
     for entry in entries if wanted else ():
-        if is_called(wanted, entry.owner, entry.name):
+        if matches_name_or_id(wanted, entry.owner, entry.name):
             (past if entry.revoked else present).append(entry.owner)
         for device in entry.devices:
             name = device.name or (peers[device.node].name if device.node in peers else "")
-            if is_called(wanted, device.node, name):
+            if matches_name_or_id(wanted, device.node, name):
                 (past if device.revoked else present).append(device.node)
     if not present and not past:
         called = [name for each in entries for name in (each.name, *(device.name for device in each.devices))]
         names = {name.casefold(): name for name in called if name}
         near = [name for name in names if wanted and wanted in name.split()] or get_close_matches(wanted, names)
-        hint = " or ".join(f"'{names[name]}'" for name in near[:_NEAR_MAX])
+        hint = " or ".join(f"'{names[name]}'" for name in near[:_SUGGESTIONS_MAX])
         raise NotFoundError(
             f"No member or device is called {word!r}.",
             f"Did you mean {hint}?" if hint else at_terminal("`capsa members` lists them."),
@@ -116,7 +116,7 @@ def find_subjects(word: str, entries: Sequence[MemberEntry], peers: Mapping[byte
     return present or past
 
 
-def is_called(wanted: str, identifier: bytes, name: str) -> bool:
+def matches_name_or_id(wanted: str, identifier: bytes, name: str) -> bool:
     """Whether a word in lower case is this name, or the beginning of this id."""
     by_id = len(wanted) >= ID_SHOWN and format_id(identifier).startswith(wanted)
     return by_id or name.casefold() == wanted

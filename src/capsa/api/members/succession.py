@@ -23,7 +23,7 @@ from capsa.errors import NotFoundError, RefusedError, UsageError
 
 CONFIRM_SECONDS: Final = 10.0
 """How long a takeover of the leadership waits for the witnesses. Online nodes confirm immediately."""
-_LOOK_SECONDS: Final = 0.2
+_POLL_SECONDS: Final = 0.2
 
 
 class Witness(Struct, frozen=True):
@@ -66,7 +66,9 @@ async def name_successor(connection: CommandContext, name: str | None) -> Succes
     """
     roster, me = await read_roster(connection.link, connection.home.network), connection.home.owner
     if roster.leader != me:
-        raise RefusedError(f"Only the network's leader, {_called(roster, roster.leader)}, can name who may take over.")
+        raise RefusedError(
+            f"Only the network's leader, {_display_name(roster, roster.leader)}, can name who may take over."
+        )
     follower = None if name is None else _find_member(roster, name)
     if follower == me:
         raise UsageError("You lead the network already.", "Name another member.")
@@ -96,7 +98,7 @@ async def succeed(connection: CommandContext, *, seconds: float = CONFIRM_SECOND
     check_follower(roster, me)
     if roster.leader != me and not roster.succession.pending:
         await publish(connection.link, [_takeover(connection, roster)])
-    async for _ in attempts(seconds, _LOOK_SECONDS):
+    async for _ in attempts(seconds, _POLL_SECONDS):
         if (state := await ask_successors(connection)).leader == format_id(me):
             break
     return state
@@ -107,8 +109,8 @@ def check_follower(roster: Roster, me: OwnerId) -> None:
     follower = roster.succession.follower
     if me in (roster.leader, follower):
         return
-    leader = _called(roster, roster.leader)
-    named = "nobody" if follower is None else _called(roster, follower)
+    leader = _display_name(roster, roster.leader)
+    named = "nobody" if follower is None else _display_name(roster, follower)
     raise RefusedError(f"You cannot take over: {leader} leads the network, and has allowed {named} to take over.")
 
 
@@ -150,14 +152,14 @@ def _successors(roster: Roster) -> Successors:
         None if follower is None else format_id(follower),
         "" if follower is None else roster.name_of(follower),
         tuple(
-            Witness(format_id(one), _called(roster, OwnerId(one)), one in succession.confirmed, one in able)
+            Witness(format_id(one), _display_name(roster, OwnerId(one)), one in succession.confirmed, one in able)
             for one in witnesses
         ),
         witnesses_needed(naming.body, roster.leader) if naming is not None and witnesses else 0,
         bool(succession.pending),
-        tuple(sorted({_called(roster, roster.nodes[node]) for node in outdated})),
+        tuple(sorted({_display_name(roster, roster.nodes[node]) for node in outdated})),
     )
 
 
-def _called(roster: Roster, owner: OwnerId) -> str:
+def _display_name(roster: Roster, owner: OwnerId) -> str:
     return roster.name_of(owner) or format_id(owner)[:ID_SHOWN]

@@ -51,7 +51,7 @@ class SpanCache:
         self._tasks = tasks
         self._spans: OrderedDict[_Name, bytes] = OrderedDict()
         self._size = 0
-        self._coming: dict[_Name, tuple[_Run, range]] = {}
+        self._in_flight: dict[_Name, tuple[_Run, range]] = {}
         self._streams: set[OpenFile] = set()
         self._slots = asyncio.Semaphore(_RUNS_AT_ONCE)
 
@@ -71,9 +71,9 @@ class SpanCache:
             return file.root.inline[offset : offset + size]
         pieces = []
         for index in file.spans(offset, size):
-            if (name := (file.name, index)) not in self._spans and name not in self._coming:
+            if (name := (file.name, index)) not in self._spans and name not in self._in_flight:
                 self._fetch(file, range(index, index + 1))
-            self._follow(file, index)
+            self._read_ahead(file, index)
             start = offset - index * SPAN_SIZE
             pieces.append((await self._span(file, index))[max(start, 0) : start + size])
         return b"".join(pieces)
@@ -87,13 +87,13 @@ class SpanCache:
 
     def close(self) -> None:
         """End all fetches."""
-        for run, _ in self._coming.values():
+        for run, _ in self._in_flight.values():
             run.cancel()
 
     async def _span(self, file: OpenFile, index: int) -> bytes:
         name = file.name, index
         while (span := self._spans.get(name)) is None:
-            run, spans = self._coming.get(name) or self._fetch(file, range(index, index + 1))
+            run, spans = self._in_flight.get(name) or self._fetch(file, range(index, index + 1))
             await asyncio.wait([run])
             if run.cancelled():
                 continue
@@ -105,7 +105,7 @@ class SpanCache:
         self._spans.move_to_end(name)
         return span
 
-    def _follow(self, file: OpenFile, index: int) -> None:
+    def _read_ahead(self, file: OpenFile, index: int) -> None:
         """Record that a span is being read, and read ahead if the access is sequential."""
         step = index - file.index
         if step in (-1, 0):  # the kernel's own reads ahead overtake each other
@@ -117,7 +117,9 @@ class SpanCache:
         self._streams.add(file)
         file.window = max(1, min(2 * file.window, _AHEAD_MAX // len(self._streams)))
         ahead = file.spans((index + 1) * SPAN_SIZE, file.window * SPAN_SIZE)
-        missing = [one for one in ahead if (file.name, one) not in self._spans and (file.name, one) not in self._coming]
+        missing = [
+            one for one in ahead if (file.name, one) not in self._spans and (file.name, one) not in self._in_flight
+        ]
         length = min(_RUN_MAX, (file.window + 1) // 2)
         if missing and (len(missing) >= length or len(ahead) < file.window):
             first = missing[0]
@@ -129,15 +131,15 @@ class SpanCache:
     def _fetch(self, file: OpenFile, spans: range) -> tuple[_Run, range]:
         def end(run: _Run) -> None:
             for index in spans:
-                del self._coming[file.name, index]
+                del self._in_flight[file.name, index]
 
         coming = self._tasks.create_task(self._run(file, spans)), spans
-        self._coming |= {(file.name, index): coming for index in spans}
+        self._in_flight |= {(file.name, index): coming for index in spans}
         coming[0].add_done_callback(end)
         return coming
 
     async def _run(self, file: OpenFile, spans: range) -> list[bytes] | CapsaError:
-        cutter = _Cutter()
+        cutter = _SpanSplitter()
         try:
             async with self._slots:
                 await self._reader.read(file.root, cutter, start=spans.start * SPAN_SIZE, stop=spans.stop * SPAN_SIZE)
@@ -153,7 +155,7 @@ class SpanCache:
         return found
 
 
-class _Cutter:
+class _SpanSplitter:
     """A writable sink that splits its input into pieces of `SPAN_SIZE` bytes."""
 
     def __init__(self) -> None:

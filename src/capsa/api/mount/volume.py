@@ -20,10 +20,10 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.api.home.connection import CommandContext
-from capsa.api.mount.shelf import Shelf
+from capsa.api.mount.snapshot_folders import SnapshotFolders
 from capsa.api.mount.spans import OpenFile, SpanCache
 from capsa.api.mount.stats import Scope, Stat, Stats, inode_of, needs_root
-from capsa.api.mount.walk import Listing, Walk
+from capsa.api.mount.walk import Listing, ListingPrefetcher
 from capsa.api.mount.watchdog import Watchdog
 from capsa.api.view.tree import Item, Tree
 from capsa.client.catalog.current import CurrentContents
@@ -48,7 +48,7 @@ _KNOWN_MAX: Final = 55_000
 Together they hold a folder of 100,000 files, in 35 MB.
 """
 _UNLISTED_MAX: Final = 4000
-_DOUBT_SECONDS: Final = 10.0
+_RETRY_SECONDS: Final = 10.0
 """The delay before metadata that could not be fetched is requested again."""
 _ROOTS_MAX: Final = 128
 _ROOTS_SIZE_MAX: Final = 2 * 1024 * 1024
@@ -97,7 +97,7 @@ class Volume:
         self.spans = SpanCache(self._reader, tasks)
         self.watchdog = Watchdog(connection)
         self._scope = Scope(NOW.encode(), int(connection.clock.now()) * 10**9)
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
         self._names: dict[str, str] = {}
         self._fresh_until = self._time() + FRESH_SECONDS
         self._gap_mark = 0
@@ -109,13 +109,13 @@ class Volume:
         """The unreadable parts of the catalog, copied before reading snapshots adds others that hide no current
         file.
         """
-        self._shelf: Shelf | None = None
+        self._snapshot_folders: SnapshotFolders | None = None
         self._known: dict[str, Stat] = {}
         self._older: dict[str, Stat] = {}
         self._unlisted: dict[str, _Place] = {}
         """Subfolders that appeared in a listing, cached by path so that listing them needs no further lookup."""
-        self._walk = Walk(self._list)
-        self._doubted_at = inf
+        self._walk = ListingPrefetcher(self._list)
+        self._failed_at = inf
 
     def incompleteness(self) -> IncompleteError | None:
         """Return an error if files or snapshots may be missing because another computer's catalog is unreadable."""
@@ -137,7 +137,7 @@ class Volume:
             return found
         shown = self._contents
         if (place := await self._find(path)) is None:
-            entries = await self._made_up(path)
+            entries = await self._stat_virtual(path)
         elif needs_root(place.item):
             entries = await self._with_roots(path, place)
         else:
@@ -162,7 +162,7 @@ class Volume:
         if path == SEPARATOR:
             return Listing([(NOW, self._stats.of(self._scope, Item(""))), (SNAPSHOTS, self._own(f"/{SNAPSHOTS}"))])
         if path == f"/{SNAPSHOTS}":
-            return Listing([(last_part(one), found) for one, found in (await self._on_shelf()).items()])
+            return Listing([(last_part(one), found) for one, found in (await self._stat_snapshots()).items()])
         if (place := unlisted.pop(path, None) or await self._find(path)) is None:
             return None
         children = await place.tree.children(place.item.path, LISTED_MAX, start)
@@ -211,22 +211,22 @@ class Volume:
         top, _, rest = path[1:].partition(SEPARATOR)
         name, depends_on_catalog = rest.partition(SEPARATOR)[0], top in (NOW, SNAPSHOTS)
         if top == SNAPSHOTS and name:
-            (shelf := await self._snapshots()).check_readable(name)
-            depends_on_catalog = name == LATEST or name not in shelf.scopes
+            (folders := await self._snapshots()).check_readable(name)
+            depends_on_catalog = name == LATEST or name not in folders.scopes
         if depends_on_catalog and self._gaps:
             raise incomplete(self._gaps.values(), _INCOMPLETE)
 
     async def _refresh(self) -> None:
         if self._time() < self._fresh_until:
             return
-        async with self._turn:
+        async with self._lock:
             if self._time() >= self._fresh_until:
                 self._gap_mark = self._connection.link.gaps.mark
                 contents = await self._connection.contents()
                 is_same = contents.roots == self._contents.roots and self._pages is self._connection.catalog.pages
-                if not is_same or contents.gaps != self._gaps or self._time() >= self._doubted_at + _DOUBT_SECONDS:
+                if not is_same or contents.gaps != self._gaps or self._time() >= self._failed_at + _RETRY_SECONDS:
                     self._show(contents)
-                self._fresh_until = self._time() + (FRESH_SECONDS if contents.is_plain else _DOUBT_SECONDS)
+                self._fresh_until = self._time() + (FRESH_SECONDS if contents.is_plain else _RETRY_SECONDS)
 
     def _remember(self, shown: CurrentContents, entries: dict[str, Stat]) -> None:
         if shown is self._contents:
@@ -234,20 +234,20 @@ class Volume:
                 self._older, self._known = self._known, {}
             self._known |= entries
 
-    def _doubt(self) -> None:
-        self._doubted_at = min(self._doubted_at, self._time())
+    def _schedule_retry(self) -> None:
+        self._failed_at = min(self._failed_at, self._time())
 
-    async def _snapshots(self) -> Shelf:
-        if self._shelf is None:
-            async with self._turn:
-                if self._shelf is None:
+    async def _snapshots(self) -> SnapshotFolders:
+        if self._snapshot_folders is None:
+            async with self._lock:
+                if self._snapshot_folders is None:
                     link, contents = self._connection.link, self._contents
                     found = await read_snapshots(link, contents, with_unreadable=True)
-                    self._shelf = await Shelf.of(self._connection, found, self._names)
-                    self._names = self._shelf.names
-                    if self._shelf.unreadable or not contents.is_plain:
-                        self._doubt()
-        return self._shelf
+                    self._snapshot_folders = await SnapshotFolders.of(self._connection, found, self._names)
+                    self._names = self._snapshot_folders.names
+                    if self._snapshot_folders.unreadable or not contents.is_plain:
+                        self._schedule_retry()
+        return self._snapshot_folders
 
     async def _find(self, path: str) -> _Place | None:
         """Return what is stored at a path."""
@@ -255,29 +255,29 @@ class Volume:
         if top == NOW:
             scope, tree = self._scope, Tree(self._contents)
         elif top == SNAPSHOTS and rest:
-            shelf, (name, _, rest) = await self._snapshots(), rest.partition(SEPARATOR)
-            if name not in shelf.scopes:
+            folders, (name, _, rest) = await self._snapshots(), rest.partition(SEPARATOR)
+            if name not in folders.scopes:
                 return None
-            scope, tree = shelf.scopes[name], await shelf.open(name)
+            scope, tree = folders.scopes[name], await folders.open(name)
         else:
             return None
         item = await tree.find(await tree.stored_path_of(rest.encode(errors="surrogateescape")))
         return None if item is None else _Place(scope, tree, item)
 
-    async def _made_up(self, path: str) -> dict[str, Stat]:
+    async def _stat_virtual(self, path: str) -> dict[str, Stat]:
         """Return stat results by path for a virtual entry such as `/snapshots`, possibly with its siblings."""
         if path in (SEPARATOR, f"/{SNAPSHOTS}"):
             return {path: self._own(path)}
         if path in _NO_INDEX:
             return {path: self._own(path, S_IFREG | 0o400)}
-        return await self._on_shelf() if path.rpartition(SEPARATOR)[0] == f"/{SNAPSHOTS}" else {}
+        return await self._stat_snapshots() if path.rpartition(SEPARATOR)[0] == f"/{SNAPSHOTS}" else {}
 
-    async def _on_shelf(self) -> dict[str, Stat]:
-        shelf = await self._snapshots()
-        found = {f"/{SNAPSHOTS}/{name}": self._stats.of(scope, Item("")) for name, scope in shelf.scopes.items()}
-        for name, target in shelf.links.items():
+    async def _stat_snapshots(self) -> dict[str, Stat]:
+        folders = await self._snapshots()
+        found = {f"/{SNAPSHOTS}/{name}": self._stats.of(scope, Item("")) for name, scope in folders.scopes.items()}
+        for name, target in folders.links.items():
             path, access = f"/{SNAPSHOTS}/{name}", self._stats.plain(S_IFLNK | 0o777)
-            found[path] = Stat(inode_of(b"", path.encode()), access, len(target), shelf.scopes[target].mtime_ns)
+            found[path] = Stat(inode_of(b"", path.encode()), access, len(target), folders.scopes[target].mtime_ns)
         return found
 
     def _own(self, path: str, mode: int = S_IFDIR | 0o500) -> Stat:
@@ -306,5 +306,5 @@ class Volume:
                 roots = await self._roots.read(versions := [*wanted.values()])
                 roots |= await self._roots.search([one for one in versions if one.claim not in roots])
         if any(one.claim not in roots for one in wanted.values()):
-            self._doubt()
+            self._schedule_retry()
         return {name: self._stats.of(place.scope, named[name], roots.get(one.claim)) for name, one in wanted.items()}

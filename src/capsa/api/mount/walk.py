@@ -32,7 +32,7 @@ class Listing(Struct, frozen=True):
         return [f"{path}/{name}" for name, found in reversed(self.entries) if S_ISDIR(found.access.mode)]
 
 
-class Walk:
+class ListingPrefetcher:
     """Detects a depth-first traversal of a mount, and prefetches more listings the longer it continues."""
 
     def __init__(self, list_folder: Callable[[str], Awaitable[Listing | None]]) -> None:

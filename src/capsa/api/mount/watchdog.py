@@ -16,7 +16,7 @@ from capsa.runtime import loop_time
 
 STALL_SECONDS: Final = 8.0
 """How long a request may wait without any data arriving. This is longer than a restart of the local node."""
-_LOOK_SECONDS: Final = 1.0
+_POLL_SECONDS: Final = 1.0
 
 
 class Watchdog:
@@ -36,8 +36,8 @@ class Watchdog:
         try:
             async with asyncio.timeout(None) as deadline:
                 began = loop_time()
-                if began < self._gave_up_at + _LOOK_SECONDS:  # the kernel tries a read twice
-                    began += _LOOK_SECONDS - STALL_SECONDS
+                if began < self._gave_up_at + _POLL_SECONDS:  # the kernel tries a read twice
+                    began += _POLL_SECONDS - STALL_SECONDS
                 self._waiting[deadline] = began
                 self._some_wait.set()
                 try:
@@ -57,21 +57,21 @@ class Watchdog:
         """Check for progress once a second while requests are waiting, and time out stalled ones, until cancelled."""
         while True:
             await self._some_wait.wait()
-            await asyncio.sleep(_LOOK_SECONDS)
+            await asyncio.sleep(_POLL_SECONDS)
             if not self._waiting:
                 self._some_wait.clear()
-            elif min(self._waiting.values()) < loop_time() - _LOOK_SECONDS and await self._is_moving():
+            elif min(self._waiting.values()) < loop_time() - _POLL_SECONDS and await self._has_progress():
                 self._moved_at = loop_time()
             for deadline, began in self._waiting.items():
                 if loop_time() >= max(began, self._moved_at) + STALL_SECONDS and deadline.when() is None:
                     self._gave_up_at = loop_time()
                     deadline.reschedule(self._gave_up_at)
 
-    async def _is_moving(self) -> bool:
+    async def _has_progress(self) -> bool:
         """Whether any data has arrived since the last check, or a transfer from an online node is in progress."""
         link = self._connection.link
         try:
-            async with asyncio.timeout(_LOOK_SECONDS):
+            async with asyncio.timeout(_POLL_SECONDS):
                 lines, peers = await ask_transfers(link), await ask_peers(link)
         except (TimeoutError, CapsaError):
             self._has_node = False

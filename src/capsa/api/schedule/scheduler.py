@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from capsa.api.backup.jobs.status import KeptRecords, is_requested, read_records, take_request, write_records
 from capsa.api.home.folder import DataDirectory
 from capsa.api.home.running_node import link_to_node
-from capsa.api.keystore.unlock import ask_how_long
+from capsa.api.keystore.unlock import ask_unlocked_seconds
 from capsa.api.processes import end_process, read_result, start_python
 from capsa.api.runtime import SystemClock
 from capsa.api.schedule.changes import notice_changes
@@ -265,7 +265,7 @@ async def are_keys_open(root: Path) -> bool:
     """Whether the local node currently holds the owner's unlocked keys."""
     link = link_to_node(DataDirectory.open(root))
     try:
-        return await ask_how_long(link) > 0
+        return await ask_unlocked_seconds(link) > 0
     except CapsaError:
         return False
     finally:

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from capsa.api.backup.jobs.status import noted_settings, request_run, settings_record
 from capsa.api.home.folder import DataDirectory
 from capsa.api.home.settings import HomeSettings, read_settings
-from capsa.api.keystore.unattended import note_given
+from capsa.api.keystore.unattended import record_passphrase_source
 from capsa.core.backup.history import Run
 from capsa.core.backup.records import is_outdated
 from capsa.core.schedule import Pace
@@ -68,7 +68,7 @@ class Supervisor:
 
         While the file is invalid, the last valid settings apply.
         """
-        note_given(self._home.root)
+        record_passphrase_source(self._home.root)
         async with flat_task_group() as group:
             group.create_task(self._store_settings())
             while True:

@@ -15,7 +15,7 @@ from typing import TypeVar, Unpack
 from msgspec.structs import replace
 
 from capsa.api.async_client import AsyncClient
-from capsa.api.files.moves import find_ends
+from capsa.api.files.moves import resolve_source_and_target
 from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.files.put import NewFile, PutArguments, make_put_options
 from capsa.api.open_home import connection_of
@@ -184,7 +184,7 @@ class FileView:
     async def _ends(self, source: str, target: str, *, move: bool) -> tuple[str, str]:
         if self._program is not None:
             guard, look = self._program
-            source, target = await find_ends((sight := await look()).contents, source, target)
+            source, target = await resolve_source_and_target((sight := await look()).contents, source, target)
             guard.check_read(source)
             if move:
                 await guard.check_change(sight, source, Right.DELETE, as_folder=True)

@@ -9,9 +9,9 @@ from typing import Final, Self
 from capsa.api.async_client import AsyncClient
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.running_node import NODE_BESIDE
-from capsa.api.keystore.held import Opening
+from capsa.api.keystore.held import UnlockedKeys
 from capsa.api.keystore.unattended import open_unattended
-from capsa.api.keystore.unlock import are_lent, ask_how_long
+from capsa.api.keystore.unlock import ask_unlocked_seconds, must_borrow_keys
 from capsa.api.runtime import SystemClock
 from capsa.api.snapshots.point_in_time import When
 from capsa.api.view.access_keys import AccessKeys
@@ -84,8 +84,8 @@ class GatewayClient(AsyncClient):
             sight = connection.catalog.companion = Sight(connection, contents)
         return sight
 
-    async def _open_keys(self, connection: CommandContext) -> Opening:
+    async def _open_keys(self, connection: CommandContext) -> UnlockedKeys:
         keys = await open_unattended(connection)
-        if not are_lent(connection.home, None):
-            return Opening(keys)
-        return Opening(keys, bool(await ask_how_long(connection.link)), _UNATTENDED_SECONDS)
+        if not must_borrow_keys(connection.home, None):
+            return UnlockedKeys(keys)
+        return UnlockedKeys(keys, bool(await ask_unlocked_seconds(connection.link)), _UNATTENDED_SECONDS)

@@ -15,7 +15,7 @@ from types import TracebackType
 from typing import Final, Self
 
 from capsa.api.home.settings import HomeSettings, write_settings
-from capsa.api.node_runner import LOCK_SECONDS, Beside, Ready, completed, run_home
+from capsa.api.node_runner import LOCK_SECONDS, BackgroundTask, Ready, merge_settings, run_home
 from capsa.core.ids import format_id
 from capsa.core.store.owner_limits import limit_in_bytes
 from capsa.core.text.quantities import show_size
@@ -81,7 +81,7 @@ def keep_running(
     screen: Screen,
     serve: Callable[[Path, HomeSettings], HttpServer | None],
     *,
-    beside: Sequence[Beside] = (),
+    beside: Sequence[BackgroundTask] = (),
     again: Sequence[str],
 ) -> None:
     """Run the node and its HTTP, S3 and WebDAV servers in the foreground, until the node is stopped.
@@ -89,7 +89,7 @@ def keep_running(
     `given` overrides the saved settings. `serve` creates the HTTP server. `beside` lists further tasks to run with the
     node. `again` has the Python interpreter's arguments for restarting the process.
     """
-    remembered = completed(given, root)
+    remembered = merge_settings(given, root)
     if remembered.store:
         share_one_heap()  # with a heap for each thread, a bucket's buffers take 90 MB more
     start_logging(remembered)
@@ -123,7 +123,7 @@ async def run_node(
     waiting: Callable[[HomeInUseError], None] = lambda _: None,
     *,
     deadline: EndDeadline | None = None,
-    beside: Sequence[Beside] = (),
+    beside: Sequence[BackgroundTask] = (),
     until_exit: bool = False,
 ) -> bool:
     """Run the node until SIGTERM, SIGINT, SIGHUP or a stop request, and return whether a restart was requested.

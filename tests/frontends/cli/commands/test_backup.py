@@ -12,7 +12,7 @@ import pytest
 
 import capsa
 from capsa.api.home.settings import read_settings
-from capsa.api.keystore.unattended import note_given
+from capsa.api.keystore.unattended import record_passphrase_source
 from capsa.api.runtime import SystemClock
 from capsa.client.scan import mounts
 from capsa.errors import RefusedError, UsageError
@@ -308,7 +308,7 @@ def test_keys_with_a_passphrase_need_a_lasting_way_before_anything_is_scheduled(
     assert night(ann).locked
     assert night(ann, CREDENTIALS_DIRECTORY=str(tmp_path)).problem == ""
     monkeypatch.setenv("CREDENTIALS_DIRECTORY", str(tmp_path))
-    note_given(ann.home)
+    record_passphrase_source(ann.home)
     ann.backup("--every", "1h", *given)
 
 

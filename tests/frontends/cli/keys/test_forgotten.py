@@ -123,7 +123,7 @@ def test_the_owners_file_is_reported_and_counts_again_once_it_is_corrected(ann):
 
 def test_a_node_with_the_old_passphrase_in_its_environment_is_reported(ann, monkeypatch):
     monkeypatch.setenv("CAPSA_PASSPHRASE", OLD)
-    unattended.note_given(ann.home.root)
+    unattended.record_passphrase_source(ann.home.root)
     assert "Change it in CAPSA_PASSPHRASE" in ann.reset().stderr
 
 

@@ -11,7 +11,7 @@ from capsa import Client
 from capsa.api.backup.jobs.editing import read_schedules
 from capsa.api.home.connection import connect_home
 from capsa.api.keystore import keychain
-from capsa.api.keystore.unattended import SAVED_FILE, note_given, open_unattended
+from capsa.api.keystore.unattended import SAVED_FILE, open_unattended, record_passphrase_source
 from capsa.frontends.cli import main
 from capsa.frontends.cli.keys import unattended
 from capsa.frontends.cli.schedule import dialogue
@@ -131,7 +131,7 @@ def test_the_keychain_needs_no_node_and_outlasts_a_new_passphrase(ann):
 @pytest.mark.parametrize("agrees", [False, True])
 def test_a_service_does_not_count_on_the_environment_of_an_earlier_node(ann, monkeypatch, agrees):
     monkeypatch.setenv("CAPSA_PASSPHRASE", SECRET)
-    note_given(ann.root)
+    record_passphrase_source(ann.root)
     assert ann.answer({SERVICE: True, FILE: agrees})[0] == 0
     assert bool(installed_service(ann.root)) is agrees
 

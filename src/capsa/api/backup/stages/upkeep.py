@@ -12,7 +12,7 @@ from capsa.api.backup.request import BackupSummary
 from capsa.api.copies.compaction import compact_if_due
 from capsa.api.copies.reconciliation import reconcile_if_due, release_claims
 from capsa.api.home.connection import CommandContext
-from capsa.api.keystore.unlock import look_at_keys
+from capsa.api.keystore.unlock import read_keys_state
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.forget import UNREPLACED, SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.late import find_late_backups
@@ -72,7 +72,7 @@ async def count_small_catalog(connection: CommandContext) -> None:
     With locked keys, the health status cannot tell such a catalog from one that holds only schedules and targets.
     """
     with suppress(CapsaError):
-        if (await look_at_keys(connection)).passphrase:
+        if (await read_keys_state(connection)).passphrase:
             summary = await cached_summary(connection.link)
             if summary.entries <= SETTINGS_ENTRIES_MAX and summary.current is None:
                 await count_needed(connection)

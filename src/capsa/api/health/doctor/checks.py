@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from capsa.api.health.doctor import home_checks
-from capsa.api.health.doctor.network_checks import Examination, check_network, look_at_process
+from capsa.api.health.doctor.network_checks import Examination, check_network, inspect_process
 from capsa.api.home.folder import FORMAT, DataDirectory, check_access, check_working_folders
 from capsa.api.home.node_factory import default_listen
 from capsa.api.home.settings import settings_or_defaults
@@ -60,7 +60,7 @@ async def examine(root: Path, explain: Callable[[BaseException], CapsaError]) ->
         disk = home_checks.look_at_disk(root)
         found.add(check_disk(disk))
     with found.checking("node"):
-        process = await look_at_process(DataDirectory.open(root))
+        process = await inspect_process(DataDirectory.open(root))
         found.add(check_process(process))
     if not process.held:
         settings = settings_or_defaults(root)
@@ -78,7 +78,7 @@ async def examine(root: Path, explain: Callable[[BaseException], CapsaError]) ->
     found.check(_CLOCK, lambda: check_clock(time.time(), newest_file=home_checks.newest_file(root)))
     if process.held and not process.answers:
         return Examination(found.all)
-    if found.hopeless:
+    if found.has_fatal_error:
         found.add(
             Finding(
                 "network",
@@ -126,7 +126,7 @@ class _Findings:
             self.add(Finding(name, Level.ERROR, explained.message, explained.advice))
 
     @property
-    def hopeless(self) -> bool:
+    def has_fatal_error(self) -> bool:
         """Whether the data directory is so broken that no node should be started in it."""
         broken = {"files", "permissions", "identity", "state.db", "disk"}
         return any(each.level is Level.ERROR and each.name in broken for each in self.all)

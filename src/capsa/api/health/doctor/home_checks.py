@@ -126,11 +126,11 @@ def check_databases(root: Path) -> Iterator[Finding]:
     for name, precious in ((_STATE, True), (_INDEX, False), *((name, False) for name in _OF_BUCKET)):
         if (root / name).exists():
             yield judge.check_database(
-                name, problem=_problem(root / name, STATE_VERSION if precious else None), precious=precious
+                name, problem=_database_problem(root / name, STATE_VERSION if precious else None), precious=precious
             )
 
 
-def _problem(path: Path, version_max: int | None) -> str:
+def _database_problem(path: Path, version_max: int | None) -> str:
     """Return what is wrong with a database; empty if it is sound, or too large to tell."""
     give_up = time.monotonic() + DATABASE_SECONDS
     try:

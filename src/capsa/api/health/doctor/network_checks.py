@@ -58,19 +58,19 @@ class Examination(Struct, frozen=True):
     """Whether this computer is known to be used without a network."""
 
 
-async def look_at_process(home: DataDirectory) -> Process:
+async def inspect_process(home: DataDirectory) -> Process:
     """Find out whether a process has locked the data directory, and whether it answers as a node."""
     with closing(link_to_node(home)) as link:
         try:
             async with asyncio.timeout(ANSWER_SECONDS):
                 facts = await link.ask(c.Greet(), c.Greeted)
         except (CapsaError, TimeoutError):
-            holder = _holder(home)
+            holder = _describe_lock_holder(home)
             return Process(held=holder is not None, answers=False, holder=holder or "")
     return Process(held=True, answers=True, serving=facts.serving)
 
 
-def _holder(home: DataDirectory) -> str | None:
+def _describe_lock_holder(home: DataDirectory) -> str | None:
     """Describe the process that has locked the data directory; None if it is not locked."""
     try:
         with home.locked():
@@ -92,7 +92,7 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> Examination:
         findings = [machine.check_clock(time.time(), newest_file=newest_file(root), ahead=facts.clocks_ahead)]
         async with asyncio.TaskGroup() as group:  # each of them may wait for silent addresses
             routes = group.create_task(_routes(link))
-            answers = group.create_task(_answers(link, others))
+            answers = group.create_task(_probe_offline_peers(link, others))
             own = group.create_task(_own_addresses(connection, facts, status.reachable))
         findings += machine.check_versioning(versioned=facts.versioned)
         if connection.facts.serving:
@@ -112,7 +112,7 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> Examination:
             findings += judge.check_peers(known, copies=facts.copies, owners=facts.owners, targets=targets)
             findings += judge.check_answers(answers.result())
             findings += check_routes(routes.result())
-        findings += judge.check_secret([_called(node) for node in await _without_secret(link)])
+        findings += judge.check_secret([_display_name(node) for node in await _without_secret(link)])
         findings += await _successions(connection)
         patience.reschedule(None)  # a million files take their time
         health_status = (await assess(connection, None)).health_status
@@ -149,10 +149,10 @@ async def _own_addresses(connection: CommandContext, facts: q.Examined, reachabl
     return judge.check_own_addresses(answers, listening=bool(facts.listening), reachable=reachable)
 
 
-async def _answers(link: ControlClient, others: Sequence[q.PeerLine]) -> list[judge.Answer]:
+async def _probe_offline_peers(link: ControlClient, others: Sequence[q.PeerLine]) -> list[judge.Answer]:
     """Probe the addresses of offline peers, to see whether another program answers there."""
     silent = [line for line in others if line.state != "alive" and line.addresses][:_PEERS_PROBED_MAX]
-    return await _probe(link, [(_called(line), line.addresses[0], line.node) for line in silent])
+    return await _probe(link, [(_display_name(line), line.addresses[0], line.node) for line in silent])
 
 
 async def _routes(link: ControlClient) -> Sequence[q.ProbedNode]:
@@ -175,8 +175,10 @@ async def _probe(link: ControlClient, probes: Sequence[tuple[str, str, bytes]]) 
 
 def _peer(line: q.PeerLine) -> judge.Peer:
     away = show_return_day(line.away_until) if line.away_until else ""
-    return judge.Peer(_called(line), line.state, heard=line.seen_seconds_ago >= 0, away=away, resting=is_resting(line))
+    return judge.Peer(
+        _display_name(line), line.state, heard=line.seen_seconds_ago >= 0, away=away, resting=is_resting(line)
+    )
 
 
-def _called(line: q.PeerLine | NamedNode) -> str:
+def _display_name(line: q.PeerLine | NamedNode) -> str:
     return line.name or format_id(line.node)[:12]

@@ -18,7 +18,7 @@ class Greeter(asyncio.Protocol):
         transport.close()
 
 
-class Hearer(asyncio.Protocol):
+class Receiver(asyncio.Protocol):
     """A test protocol that collects all received bytes, and sets the future `heard` when the connection closes."""
 
     def __init__(self) -> None:
@@ -42,18 +42,18 @@ async def check_the_channel_has_one_listener_at_a_time(place: Path) -> None:
         stop = await listen_control(path, Greeter)
         with raises(OSError):
             await listen_control(path, Greeter)
-        hearers = [Hearer() for _ in range(4)]
+        hearers = [Receiver() for _ in range(4)]
         await asyncio.gather(*(dial_control(path, hearer) for hearer in hearers))
         assert [await hearer.heard for hearer in hearers] == [b"hello"] * 4
         await stop()
         await stop()
         with raises(FileNotFoundError):
-            await dial_control(path, Hearer())
+            await dial_control(path, Receiver())
 
 
 async def check_the_channel_is_found_by_another_spelling_of_its_folder(place: Path) -> None:
     (place / "inner").mkdir()
-    client, served = Hearer(), Hearer()
+    client, served = Receiver(), Receiver()
     stop = await listen_control(place / "control.sock", lambda: served)
     await dial_control(place / "inner" / ".." / "control.sock", client)
     widen(client.transport)

@@ -22,7 +22,7 @@ from typing import Final
 from msgspec.structs import asdict
 
 from capsa.api.copies.departure import Departure, is_last_device, leave, undo_leaving
-from capsa.api.members.loss import try_to_foresee
+from capsa.api.members.loss import try_predict_loss
 from capsa.api.targets.listing import find_recovery_targets
 from capsa.core.health.targets import name_with_times
 from capsa.core.text.quantities import count_of, show_size
@@ -76,7 +76,7 @@ async def main(options: Namespace, screen: Screen) -> None:
                 where = safe_line(name_with_times(targets, moment(context.clock.now()).astimezone()))
                 sentences = [f"No other computer is in this network. Your backups stay on {where}."]
             if options.now and somebody_is_there():
-                sentences += warnings_of(await try_to_foresee(context, {context.home.node}))
+                sentences += warnings_of(await try_predict_loss(context, {context.home.node}))
             await confirm(
                 paragraphs([*sentences, "Leave the network?"]),
                 context.workers,

@@ -13,7 +13,7 @@ from typing import Final
 
 from capsa.api.keystore.keychain import forget_keys
 from capsa.api.keystore.unattended import choose_passphrase_file
-from capsa.api.keystore.unlock import stop_keeping
+from capsa.api.keystore.unlock import lock_node_keys
 from capsa.core.keystore.key_file import OpenKeystore
 from capsa.frontends.cli.keys.passphrases import NO_PASSPHRASE
 from capsa.frontends.cli.output import Screen
@@ -33,7 +33,7 @@ def add_options(parser: ArgumentParser) -> None:
 async def main(options: Namespace, screen: Screen) -> None:
     """Make the running node forget the unlocked keys, and optionally turn off unattended unlocking."""
     async with at_home(options) as context:
-        await stop_keeping(context.link)
+        await lock_node_keys(context.link)
         if options.keychain:
             await asyncio.to_thread(forget_keys, context.home)
         if options.unattended:

@@ -29,7 +29,7 @@ from capsa.api.files.put import PutOptions, put_sources
 from capsa.api.files.sources import InputStream, PutSources, is_folder, make_sources
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.places import entered, find_place, note_place
-from capsa.api.keystore.unlock import are_lent, ask_how_long, unlock_with
+from capsa.api.keystore.unlock import ask_unlocked_seconds, must_borrow_keys, unlock_with
 from capsa.api.pipes import CommandOutput, Stdin
 from capsa.api.results import FailedFile, StoredFile
 from capsa.api.runtime import SystemClock
@@ -327,7 +327,10 @@ async def _watch(options: Namespace, sources: PutSources, how: PutOptions, scree
     with suppress(asyncio.CancelledError):
         async with at_home(options, keys=True, members=True) as connection:
             # Keys that are unlocked in the node are requested again for each run, so that 'capsa lock' takes effect.
-            lent = are_lent(connection.home, options.passphrase_file) and await ask_how_long(connection.link) > 0
+            lent = (
+                must_borrow_keys(connection.home, options.passphrase_file)
+                and await ask_unlocked_seconds(connection.link) > 0
+            )
             screen.note(f"Storing what changes in {', '.join(map(one_line, sources.paths))}, until Ctrl-C.")
             with announce_watch(connection.home.root, sources.paths) as note:
                 await follow(rules, connection.home.root, put, fail, slow)

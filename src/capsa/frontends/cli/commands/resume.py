@@ -42,7 +42,7 @@ from capsa.api.backup.jobs.resume import (
     resume_backup,
 )
 from capsa.api.home.connection import CommandContext
-from capsa.api.keystore.unattended import WAYS, can_open_unattended
+from capsa.api.keystore.unattended import UNATTENDED_ADVICE, can_open_unattended
 from capsa.api.results import Backup, Backups, Restoration, Resumption
 from capsa.api.targets.listing import warn_of_bad_sectors
 from capsa.core.backup.records import advise_restore, describe_pinned
@@ -76,7 +76,7 @@ EXAMPLES: Final = (
     ),
     ("capsa resume music --dismiss", "do not resume this backup; its files stay stored"),
 )
-_LOCKED: Final = f"Scheduled backups will not run, since the node would find the keys locked. {WAYS}"
+_LOCKED: Final = f"Scheduled backups will not run, since the node would find the keys locked. {UNATTENDED_ADVICE}"
 
 
 def add_options(parser: ArgumentParser) -> None:

@@ -20,7 +20,7 @@ from typing import Final
 
 from capsa.api.home.folder import DataDirectory
 from capsa.api.home.running_node import stop_node
-from capsa.api.node_runner import completed
+from capsa.api.node_runner import merge_settings
 from capsa.core.text.times import rfc3339, show_moment
 from capsa.errors import RefusedError, UsageError
 from capsa.frontends.cli.commands import up
@@ -97,7 +97,7 @@ async def _install(root: Path, options: Namespace, screen: Screen) -> None:
     given = parse(["up", *options.options])
     if given.home is not None:
         raise UsageError("--home must come before '--'.", "See 'capsa service --help'.")
-    settings = completed(up.settings_of(given), root)
+    settings = merge_settings(up.settings_of(given), root)
     if settings.store and not settings.store_credentials and not options.print:
         raise UsageError(
             "A service does not see the bucket's credentials in this shell.",

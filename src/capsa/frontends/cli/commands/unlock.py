@@ -13,7 +13,7 @@ from typing import Final
 
 from capsa.advice import advise
 from capsa.api.home.folder import DataDirectory
-from capsa.api.keystore.unattended import CREDENTIAL, MEANING, choose_passphrase_file
+from capsa.api.keystore.unattended import CREDENTIAL, FILE_WARNING, choose_passphrase_file
 from capsa.api.keystore.unlock import OPEN_SECONDS_MAX, unlock_home
 from capsa.core.keystore.key_file import OpenKeystore
 from capsa.core.text.quantities import parse_duration, show_seconds
@@ -35,7 +35,8 @@ EXPLANATION: Final = (
     "Windows' Credential Manager) until you run 'capsa lock --keychain'. The node reads them from there to run "
     "scheduled backups. Commands still ask for the passphrase. This option needs no running node.\n\n"
     "On a computer without a desktop, --unattended lets the node read the file given with --passphrase-file whenever "
-    f"it needs the keys, until you run 'capsa lock --unattended'. {MEANING} Keep the file on an encrypted or removable "
+    f"it needs the keys, until you run 'capsa lock --unattended'. {FILE_WARNING} "
+    "Keep the file on an encrypted or removable "
     f"disk{_OR_CREDENTIAL}.\n\n"
     f"{PASSPHRASE}"
 )
@@ -83,7 +84,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         screen.say(
             "The node reads the passphrase from that file for backups and programs, until 'capsa lock --unattended'."
         )
-        screen.note(MEANING)
+        screen.note(FILE_WARNING)
         return
     async with at_home(options) as context:
         keys = await unlock_home(context, unlocker, options.time, keychain=options.keychain)

@@ -12,7 +12,7 @@ from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 from typing import Final
 
-from capsa.api.copies.wait import list_short, wait_for_copies
+from capsa.api.copies.wait import list_under_replicated, wait_for_copies
 from capsa.api.results import VersionCopies, copies_of
 from capsa.core.files.names import spellings
 from capsa.core.text.consistency import describe_awaited
@@ -87,7 +87,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
         )
         if short and not paths and not targets:
             versions = 0
-            async for copies in list_short(context):
+            async for copies in list_under_replicated(context):
                 show(copies)
                 versions += 1
             short = max(versions, 1)  # a page of the catalog is no file, and counts all the same

@@ -18,7 +18,7 @@ from capsa.api.desktop.backups import (
     list_origins,
     preview_backup,
 )
-from capsa.api.desktop.local_folders import LocalFolder, look_into, typed_folder
+from capsa.api.desktop.local_folders import LocalFolder, list_subfolders, typed_folder
 from capsa.api.desktop.space import LocalCopy, measure_local_copy, switch_local_copy
 from capsa.api.health.acknowledgement import acknowledge
 from capsa.api.health.warnings import Topic
@@ -96,7 +96,7 @@ class LocalCopyChoice(Folder, frozen=True):
 @routes.add("GET", "/api/v1/local/folders", local=True)
 async def get_local_folder(call: Call, query: LocalPath) -> LocalFolder:
     """List a folder of this computer."""
-    return await asyncio.to_thread(look_into, query.path)
+    return await asyncio.to_thread(list_subfolders, query.path)
 
 
 @routes.add("GET", _BACKUPS, local=True)

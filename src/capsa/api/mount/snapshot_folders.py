@@ -18,7 +18,7 @@ from capsa.errors import NotFoundError
 _OPEN_MAX: Final = 8
 
 
-class Shelf:
+class SnapshotFolders:
     """The contents of a mount's `snapshots/` directory at one time: a folder per snapshot, and symbolic links."""
 
     def __init__(
@@ -49,7 +49,7 @@ class Shelf:
     @classmethod
     async def of(
         cls, connection: CommandContext, snapshots: Sequence[StoredSnapshot], names: Mapping[str, str]
-    ) -> Shelf:
+    ) -> SnapshotFolders:
         """Build the directory for snapshots sorted oldest first.
 
         `names` has the folder names already assigned, by id.
