@@ -6,7 +6,8 @@ the background, and `recovery` repairs a store when it is opened. `bucket` keeps
 instead. `targets` builds on that for backup disks and buckets, which are not always connected.
 
 Blocking work runs on lanes (`Lane`), each of which is a worker thread that runs its jobs in order. All writes happen on
-the disk lane. A record is live while the index points to it.
+the disk lane. Callers' reads use the read lane, and the reads of compaction and scrubbing use the care lane. A record
+is live while the index points to it.
 
 `health_records` stores the small files from which the health status takes its warnings.
 """

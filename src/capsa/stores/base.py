@@ -88,7 +88,7 @@ class BlockStore(Protocol):
         ...
 
     async def get(self, block: BlockId) -> Buffer:
-        """Return a block's bytes; `NotFoundError` if it is not here."""
+        """Return a block's bytes. Raises `NotFoundError` if the block is not stored."""
         ...
 
     async def get_several(self, blocks: Sequence[BlockId], size_max: int) -> dict[BlockId, Buffer]:
@@ -134,7 +134,7 @@ class BlockStore(Protocol):
         ...
 
     async def part(self, digest: bytes) -> bytes:
-        """Return a claim part as it was signed, by its BLAKE3 digest; `NotFoundError`."""
+        """Return the signed bytes of the claim part with the given BLAKE3 digest, or raise `NotFoundError`."""
         ...
 
     async def collectable(self, now: float, *, retained: bool = True, limit: int = COLLECTED_MAX) -> list[BlockId]:

@@ -153,7 +153,7 @@ class Disk(Protocol):
         ...
 
     def remove(self, name: str) -> None:
-        """Remove a file; `FileNotFoundError`."""
+        """Remove a file. Raises `FileNotFoundError` if it does not exist."""
         ...
 
     def sync_folder(self, name: str) -> None:
@@ -204,7 +204,8 @@ class SystemFile:
         return read_at(self._descriptor, offset, size)
 
     def read_once(self, offset: int, size: int) -> bytes:
-        if offset in self._read_lately:  # so it is worth caching after all
+        # Data that is read a second time is worth caching after all.
+        if offset in self._read_lately:
             return self.read(offset, size)
         self._read_lately.append(offset)
         data = self._uncached.read(self._descriptor, offset, size)
@@ -239,7 +240,8 @@ class SystemDisk:
     def __init__(self, root: Path) -> None:
         self._root = root
         self._space = SpaceMeter(self._root)
-        self._join = lru_cache(_LATELY)(root.joinpath)  # the same few files are checked after every write
+        # Paths are cached, because the same few files are checked after every write.
+        self._join = lru_cache(_LATELY)(root.joinpath)
         self._file = partial(SystemFile, uncached=UncachedReader())
 
     def open(self, name: str, *, create: bool = False) -> SystemFile:
@@ -294,7 +296,9 @@ class SystemDisk:
         return connection
 
     def _connect(self, name: str, *, durable: bool) -> apsw.Connection:
-        with suppress(OSError):  # it is there, or SQLite says what is wrong; the files that it adds have the same owner
+        # The file is created here so that it gets the right owner, whom SQLite also gives to the files that it adds. If
+        # this fails, either the file exists, or SQLite will report the problem.
+        with suppress(OSError):
             os.close(create_file(self._root / name))
         for suffix in ("", "-wal", "-shm"):
             wait_until_free(self._root / (name + suffix))
@@ -308,9 +312,11 @@ class SystemDisk:
         connection.pragma("journal_mode", "wal")
         connection.pragma("wal_autocheckpoint", _PAGES_BEFORE_CHECKPOINT)
         connection.pragma("synchronous", "full" if durable else "normal")
-        connection.pragma("fullfsync", durable)  # on macOS, where syncing else stops at the drive's cache
+        # Without this, a sync on macOS only reaches the drive's cache.
+        connection.pragma("fullfsync", durable)
         connection.pragma("checkpoint_fullfsync", True)
-        connection.pragma("user_version")  # the first look into it shows whether it can be used
+        # Reading from the database reveals now whether it can be used.
+        connection.pragma("user_version")
 
 
 @contextmanager
@@ -355,7 +361,8 @@ class BorrowingDisk(SystemDisk):
 
     def rename(self, old: str, new: str) -> None:
         suffix = self._suffix(old)
-        with suppress(FileNotFoundError):  # the new name's file of the other kind is replaced, too
+        # A borrowed file must also replace an ordinary file of the new name, and vice versa.
+        with suppress(FileNotFoundError):
             super().remove(new + ("" if suffix else _BORROWED))
         super().rename(old + suffix, new + suffix)
 

@@ -77,7 +77,8 @@ class FileGuard:
         lost = self.lost(needed)
         if not lost:
             return
-        if self._folder_status is not None:  # only now: a folder is not kept open, so its identity may change
+        # The folder is only checked after a loss. It is not kept open, so its identity may also change harmlessly.
+        if self._folder_status is not None:
             self._pins.pin(self._folder, self._folder_status.identity)
             self._pins.check()
         for state in self._index.segments():

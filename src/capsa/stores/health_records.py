@@ -87,10 +87,13 @@ class Reading(Struct, Generic[T], frozen=True):
 
 
 class RecordKind(Struct, Generic[T], frozen=True):
-    """A kind of record, and the operations on its files. Each kind is listed in `capsa.api.health.warnings`."""
+    """One kind of health record, with methods to read and write its files.
+
+    `capsa.api.health.warnings` lists all kinds.
+    """
 
     subject: str
-    """What is recorded, in words that follow "the record of"."""
+    """A description of the record for messages to the user, in which it follows the words "the record of"."""
     file: str
     """The file's path within the data directory. If the kind has many records, a final `*` stands for their names."""
     codec: Codec[T]
@@ -148,7 +151,8 @@ class RecordKind(Struct, Generic[T], frozen=True):
         Raises `CapsaError` if the system refuses to read or to write the file.
         """
         path, before = self._path(root, name), None
-        with suppress(OSError, _DamagedError):  # most calls change nothing, and need not wait for the lock
+        # Most calls change nothing, and need not wait for the lock.
+        with suppress(OSError, _DamagedError):
             if change(stored := self._load(root, path)) == stored:
                 return stored
         with _writing(root, path):
@@ -207,7 +211,8 @@ class RecordKind(Struct, Generic[T], frozen=True):
         """Return the record in a file; None if there is no file. Raises `_DamagedError` or `OSError`."""
         try:
             status = path.stat()
-            if not stat.S_ISREG(status.st_mode):  # opening a pipe would block
+            # The file type is checked first, because opening a pipe would block.
+            if not stat.S_ISREG(status.st_mode):
                 raise OSError(errno.EINVAL, "it is not a regular file")
             if status.st_size > _SIZE_MAX:
                 raise _DamagedError
@@ -245,7 +250,8 @@ def _aside(path: Path) -> Path:
 def _set_aside(path: Path) -> None:
     _delete(_aside(path))
     replace_file(path, _aside(path))
-    sync_folder(path.parent)  # otherwise a power loss could keep the next write, but not the renaming
+    # Without this sync, a power loss could keep the next write, but undo the renaming.
+    sync_folder(path.parent)
 
 
 def _delete(path: Path) -> None:

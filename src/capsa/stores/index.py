@@ -93,7 +93,8 @@ class Index(Queries):
         except BaseException:
             for remembering in (self._writable_ids, self._totals, self._candidates, self._blocks, self._claims):
                 remembering.forget()
-            if self._db.in_transaction:  # SQLite itself rolls back where the disk is full or fails
+            # If the disk is full or has failed, SQLite may already have rolled the transaction back.
+            if self._db.in_transaction:
                 self._db.execute("ROLLBACK")
             raise
 
@@ -247,7 +248,8 @@ class Index(Queries):
         with self._transaction():
             self._blocks.mark_damaged(self._blocks_beyond(segment, 0))
             self._db.execute("UPDATE segments SET frontier = -abs(frontier) WHERE number = ?", (segment,))
-            if not self._is_sealed(segment):  # the index may be behind it
+            # An unsealed segment may contain claims that have not reached the index.
+            if not self._is_sealed(segment):
                 self._lost_claims.open()
 
     def cut(self, segment: int, size: int) -> None:

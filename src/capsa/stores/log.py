@@ -132,7 +132,7 @@ class SegmentLog:
 
     @property
     def failure(self) -> DiskError | None:
-        """Return why nothing can be appended; None while it can. From any thread."""
+        """Return the error that has made the log read-only; None while it is writable. Thread-safe."""
         return self._failure
 
     @property
@@ -149,7 +149,7 @@ class SegmentLog:
     def resume(self, next_number: int, current: OpenSegment | None) -> None:
         """Continue the log after recovery.
 
-        `current` is the segment to append to, and `next_number` the next new one.
+        `current` is the segment to append to, and `next_number` is the number that the next new segment gets.
         """
         self._next_number = next_number
         if current is not None:
@@ -234,7 +234,8 @@ class SegmentLog:
                     self._disk.sync_folder(self._folder)
                 else:
                     segment.file.truncate(segment.frontier)
-                    segment.file.sync()  # or else, after a power failure, a later scan could find the records again
+                    # Without this sync, the discarded records could reappear after a power failure.
+                    segment.file.sync()
                     segment.end = segment.length = segment.frontier
                     segment.sealed, self._current = False, segment
             except OSError:
@@ -252,7 +253,8 @@ class SegmentLog:
         """Close the segment files, and free the unused preallocated space."""
         current = self._current
         if current is not None and current.length > current.end == current.frontier and self._failure is None:
-            with suppress(OSError):  # the next opening cuts it
+            # If this fails, the file is truncated when the store is next opened.
+            with suppress(OSError):
                 current.file.truncate(current.end)
                 current.file.sync()
         for segment in [*self._touched, *([current] if current is not None else [])]:
@@ -324,7 +326,8 @@ class SegmentLog:
         file.write(0, [encode_segment_header(header)])
         segment.length = max(segment.length, SEGMENT_HEADER_SIZE)
         file.sync()
-        self._identify(segment)  # once it has content: on FAT, an empty file may have another identity
+        # The identity is read only now, because on FAT it may change when an empty file gets content.
+        self._identify(segment)
         self._disk.sync_folder(self._folder)
         return segment
 
@@ -333,7 +336,8 @@ class SegmentLog:
         segment.identity = status and status.identity
 
     def _mark(self, segment: OpenSegment) -> None:
-        with suppress(OSError):  # the mark before still holds
+        # A failure does no harm, because the previous mark is still valid.
+        with suppress(OSError):
             status = file_status(self._disk, segment_name(self._folder, segment.header.number))
             if status is not None and status.modified is not None:
                 offset = max(0, segment.frontier - _MARK_SIZE)

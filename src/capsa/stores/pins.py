@@ -30,7 +30,8 @@ class PinnedFiles:
 
     def pin(self, name: str, identity: Hashable) -> None:
         """Require from now on that `name` refers to the file with the given identity."""
-        self._identities = {**self._identities, name: identity}  # another lane may be reading the old one
+        # The dict is replaced rather than changed, because another thread may be iterating over it.
+        self._identities = {**self._identities, name: identity}
 
     def pin_database(self, name: str) -> None:
         """Require from now on that an open database and its write-ahead log stay in their place.

@@ -199,7 +199,8 @@ def _ids(record: IntactRecord) -> Sequence[BlockId]:
     try:
         value = decode_payload(record.header, record.payload)
     except IntegrityError:
-        return ()  # intact, but nothing that we would have stored
+        # The payload matches its hash but cannot be parsed, so it refers to no blocks.
+        return ()
     if isinstance(value, ClaimPart):
         return [block for block, _, _ in value.blocks]
     return value if isinstance(value, tuple) else ()

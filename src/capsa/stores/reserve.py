@@ -51,7 +51,8 @@ class Reserve:
                 file = self._disk.open(self._name, create=True)
             try:
                 present = file.size()
-                if present > size:  # the disk became smaller, or somebody wrote here
+                # The file is too large if the disk has become smaller, or another program has written to the file.
+                if present > size:
                     file.truncate(size)
                 elif present < size and free - size + present >= Margin.FULL.size_on(total):
                     file.allocate(size)

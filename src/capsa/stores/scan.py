@@ -91,7 +91,7 @@ def _headers(window: _Window, segment: SegmentHeader, start: int) -> Iterator[tu
             position = window.next_magic(position + ALIGNMENT)
             continue
         yield position, header
-        # The tag vouches for the length even where the payload is damaged, so the walk goes on behind it.
+        # The header's tag authenticates the length, so the next record can be found even if this payload is damaged.
         position += record_size(header.length)
 
 
@@ -124,7 +124,8 @@ class _Window:
                 at = self._data.find(RECORD_MAGIC, at + 1)
             if at >= 0:
                 return self._start + at
-            # Pieces begin and, but for the last, end aligned, so a header's first bytes never lie in two.
+            # Each buffer begins at an aligned offset, and all but the last end at one, so the magic bytes never span
+            # two buffers.
             position = self._start + max(padded_size(len(self._data)), ALIGNMENT)
         return self.stop
 

@@ -65,5 +65,7 @@ class LossAlarm:
             await self._checked.wait()
 
     async def _save(self, value: bytes) -> None:
-        with suppress(CapsaError):  # the table may not be open yet, and a full disk must not cost the lease
+        # Errors are ignored, because the table may not be open yet, and a full disk must not make the lease's renewal
+        # fail.
+        with suppress(CapsaError):
             await self._context.run(Lane.DISK, self._context.table.note, {_FACT: value})

@@ -92,7 +92,7 @@ class Bucket(Protocol):
     """The minimum storage duration in days, which is billed even for an object that is deleted earlier."""
 
     async def put(self, name: str, pieces: Sequence[bytes]) -> str:
-        """Write an object whole or not at all, and return its etag; `NoSpaceError` at the quota."""
+        """Write an object atomically, and return its ETag. Raises `NoSpaceError` if the bucket's quota is used up."""
         ...
 
     async def get(self, name: str, start: int, stop: int) -> tuple[bytes, ObjectInfo] | None:

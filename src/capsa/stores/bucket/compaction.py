@@ -72,7 +72,8 @@ class ObjectCompaction:
     def _choose(self, passed_over: set[int]) -> tuple[list[SegmentUsage], bool]:
         loads = self._segments.readers[Lane.CARE].index.loads()
         passed_over |= self._context.disk.spooled
-        passed_over |= self._table.partial_objects()  # their unknown records would count as dead space
+        # Objects with unreadable records are skipped, because those records would be mistaken for unused space.
+        passed_over |= self._table.partial_objects()
         return choose_objects(
             (one for one in loads if one.number not in passed_over),
             segment_size=self._context.segment_size,
@@ -91,7 +92,8 @@ class ObjectCompaction:
         if (not merging and size > WORTH_SHARE * load.size) or (blocks and self._uploader.failure):
             return None
         start, stop = (blocks[0].offset, blocks[-1].stop) if blocks else (0, 0)
-        uploaded = SEGMENT_HEADER_SIZE + 2 * size - sum(one.header.length for one in blocks)  # with the summary
+        # Everything but the blocks' payloads is uploaded twice, because the new object's summary repeats it.
+        uploaded = SEGMENT_HEADER_SIZE + 2 * size - sum(one.header.length for one in blocks)
         if size and not await self._upkeep.spend(stop - start + uploaded, 2):
             return None
         data = b""
@@ -117,7 +119,8 @@ class ObjectCompaction:
         unneeded, sought = await self._context.run(
             Lane.DISK, self._classify_objects, [stored.number for stored, _ in emptied]
         )
-        await self._requests.wait_until_listed(OBJECTS)  # a new computer must find the records that were carried
+        # The new objects must be listed before the old ones are deleted, or a new computer could find neither.
+        await self._requests.wait_until_listed(OBJECTS)
         freed = 0
         for stored, gain in emptied:
             await self._lease.renew(unless_fresh=True)

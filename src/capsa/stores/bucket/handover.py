@@ -54,7 +54,8 @@ def migrate_disk_store(disk: Disk, committer: Committer) -> None:
         disk.remove("store/reserve")
     for number in segment_numbers(disk, _SEGMENTS):
         name = segment_name(_SEGMENTS, number)
-        with suppress(FormatError), closing(disk.open(name)) as file:  # one with a damaged header stays
+        # A segment with a damaged header cannot be copied, so its file is kept.
+        with suppress(FormatError), closing(disk.open(name)) as file:
             for requests in batched(_requests(file), size_max=_BATCH_SIZE, size=lambda request: request.size):
                 for error in filter(None, committer.commit(requests)):
                     raise error

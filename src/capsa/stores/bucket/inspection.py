@@ -69,12 +69,13 @@ class Inspection:
         self._checking = asyncio.Lock()
         self._failed: dict[int, _FailedRead] = {}
         self._former_places: dict[BlockId, list[tuple[int, Record]]] = {}
-        """The numbers of the objects, and the records, in which damaged blocks were stored. A cache of the table."""
+        """A cache that maps each damaged block to the object numbers and records under which it was stored."""
         self._searched_up_to = 0
         """The highest object number when `_former_places` was filled. A newer object may have another copy."""
         self.suspects: dict[int, ObjectInfo | None] = {}
-        """The objects that `check_suspects` is to look at, and how the bucket described them, if it did."""
+        """The objects that seem missing or changed, by number, each with its listed metadata if there is any."""
         self.patience_s = _UNREADABLE_SECONDS
+        """The seconds for which reads of an object must fail before the object counts as lost."""
         self.has_forgotten = False
         """Whether an object with live blocks was given up as lost since the store last reset this flag."""
 
@@ -84,7 +85,7 @@ class Inspection:
         return next((read.error for read in self._failed.values() if read.error), None)
 
     def note_failure(self, number: int, start: int, stop: int) -> None:
-        """Have a range of an object tried again later."""
+        """Record that a byte range of an object could not be read, so that `check_suspects` retries it."""
         self._failed.setdefault(number, _FailedRead(start, stop, loop_time()))
 
     def forget_failures(self) -> None:
@@ -94,7 +95,8 @@ class Inspection:
     async def verify_unchanged(self, numbers: Iterable[int]) -> None:
         """Verify that objects are unchanged before a receipt relies on them, and quarantine any damaged blocks."""
         objects = await self._context.run(Lane.READ, lambda: [*filter(None, map(self._table.find, sorted(numbers)))])
-        if len(objects) > _LISTING_PRICE:  # those of a large put are neighbours
+        # The objects of a large put have consecutive names, so one listing is cheaper than a request for each.
+        if len(objects) > _LISTING_PRICE:
             page = await self._requests.page(OBJECTS, after=str(objects[0].name)[:-1])
             listed = {one.name: one for one in page}
             objects = [one for one in objects if not one.is_unchanged(listed.get(str(one.name)))]
@@ -207,7 +209,8 @@ class Inspection:
         context = self._context
         async with self._checking:
             if await context.run(Lane.CARE, self._table.find, stored.number) != stored:
-                return []  # it was checked or compacted meanwhile
+                # Another task has checked or compacted the object in the meantime.
+                return []
             records = await context.run(Lane.CARE, self._table.records, stored.number)
             lacks_records = not are_all_records(stored.name, records)
             cuts = (
@@ -228,7 +231,8 @@ class Inspection:
                 damaged = damaged or []
             if damaged is not None:
                 _log.warning("object %s in the bucket was changed: %d blocks are damaged", stored.name, len(damaged))
-                # Carrying drops the claim parts that keep nothing. A reader needs these, since a state may list them.
+                # Relocation drops the claim parts that protect nothing. A read-only store leaves intact ones where they
+                # are, because a target's state may still list them.
                 others = [one for one in contents.others if not (self._is_read_only and one.matches(one.payload))]
                 lost, _ = await self._upkeep.relocate(contents, [*damaged, *others], found.data, 0)
                 context.damaged_objects.add(str(stored.name))
@@ -248,7 +252,8 @@ class Inspection:
             if self._table.find(stored.number) is None or not (further or self._table.is_partial(stored.number)):
                 return
             self._table.extend(stored.number, further)
-            self._add_to_index(stored, intact)  # all of them, since a crash may have ended an earlier attempt here
+            # Known records are indexed too, because an earlier attempt may have crashed after it extended the table.
+            self._add_to_index(stored, intact)
             if is_complete and self._segments.carrier.persist():
                 self._table.mark_complete(stored.number)
 

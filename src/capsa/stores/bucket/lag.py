@@ -38,10 +38,13 @@ def may_lag(bucket: Bucket) -> bool:
 
 
 async def poll(ask: Callable[[], Awaitable[R]], seconds: float) -> R:
-    """Ask with growing pauses until the answer is true, and return it. After `seconds`, return a false answer, too."""
+    """Call `ask` with growing pauses until its result is truthy or `seconds` have passed, and return the last
+    result.
+    """
     deadline, pause = loop_time() + seconds, _PAUSE_SECONDS_MIN
     while True:
-        is_last = loop_time() >= deadline  # before the request, because a slow answer may describe an earlier moment
+        # The deadline is checked before the request, because a slow answer may describe an earlier moment.
+        is_last = loop_time() >= deadline
         if (answer := await ask()) or is_last:
             return answer
         await asyncio.sleep(pause)

@@ -31,7 +31,10 @@ Nothing is confirmed, written or deleted if the last renewal is older.
 _IDLE_SECONDS: Final = 70.0
 """How long an idle store skips renewals. That leaves 1,080 reads a day, of the 2,500 that are free at Backblaze."""
 SETTLE_SECONDS: Final = 120.0
-"""How long a new process deletes nothing: an idle earlier one needs up to 90 seconds to notice it."""
+"""How long a process waits after taking the lease before it deletes objects.
+
+An earlier process that is still running, but idle, needs up to 90 seconds to notice that it has lost the lease.
+"""
 _BUSY_SECONDS: Final = 180.0
 """How long a store counts as busy after its start, a write, or a missing marker."""
 _SILENT_SECONDS: Final = 30.0
@@ -63,7 +66,7 @@ class Lease:
         self._deleted = set[Writer]()
         """Markers that this process has deleted. One that returns belongs to a process that still runs."""
         self._watched: Writer | None = None
-        """The marker that is read between listings, each of which costs as much as twelve reads."""
+        """The marker that each renewal reads instead of listing all markers, which costs twelve times as much."""
         self._list_at = -math.inf
         self._renewed_at = -math.inf
         self._busy_at = loop_time()
@@ -161,13 +164,16 @@ class Lease:
                 raise copy_error(self._stopped)
             if unless_fresh and self._is_fresh:
                 return
-            silent_s = _SILENT_SECONDS + (2 * LAG_SECONDS_MAX if self._requests.may_lag else 0)  # a put and a deletion
+            # A renewal may write one marker and delete another, and a lagging service may delay both.
+            silent_s = _SILENT_SECONDS + (2 * LAG_SECONDS_MAX if self._requests.may_lag else 0)
             patience = asyncio.get_running_loop().call_later(silent_s, self._begin_outage, timeout_error())
             try:
                 if self.ignores_markers and self._requests.may_lag:
-                    await self._requests.page(WRITERS)  # a cloud drive lists a whole folder for each page
+                    # A cloud drive lists a whole folder for each page, so the small folder of the markers is used.
+                    await self._requests.page(WRITERS)
                 elif self.ignores_markers:
-                    await self._requests.page(OBJECTS, after=f"{OBJECTS}/~")  # the cheapest page, behind all objects
+                    # A listing that starts after the last object is empty, and therefore the cheapest.
+                    await self._requests.page(OBJECTS, after=f"{OBJECTS}/~")
                 else:
                     await (self._renew() if marking or self._own else self._list())
             except BucketError as error:
@@ -191,7 +197,8 @@ class Lease:
         self._list_at = -math.inf
 
     async def _renew(self) -> None:
-        # Always a GET first: a key or a cap on downloads may allow listings alone.
+        # The marker is read even when a listing is due. A listing does not prove that reads work, because an access key
+        # or a download limit may allow only listings.
         if self._watched:
             if not await self._requests.look_up(str(self._watched)):
                 self._busy_at, self._list_at = loop_time(), -math.inf
@@ -216,7 +223,8 @@ class Lease:
             self._watched, self.since = None, math.inf
             await self._check_rival_writers(own, writers := await self._list())
         self._watch(own, None)
-        with suppress(BucketError):  # a key that may not delete can still store
+        # Failures are ignored, so that an access key without permission to delete can still store data.
+        with suppress(BucketError):
             for other in sorted(writers - {own}):
                 await self._requests.delete(str(other))
                 self._former.discard(other)
@@ -242,8 +250,10 @@ class Lease:
     async def _check_rival_writers(self, own: Writer, writers: Set[Writer]) -> None:
         for other in sorted(writers - self._former - {own}):
             if self._requests.may_lag and other not in self._deleted and await self._context.is_ours(other.node):
-                continue  # this may be the marker of our earlier process, which the service has listed late
-            if must_yield(own, other) and await self._requests.look_up(str(other)):  # a listing may be out of date
+                # This may be the marker of an earlier process of this node, which the service has listed late.
+                continue
+            # The rival's marker is looked up, because the listing may be out of date.
+            if must_yield(own, other) and await self._requests.look_up(str(other)):
                 if other.node != own.node:
                     raise _prefix_taken_error(other.node)
                 raise RefusedError(
@@ -259,7 +269,8 @@ class Lease:
                 raise BucketRefusedError(f"The bucket has too many objects in {WRITERS}/.", "Delete them.")
         was_unmarked, self._is_unmarked = self._is_unmarked, not writers
         if not writers:
-            if not was_unmarked:  # only once: a process that may not write never gets a marker
+            # A process that may not write never creates a marker, so only the first empty listing triggers the alarm.
+            if not was_unmarked:
                 await self.alarm.trigger()
             await self._check_unmarked()
         return writers

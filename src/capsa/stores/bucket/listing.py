@@ -41,7 +41,7 @@ _LAST_NAME: Final = f"{OBJECTS}/~"
 _LOG_EVERY_OBJECTS: Final = 10_000
 _SECTOR_SIZE: Final = 4096
 _UNCHECKED: Final = "unchecked"
-"""The stamp of an object whose blocks were taken in despite its damage. It makes the next listing suspect it."""
+"""Stands in for the size and ETag of a damaged object, so that the next listing has the object checked."""
 _NUMBER_ADOPTED_MAX: Final = 500_000_000
 """The highest object number that is adopted from a name, so that a stray object cannot use up all numbers."""
 
@@ -85,7 +85,7 @@ class Listing:
         """The numbers of the known objects that were written before `old_before`."""
         self.suspects: dict[int, ObjectInfo | None] = {}
         self.postponed = False
-        """Whether an object was left out that may be an upload under way."""
+        """Whether the comparison skipped an object because its upload may still be in progress."""
         self.unreadable = list[str]()
         """The names of the objects that were left out because requests for them failed. They may be intact."""
         self.error = BucketError("")
@@ -174,7 +174,8 @@ def add_discovered_objects(context: BucketContext, found: Sequence[DiscoveredObj
     number, objects = max((context.table.highest(), *context.disk.spooled)), []
     for name, stamp, records, _ in found:
         number = max(number + 1, name.number if name.number <= _NUMBER_ADOPTED_MAX else 0)
-        # Its "secret" only tells it from another segment that the index may know under this number.
+        # The "secret" need not be secret. It only distinguishes the object from another segment that the index may know
+        # under the same number.
         objects.append((StoredObject(number, name, stamp, blake3(str(name).encode()).digest()), records))
     context.table.add(objects, {one.name for one in found if one.is_partial})
 

@@ -28,7 +28,10 @@ _UPLOAD_RATE: Final = 50_000
 
 
 async def list_network_states(requests: Requests) -> dict[NetworkStateName, int]:
-    """Return the size of each state, the oldest first. There are several only if deleting failed."""
+    """Return the name and size of each network state object, oldest first.
+
+    There are several only if a deletion failed.
+    """
     sizes, page = dict[str, int](), list[ObjectInfo]()
     while len(sizes) < _LISTED_MAX and (page := await requests.page(FOLDER, page)):
         sizes.update((one.name, one.size) for one in page)
@@ -36,7 +39,7 @@ async def list_network_states(requests: Requests) -> dict[NetworkStateName, int]
 
 
 async def read_network_state(requests: Requests, secrets: Sequence[bytes]) -> NetworkState:
-    """Return the newest intact state; raises as `open_network_state`."""
+    """Download and decrypt the newest intact network state. Raises the same errors as `open_network_state`."""
     for name, size in reversed((await list_network_states(requests)).items()):
         if 0 < size <= SIZE_MAX and (found := await requests.get(str(name), 0, size)):
             with suppress(IntegrityError):
@@ -51,6 +54,7 @@ async def replace_network_states(
     name = NetworkStateName(older[-1].number + 1 if older else 1, state.fingerprint(secrets))
     data = seal_network_state(state, secrets, name, key)
     await requests.put(str(name), [data], len(data) / _UPLOAD_RATE)
-    with suppress(BucketError):  # a key that may not delete can still store
+    # Failures are ignored, so that an access key without permission to delete can still store data.
+    with suppress(BucketError):
         for one in older:
             await requests.delete(str(one))

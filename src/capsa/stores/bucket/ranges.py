@@ -22,7 +22,7 @@ _WINDOW_SIZE: Final = 4 * 1024 * 1024
 _WINDOWS_AHEAD: Final = 6
 _WINDOWS_MAX: Final = 8
 _WIDE_WINDOWS_MAX: Final = 16
-"""The number of read-ahead windows of a wide reader: for the 32 MiB that a restore requests at once, and beyond."""
+"""The maximum number of read-ahead windows if `is_wide` is set: twice the 32 MiB that a restore requests at once."""
 OBJECTS_AHEAD: Final = 2
 _IDLE_SECONDS: Final = 5.0
 """How long a read-ahead window stays in memory while no read comes near it."""
@@ -117,7 +117,8 @@ class RangeReader(TaskOwner):
 
     def _keep(self, key: _Key, position: int, task: asyncio.Task[bytes]) -> None:
         def expire() -> None:
-            if not self._drop(key).done():  # it takes memory until then
+            # An unfinished download still uses memory, so its window must keep counting towards the limit.
+            if not self._drop(key).done():
                 self._keep(key, position, task)
 
         self._windows[key] = position, task, asyncio.get_running_loop().call_later(_IDLE_SECONDS, expire)
@@ -131,5 +132,6 @@ class RangeReader(TaskOwner):
         try:
             async with self._downloading:
                 return await self.read(stored, offset, min(offset + self._size, stored.name.segment_size))
-        except BucketError:  # the reader asks for itself, and gets the error
+        # `read_block` then makes a request of its own, which raises the error if it persists.
+        except BucketError:
             return b""

@@ -1,4 +1,4 @@
-"""The one place where requests to a bucket are counted, limited in time, repeated, and confirmed."""
+"""Send all requests to a bucket, with timeouts, retries, usage counters and waits for eventual consistency."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ R = TypeVar("R")
 AT_ONCE: Final = 32
 """The number of small reads that one caller runs in parallel. An audit needs a thousand within ten seconds."""
 _ANSWER_SECONDS: Final = (6.0, 12.0, 24.0, 30.0)
-"""How long each attempt may wait for an answer, besides the time for its size."""
+"""The base timeout of each successive attempt at a request. The time for transferring the data is added to it."""
 _LAGGING_FACTOR: Final = 5
 """Multiplies `_ANSWER_SECONDS` for an eventually consistent bucket, whose client waits out rate limits by itself."""
 _TAIL_SIZE: Final = 4096
@@ -70,7 +70,7 @@ class Requests:
         self._clock = clock
         self._entropy = entropy
         self._missing_since: dict[str, float] = {}
-        """The time of the loop at which each object was first missed. Only used if the bucket may lag."""
+        """The event loop's time at which each object was first found missing, in an eventually consistent bucket."""
         self._unlisted = set[str]()
         """The names of the objects that should exist, and that no listing has shown since they were noted."""
         self.may_lag = may_lag(bucket)
@@ -208,7 +208,7 @@ class Requests:
         return Salvaged(*found, is_whole=True) if found else None
 
     async def _read_around_errors(self, name: str, cuts: Sequence[int]) -> bytes:
-        """Return a range that could not be read in one request."""
+        """Read a range with bad sectors in ever smaller pieces, and return it with zeros for the unreadable ones."""
         if (last := len(cuts) - 1) == 1:
             return bytes(cuts[1] - cuts[0])
         pieces = list[bytes]()
@@ -246,7 +246,8 @@ class Requests:
             await self._bucket.delete(name)
 
         async def delete_and_check() -> bool:
-            await self._with_retries(attempt, 0.0)  # each time, because a service may have several files of one name
+            # The deletion is repeated before each check, because a cloud drive may have several files of one name.
+            await self._with_retries(attempt, 0.0)
             return not self.may_lag or await self._get(name, 0, 1) is None
 
         await wait_until_shown(delete_and_check)

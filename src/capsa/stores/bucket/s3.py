@@ -116,14 +116,16 @@ class S3Bucket:
             try:
                 answer = await _tracked(obstore.get_async(client, name, options={"range": (start, stop)}))
             except Exception as error:
-                if _find(_CODE, str(error)) == "NoSuchKey":  # a bare 404 may be that of a proxy
+                # The status 404 alone does not prove that the object is missing, because a proxy may have sent it.
+                if _find(_CODE, str(error)) == "NoSuchKey":
                     return None
                 if _find(_STATUS, str(error)) == "416":
                     return b"", ObjectInfo(name, 0, "")
                 raise
             info = _info(answer.meta)
             data = b""
-            # One piece has all of an honest answer, and little more of an endless one.
+            # Only the stream's first chunk is read. It contains the whole of a correct response, and limits the memory
+            # that an endless response can take.
             with suppress(StopAsyncIteration):
                 data = await _tracked(anext(aiter(answer.stream(stop - start + 1))))
         if len(data) != min(stop, info.size) - start:

@@ -41,7 +41,8 @@ class SpoolDisk:
         for number in files - self.spooled:
             try:
                 self._disk.remove(segment_name(SPOOL, number))
-            except OSError as error:  # one that is still open elsewhere is left to the next sweep
+            # A file that is still open elsewhere is left to the next sweep.
+            except OSError as error:
                 if error.errno not in (errno.ENOENT, errno.EBUSY):
                     raise
 
@@ -54,7 +55,8 @@ class SpoolDisk:
             self.spooled |= {number}
             return self._disk.open(name, create=True)
         if number in self.spooled:
-            with suppress(FileNotFoundError):  # it was uploaded just now
+            # The file is gone if its upload has just finished. The object table then has the segment.
+            with suppress(FileNotFoundError):
                 return self._disk.open(name)
         stored = self._table.find(number)
         return self._disk.open(name) if stored is None else _Summary(self._table, stored)

@@ -187,7 +187,9 @@ class BucketStore(SegmentStore):
         """Open the store. The bucket may be down, unless the object table is missing or the address has changed."""
         context, lease = self._context, self._lease
         if self._rebuilding or await context.run(Lane.DISK, file_status, self._spool, TABLE_NAME) is None:
-            await lease.renew(marking=self._serving)  # first, so that a mistyped address leaves nothing behind
+            # The bucket is contacted before any local file is created, so that a mistyped address leaves nothing
+            # behind.
+            await lease.renew(marking=self._serving)
             if lease.found_empty and lease.refusal:
                 raise lease.refusal
             if lease.found_empty and self._rebuilding:
@@ -267,7 +269,9 @@ class BucketStore(SegmentStore):
     def _take_over(self) -> OpenSegments:
         assert self._mover is not None and self._committer is not None
         if not self._read_only:
-            self._mover.seal()  # a power failure may have left a gap, at which an upload ends
+            # New records go to a new segment. A power failure may have left a gap in the active one, and an upload ends
+            # at the first gap.
+            self._mover.seal()
             migrate_disk_store(self._spool, self._committer)
         return OpenSegments(self._log, self._writing_index, self._file_guard, self._mover, self._readers)
 
@@ -313,7 +317,8 @@ class BucketStore(SegmentStore):
             if lease.is_due:
                 with suppress(DiskError):
                     await lease.renew(marking=self._serving)
-            if since < lease.since < math.inf:  # another process was there, and may have written
+            # If the lease was acquired again, another process may have written objects in the meantime.
+            if since < lease.since < math.inf:
                 self._list_at = min(self._list_at, loop_time() + _SOON_SECONDS)
             since = lease.since
             if lease.outage is not None:
@@ -328,7 +333,7 @@ class BucketStore(SegmentStore):
                     await self._context.save_usage()
 
     async def _answer_alarms(self) -> None:
-        """List the bucket as soon as its marker was missing, and again until that succeeds."""
+        """List the bucket whenever the writer's marker is found missing, and retry until the listing succeeds."""
         lease, pause = self._lease, RENEW_SECONDS
         while True:
             await lease.alarm.triggered.wait()
@@ -353,7 +358,9 @@ class BucketStore(SegmentStore):
                 except (DiskError, NoSpaceError) as error:
                     _log.warning("checking the bucket postponed: %s", error.message)
                     self._list_at = max(self._list_at, loop_time() + _SAVE_SECONDS)
-            if self._inspection.has_forgotten:  # the service may have erred
+            # The bucket is listed again soon after a loss, in case the service has wrongly reported an object as
+            # missing.
+            if self._inspection.has_forgotten:
                 self._inspection.has_forgotten = False
                 self._list_at = min(self._list_at, loop_time() + _RECHECK_SECONDS)
             self._signal_lost_files()
@@ -406,7 +413,8 @@ class BucketStore(SegmentStore):
     async def claim(self, part: ClaimPart) -> None:
         """Store a claim part. If any of its blocks are stored, wait until they and the part are in the bucket."""
         vouched = set[int]()
-        while True:  # again if the part turns out to be lost, or was moved
+        # The steps are repeated if the claim part or its blocks turn out to be lost, or have moved to another segment.
+        while True:
             self._lease.check()
             await super().claim(part)
             if not (segments := await self._read(self._relied_on, part) - vouched):
@@ -521,7 +529,8 @@ class BucketStore(SegmentStore):
         return await self._object_compaction.step()
 
     async def scrub(self, position: int, size: int) -> Scrubbed:
-        if not position and not self._read_only:  # a reader has no uploader that would empty the spool
+        # A read-only store runs no uploader, so it would wait for the spool forever.
+        if not position and not self._read_only:
             with suppress(BucketError, NoSpaceError):
                 await self._uploader.flush(self._spool.spooled)
         return await self._inspection.scrub(position, size)
@@ -531,4 +540,5 @@ class BucketStore(SegmentStore):
         await super().quarantine(blocks)
 
     def _unlisted(self) -> dict[int, int]:
-        return {}  # the uploader looks after the spool, and `compare` after the objects
+        # Losses are detected elsewhere: by the uploader in the spool, and by `compare` in the bucket.
+        return {}

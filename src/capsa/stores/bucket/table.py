@@ -95,7 +95,10 @@ class ObjectTable:
     def add(
         self, objects: Iterable[tuple[StoredObject, Sequence[Record]]], partial: Container[ObjectName] = ()
     ) -> None:
-        """Remember objects with their summaries, durably, and mark the `partial` ones."""
+        """Durably insert objects and their records.
+
+        `partial` names the objects in which read errors have hidden records.
+        """
         with self._lock, self._db as db:
             for one, records in objects:
                 db.execute(
@@ -107,7 +110,7 @@ class ObjectTable:
                     db.execute("REPLACE INTO facts VALUES (?, x'')", (f"{_PARTIAL}{one.number}",))
 
     def extend(self, number: int, records: Iterable[Record]) -> None:
-        """Remember further records of an object. It stays partial until `mark_complete`, when the index has them."""
+        """Add newly found records to an object, and mark it as partial. Call `mark_complete` once they are indexed."""
         with self._lock, self._db as db:
             db.executemany("INSERT INTO records VALUES (?, ?, ?, ?, ?, ?, ?)", (_row(number, one) for one in records))
             db.execute("REPLACE INTO facts VALUES (?, x'')", (f"{_PARTIAL}{number}",))
@@ -139,7 +142,7 @@ class ObjectTable:
         return [number for (number,) in self._rows("SELECT number FROM objects")]
 
     def highest(self) -> int:
-        """Return the highest number; 0 without objects, or before the table is open."""
+        """Return the highest object number; 0 if the table is empty or not open yet."""
         return int(self._rows("SELECT max(number) FROM objects")[0][0] or 0) if self._connection is not None else 0
 
     def find(self, number: int) -> StoredObject | None:

@@ -153,13 +153,15 @@ class Uploader:
         segments, free = self._segments, self._at_once + 1 - len(busy)
         segments.guard.check_pins()
         states = [state for number in sorted(self._disk.spooled) if (state := segments.index.segment(number))]
-        for number in self._disk.spooled - {state.number for state in states}:  # emptied, or never committed
+        # The index does not know a segment that was emptied, or never committed, so its file is not needed.
+        for number in self._disk.spooled - {state.number for state in states}:
             with suppress(FileNotFoundError):
                 self._disk.remove(segment_name(SPOOL, number))
         self._disk.sweep()
         states = [state for state in states if state.number in self._disk.spooled]
         ready = [state for state in states if state.number not in busy][:free]
-        # Sealed only when its turn has come, so that receipts that wait meanwhile share one object.
+        # The active segment is sealed only when an upload slot is free, so that all claims that arrive until then share
+        # one object.
         if ready and ready[-1].number == segments.log.current:
             if ready[-1].number <= wanted or ready[-1].frontier >= limit:
                 segments.carrier.seal()
@@ -233,11 +235,12 @@ class Uploader:
         finally:
             if 2 * name.size >= _SPOOL_SIZE_MIN:
                 self._rate = max(_RATE_MIN, min(most, name.size / max(loop_time() - began, 0.001)))
-        await self._context.requests.wait_until_readable(str(name), pieces)  # this wait says nothing about the rate
+        # This wait is not timed, because it says nothing about the upload rate.
+        await self._context.requests.wait_until_readable(str(name), pieces)
         return etag and ObjectInfo(str(name), name.size, etag).stamp
 
     def _read(self, state: SegmentState) -> tuple[ObjectName, list[bytes], list[Record]]:
-        """Return the object for a segment's records up to the first damaged one, and its summary."""
+        """Read a spooled segment up to its first damaged record, and return its object's name, content and summary."""
         segment, records, offset = SegmentHeader(state.number, state.secret), list[Record](), SEGMENT_HEADER_SIZE
         with suppress(FileNotFoundError), closing(self._disk.open(segment_name(SPOOL, state.number))) as file:
             while offset < abs(state.frontier):

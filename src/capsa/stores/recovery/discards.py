@@ -59,7 +59,8 @@ class DeferredDiscards(Struct):
         """Apply the deferred deletion records to the index. Call this after all other records are indexed."""
         for number, here in self._segments.items():
             states = [here.state] if here.state is not None else []
-            with suppress(OSError):  # what cannot be read any more does not count
+            # Deletion records that have become unreadable are skipped. At worst, their blocks are collected again.
+            with suppress(OSError):
                 file = disk.open(segment_name(folder, number))
                 try:
                     for offset in here.offsets:

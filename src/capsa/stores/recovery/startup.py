@@ -294,7 +294,8 @@ class _Recovery:
                 return None
         if newest and not segment.sealed and segment.end < self.size_max:
             return segment
-        if not segment.sealed:  # full: nothing else would seal it, and compaction needs that
+        # The segment is full. Nothing else would seal it, and only sealed segments can be compacted.
+        if not segment.sealed:
             segment.sealed = True
             self.index.commit([], [segment.state(segment.end)])
         return None

@@ -172,7 +172,8 @@ class Tail(Struct):
                 is_known = segment.frontier > SEGMENT_HEADER_SIZE
                 _write_again(file, segment.frontier if is_known else 0, end)
                 if self.newest and not unreadable.size and segment.length != end:
-                    file.truncate(end)  # longer, where only the last record's padding was lost
+                    # This extends the file if only the last record's padding was lost.
+                    file.truncate(end)
                     segment.length = end
                     if torn > end:
                         _log.info(
