@@ -223,7 +223,7 @@ async def _count_blocks(link: ControlClient, blocks: Sequence[BlockId]) -> Block
 
 
 async def ask_blocks(link: ControlClient, blocks: Sequence[BlockId]) -> list[BlockCounts]:
-    """Return where each of up to `LIST_MAX` blocks is."""
+    """Ask for each of up to `LIST_MAX` blocks whether the local node, its bin or another node has the block."""
     reply = await link.ask(Whereabouts(tuple(blocks)), WhereaboutsReply)
     here, elsewhere = set(reply.here), set(reply.elsewhere)
     since = dict(zip(reply.binned, reply.since, strict=False))

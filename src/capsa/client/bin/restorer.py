@@ -174,7 +174,8 @@ class BinRestorer:
         for _ in range(_TRIES - 1):
             try:
                 return await self._restore(wanted, progress)
-            except (ChangedError, NotFoundError):  # another command restored one meanwhile, or emptied the bin
+            except (ChangedError, NotFoundError):
+                # Another command has restored one of the files meanwhile, or has emptied the bin.
                 pass
             progress = ignore_progress
         return await self._restore(wanted, progress)
@@ -237,7 +238,10 @@ class BinRestorer:
                 await self._gather(one, progress)
 
     async def _gather_small(self, small: Sequence[PendingRestore], progress: Progress) -> None:
-        """Fetch single-block versions to the local node in batches. Each batch is pending under one claim id."""
+        """Fetch single-block versions to the local node in batches.
+
+        Until they are claimed, the node keeps the blocks of a batch under the claim id of its first version.
+        """
         sharing: dict[BlockId, list[PendingRestore]] = {}
         for one in small:
             sharing.setdefault(one.root, []).append(one)
@@ -284,7 +288,8 @@ class BinRestorer:
                 if batch:
                     await slots.acquire()
                     group.create_task(take(batch))
-        except IntegrityError as error:  # a malformed tree stays so, however often it is fetched
+        except IntegrityError as error:
+            # Fetching a malformed tree again would not help, so this version fails.
             one.error = error
         except _IncompleteError:
             pass
@@ -344,7 +349,8 @@ async def _reinstate(
     """
     before, paths = transaction.before, [one.path for one in restoring]
     views, path_statuses = await before.look_up_all(paths), await before.survey(paths)
-    before.lamport = max(before.lamport, *(one.version.lamport for one in restoring))  # a thief may have set it back
+    # A stolen device may have set the catalog's Lamport time back, to before the restored versions.
+    before.lamport = max(before.lamport, *(one.version.lamport for one in restoring))
     stored: list[Stored] = []
     added: list[tuple[VersionEntry, PendingRestore]] = []
     for one in restoring:
@@ -360,7 +366,8 @@ async def _reinstate(
         twins = [twin for twin in twins if twin.cap == entry.cap or not is_shared(views[one.path], twin)]
         if twins and entry.packing and twins[0].id != entry.claim:
             entry = with_packing(entry, replace(entry.packing, first=twins[0].id))
-        if all(twin.claim != entry.claim for twin in twins):  # else committed before the connection was lost
+        # A twin has the new claim if an earlier attempt was committed just before its connection was lost.
+        if all(twin.claim != entry.claim for twin in twins):
             entry = transaction.add_version(entry, entry.lamport)
             transaction.remove(one.path, twins, release=False)
             for twin in twins:

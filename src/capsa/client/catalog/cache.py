@@ -39,7 +39,7 @@ class CatalogCache:
         self._used = False
 
     async def read(self, link: ControlClient, owner: Owner, heads: Sequence[bytes]) -> CurrentContents:
-        """Return the catalog according to these heads."""
+        """Return the catalog that the signed catalog heads describe, from the cache if they are unchanged."""
         self._used = True
         if self._timer is None:
             self._expire()

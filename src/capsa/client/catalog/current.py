@@ -174,7 +174,8 @@ class CurrentContents(CatalogView):
 
     async def read(self) -> CurrentContents:
         """Choose the trees to read, allowing for missing pages and forks, and return `self`."""
-        with suppress(UnknownKindError):  # a node of an older capsa still runs: a missing page fails its reader
+        # A running node of an older release cannot gather pages. A missing page then raises an error when it is read.
+        with suppress(UnknownKindError):
             await self._fetch_or_fall_back()
         await self._read_branches()
         return self
@@ -185,7 +186,8 @@ class CurrentContents(CatalogView):
             self._note(Gap(device, reply.name))
         if not reply.own and not lost:
             self.awaited.add(device)
-            self._link.gaps.note(Gap(device, reply.name, reply.revoked))  # readers say so, even if no removal waits
+            # Readers report the gap even for a revoked device, whose gaps do not block removals.
+            self._link.gaps.note(Gap(device, reply.name, reply.revoked))
         return not reply.own
 
     async def _fetch(self, block: BlockId) -> memoryview:
@@ -218,7 +220,11 @@ class CurrentContents(CatalogView):
                 await self._fall_back(self.newest[device], left, missing)
 
     async def _is_own_head_a_branch(self) -> bool:
-        """Whether this device's listed catalog head is stale: it left that chain, and merged a later head."""
+        """Whether the catalog head that is listed for this device is outdated.
+
+        That is so if the device has started a new chain of heads after a fork, and has already merged a later head of
+        its old chain.
+        """
         if self.owner.device not in self.newest or len(self.newest) == 1:
             return False
         return (await self._link.ask(TellDevice(self.owner.device), DeviceReport)).newest_merged
@@ -276,7 +282,8 @@ class CurrentContents(CatalogView):
                         below |= {child.page: page.height > 1 for child in page.items}
                 except LostConnectionError:
                     raise
-                except (NotFoundError, UnreachableError) as error:  # the local copy is corrupt
+                except (NotFoundError, UnreachableError) as error:
+                    # The local node has just reported that it has this page, so its copy is corrupt.
                     missing[ref.id] = isinstance(error, NotFoundError)
             level = below
         self.missing_pages |= dict.fromkeys(missing)
@@ -369,5 +376,5 @@ async def find_missing_roots(link: ControlClient, network: NetworkId, home: Node
 
 
 async def read_contents(link: ControlClient, owner: Owner, lasting: CatalogPageCache | None = None) -> CurrentContents:
-    """Return the catalog as it is now; `lasting` is the cache to use."""
+    """Read the owner's current catalog from the local node. `lasting` is an optional cache of catalog pages."""
     return await CurrentContents(link, owner, await ask_heads(link), lasting).read()

@@ -66,7 +66,8 @@ async def recover(link: ControlClient, owner: Owner, pages: CatalogPageCache | N
     fallen_back = [device for device in contents.gaps if contents.partial[device]]
     unreadable = [*(head.device for head in lost), *(device for device in contents.gaps if device not in fallen_back)]
     records = [BlockId(entry.root) async for view in contents.scan_all(INTERNAL_PREFIX) for entry in view.snapshots]
-    for some in batched(records, LIST_MAX):  # so that snapshots are listed while the others are off
+    # Fetch the snapshot records now, so that snapshots can be listed while the other nodes are offline.
+    for some in batched(records, LIST_MAX):
         await link.ask(Gather(tuple(some)), Gathered)
     return Recovered(
         answered=len(heard.answered),

@@ -42,7 +42,8 @@ class SpentIndex:
         if self._pages is None:
             self._pages = self._load()
             self._saved = len(self._pages)
-        if entries < self._entries or len(self._pages) > _PAGES_MAX:  # lost entries may have been removals
+        # If entries were lost, they may have been removals, whose files must then be listed again.
+        if entries < self._entries or len(self._pages) > _PAGES_MAX:
             self._pages, self._saved = set(), 0
             with suppress(OSError):
                 self._path.unlink()
@@ -52,7 +53,8 @@ class SpentIndex:
     def save(self) -> None:
         """Write the index to disk if enough pages were added. Write errors are ignored."""
         if self._pages is not None and len(self._pages) >= self._saved + _WORTH_SAVING:
-            from capsa.stores.ownership import write_file  # here, since few listings find so much
+            # This is imported late to speed up the start, because few listings have to save the index.
+            from capsa.stores.ownership import write_file
 
             self._saved = len(self._pages)
             with suppress(OSError):

@@ -118,7 +118,8 @@ def _named(view: PathView, wanted: str, listing: Advice) -> list[VersionEntry]:
 
 
 def _only(found: list[VersionEntry], view: PathView, wanted: str) -> VersionEntry:
-    if len({one.id for one in found}) > 1:  # two computers may have moved one version to other packs
+    # Entries with the same id are not ambiguous: two computers may each have compacted the same version.
+    if len({one.id for one in found}) > 1:
         raise UsageError(f"{wanted!r} matches several versions of {view.path}.", "Give more characters of the id.")
     return found[0]
 
@@ -127,8 +128,10 @@ def _numbers(view: PathView) -> dict[VersionEntry, int]:
     """Number a file's versions from 1, oldest first. A version restored to its old position keeps its number."""
     numbers, places, equal = dict[VersionEntry, int](), dict[object, int](), Counter[object]()
     for one in _oldest_first(view):
-        file = one.digest, one.mtime_ns  # not its root page, which is new in another pack
-        added = one.dot.device, one.dot.sequence, file  # one head may add equal versions, as a move does
+        # The root page cannot identify a version, because it changes when the version moves to another pack.
+        file = one.digest, one.mtime_ns
+        # One commit may add several equal versions, as a move does. They are counted to get distinct numbers.
+        added = one.dot.device, one.dot.sequence, file
         equal[added] += 1
         numbers[one] = places.setdefault((one.lamport, file, equal[added]), len(places) + 1)
     return numbers

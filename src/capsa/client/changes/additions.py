@@ -74,7 +74,7 @@ async def find_added(contents: CurrentContents, folder: str, since: FolderState,
 
 
 def is_later(dot: Dot, state: FolderState) -> bool:
-    """Whether an entry was written after a state was read."""
+    """Whether the catalog entry with the given unique id (`dot`) was written after a folder's state was read."""
     return dot.device in state and dot.sequence > state[dot.device].sequence
 
 

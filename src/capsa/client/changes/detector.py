@@ -101,7 +101,8 @@ class ChangeDetector:
             current = next(iter(path_status.metadata), None) if job.folder_metadata else path_status.current
             reason = await self._clash(job, path_status)
             if reason is None and once and job.size is None and job.repeatable:
-                reason = await self._failure(job)  # it may not exist
+                # The size may be unknown because the file does not exist, and the caller will not try to open it.
+                reason = await self._failure(job)
             if reason is not None:
                 statuses[job.path] = FileStatus(job, error=reason)
             elif current is None or not (job.repeatable or once):
@@ -124,7 +125,8 @@ class ChangeDetector:
             compared = await self._compare(some)
             for status in await self._compare_modes(compared if once else await self._prove(compared, released)):
                 statuses[status.job.path] = status
-        await self._catalog.prove(unread)  # one of them may have the same bytes
+        # A stream that was not read yet may turn out to equal its stored version, whose data must then still exist.
+        await self._catalog.prove(unread)
         return [statuses[job.path] for job in jobs]
 
     async def _recall(self, held: Sequence[_Pair], reread_devices: Container[int]) -> dict[str, Fingerprint | None]:
@@ -170,7 +172,8 @@ class ChangeDetector:
             if clash is not None and kind is Kind.LINK:
                 return LinkClashError(job.path, clash)
         elif clash is not None and job.repeatable and (failure := await self._failure(job)) is not None:
-            return failure  # do not replace anything by a file that cannot be read
+            # Report the read error instead of the clash, so that an unreadable file never replaces a stored file.
+            return failure
         return None if clash is None else ClashError(job.path, clash)
 
     async def _compare(self, pairs: Sequence[_Pair]) -> list[FileStatus]:
@@ -276,7 +279,8 @@ def _with_metadata(status: FileStatus, roots: Mapping[bytes, Root]) -> FileStatu
     if _has_its_mode(status):
         return replace(status, metadata=fingerprint if other_time else None)
     root = roots.get(version.claim)
-    if root is None:  # not available now: the next put compares again
+    if root is None:
+        # The stored permissions cannot be read now. Without a recorded fingerprint, the next put compares them again.
         return replace(status, seen=None, metadata=fingerprint if other_time else None)
     other_mode = version.kind is not Kind.LINK and fingerprint.mode & MODE_MAX != root.mode
     seen = None if status.seen is None else replace(status.seen, other_mode=other_mode)

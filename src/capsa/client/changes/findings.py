@@ -66,7 +66,8 @@ class Findings:
             self.failed.discard(path)
         else:
             self.failed.add(path)
-        if (changed := self.changed_paths) is not None:  # it may have appeared after the scan
+        # The file may have appeared after the scan, which then has not listed it as changed.
+        if (changed := self.changed_paths) is not None:
             changed.add(path)
 
     def note_skipped(self, skipped: Skipped) -> None:
@@ -97,7 +98,7 @@ class Findings:
         return self.has(path) and self.skipped.get(path) not in ("mount", "kernel")
 
     def was_read(self, version: VersionEntry) -> bool:
-        """Whether this version has what the put found on the disk."""
+        """Whether a stored version has the content that this put found on disk."""
         if self._is_unchanged(version.key):
             return not is_later(version.dot, self.catalog)
         return version.id in self._versions

@@ -65,7 +65,8 @@ class PutRules:
         has_enough = (
             least.copies <= self._owner.copies_of(version.copies) and least.retain_until <= version.retain_until
         )
-        if self._has_new_metadata(status):  # a packed file is read again, and its chunks are recognised
+        if self._has_new_metadata(status):
+            # A packed file is read again to get its new metadata. Its chunks are deduplicated.
             (plan.to_send if version.packing else plan.to_redate).append(status)
         elif has_enough and not status.not_private:
             plan.unchanged.append(version)

@@ -61,10 +61,12 @@ class Claimer:
                 await parts.add(claims[told.place], told.blocks, elsewhere=told.is_offloaded)
                 listed[told.place] += len(told.blocks)
         for place, (request, claim) in enumerate(zip(requests, claims, strict=True)):
-            if place not in listed:  # another device stored it
+            if place not in listed:
+                # The local node does not know the existing claim, because another device stored this version.
                 if not await self._walk(request.version, claim, parts):
                     failed.add(claim.id)
-            elif listed[place] < request.version.blocks:  # of an inherited claim, not all parts were found
+            elif listed[place] < request.version.blocks:
+                # The claim was inherited from a revoked computer, and some of its parts were not found.
                 failed.add(claim.id)
         await parts.finish()
         lacking = sum(one.id in failed or one.durable <= self._goal(one.copies) for one in claims)
@@ -87,7 +89,9 @@ class Claimer:
             return True
         found = abatched(blocks_of(version.cap, fetch, self._shape), PART_BLOCKS_MAX)
         while True:
-            try:  # only the search: if a part cannot be signed, other claims in it would seem to have their copies
+            # Only errors of the tree walk are caught. If a failure to sign a claim part were ignored, the other claims
+            # in that part would seem to have their copies.
+            try:
                 infos = await anext(found, None)
             except (IntegrityError, NotFoundError, UnreachableError):
                 return False

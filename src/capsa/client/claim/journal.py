@@ -37,7 +37,7 @@ _ORIGIN_MARK: Final = length_prefixed(b"", b"origin")
 It contains a zero byte, which no path does.
 """
 _ANNOUNCED_MARK: Final = length_prefixed(b"", b"announced origin")
-"""Marks the journal line with the origin of a version whose commit is not confirmed yet."""
+"""The suffix to a stored path that names the provisional journal record of where the file was found on disk."""
 _PRIVATE_MARK: Final = length_prefixed(b"", _PRIVATE)
 """The suffix to a stored path that names the journal record saying that its version is private."""
 _FOLDER_MARK: Final = length_prefixed(b"", b"folder")
@@ -193,11 +193,13 @@ class Journal:
         new = [one for one in origins if one.path not in current]
         changed = [one for one in origins if one.path in current]
         earlier = [replace(one, version=current[one.path]) for one in changed]
-        unconfirmed = await self.announced_from(earlier)  # the last put died after its commit
+        # An origin is still unconfirmed if the previous put died right after its commit.
+        unconfirmed = await self.announced_from(earlier)
         try:
             await self._remember(new + [one for one in earlier if one.path in unconfirmed], self._origin_line)
             await self._remember(changed, self._announced_line)
-        except NoSpaceError:  # the commit may still fit
+        except NoSpaceError:
+            # The put continues without the origins, because there may still be enough space for its commit.
             return set()
         return {one.path for one in new}
 
@@ -218,7 +220,7 @@ class Journal:
         return self._hash(path.encode() + _FOLDER_MARK)
 
     async def forget_origins(self, origins: Sequence[Origin]) -> None:
-        """Forget that files were found at these places, or restored to them."""
+        """Delete the journal's records that files were read from, or restored to, the given locations on disk."""
         await self._forget(origins, self._restored_line)
         for line_of in (self._origin_line, self._announced_line):
             found = {one.path for one in await self._recall(origins, line_of)}

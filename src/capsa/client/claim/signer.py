@@ -172,7 +172,8 @@ class PartBuilder:
 
     async def add(self, claim: OpenClaim, blocks: SizedBlocks, *, elsewhere: bool = False) -> None:
         """Add up to `PART_BLOCKS_MAX` blocks of a claim. With `elsewhere`, the local node need not have the blocks."""
-        if claim in self._items or self._blocks + len(blocks) > PART_BLOCKS_MAX:  # a part names a claim once
+        # A claim may appear only once in a claim part, so further blocks of it start a new part.
+        if claim in self._items or self._blocks + len(blocks) > PART_BLOCKS_MAX:
             await self.finish()
         self._elsewhere += [len(self._items)] if elsewhere else []
         self._items[claim] = claim.item(blocks)

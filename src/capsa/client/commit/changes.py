@@ -123,7 +123,8 @@ class ChangeSet:
 
         try:
             changed, spread = await self._recorder.transact(record)
-        except NoHolderError as refusal:  # the other changes, such as removals, get a head of their own
+        except NoHolderError as refusal:
+            # Commit again without the writes that need a holder, so that other changes, such as removals, succeed.
             promised = (change.path for change in self._changes if change.is_promised and change.path in self._tried)
             self.refused |= {path: refusal.for_path(path) for path in promised}
             self._tried = {}
@@ -184,21 +185,23 @@ async def _look_up(contents: CatalogView, changes: Sequence[Change]) -> dict[str
 def _decide(
     transaction: CatalogTransaction, change: Change, status: PathStatus, now: float, no_holder: NoHolderError | None
 ) -> Edit:
-    """Return what a change does, or raise why it is refused."""
+    """Return the catalog edit for a requested change, or raise the error for which the change is refused."""
     before, view = transaction.before, status.view
     if change.has_condition:
         before.check_whole(CONDITION_UNKNOWN)
     edit = change.decide(view)
     if change.needs_target and no_holder:
         raise no_holder.for_path(change.path)
-    if change.needs_target and edit.has_already:  # no head would follow, and so no target would be updated
+    # If the version is stored already, nothing is committed, and so no target would be updated with it.
+    if change.needs_target and edit.has_already:
         raise NoHolderError(change.path)
     shown = change.arrival.entry if change.arrival else None if edit.marker else current_without(view, edit.ended)
     if shown and shown != view.current and not edit.renews and (other := status.clash(shown.kind)):
         raise ClashError(change.path, other)
     check_unretained(change.path, edit.ended, now)
     if before.gaps and (change.arrival or edit.marker) and not edit.renews:
-        return replace(edit, ended=(), superseded=None)  # they stay as older versions
+        # Nothing may be removed while the catalog has gaps, so the replaced versions stay as older versions.
+        return replace(edit, ended=(), superseded=None)
     if edit.ended or edit.renews:
         before.check_whole("Nothing can be removed now")
     if len(transaction.ended) + sum(isinstance(one, VersionEntry) for one in edit.ended) > VERSIONS_MAX:
@@ -221,7 +224,9 @@ def _add(transaction: CatalogTransaction, change: Change, edit: Edit, status: Pa
             at_once = not edit.renews and arrival.claim.durable > old.copies
             transaction.replace_claim(old.claim, arrival.claim.id, at_once=at_once)
         version = transaction.add_version(arrival.entry, lamport)
-        if edit.renews:  # its note must be later than that of the old entry, which has the same root page
+        if edit.renews:
+            # The new entry has the same root page as the old entry. Its attributes are therefore recorded in a separate
+            # note, which is newer than any note on the old entry.
             transaction.entries[-1:] = describe(version, b""), note_on(version, version.dot, transaction.lamport)
     if edit.marker:
         marker = replace(edit.marker, dot=transaction.next_dot, lamport=transaction.lamport)

@@ -94,8 +94,10 @@ async def next_branch_entries(
                 # The last entries record no progress, so they are read each time, but copied only once.
                 if missing := await before.drive(missing_from(into, share.entries)):
                     return [MergeBatch(Fold(head.digest, start), tuple(missing))]
-        except NotFoundError:  # no member has these pages: what can be read of them was taken over
-            if not stays_open and head.complete not in out_of_reach:  # else its fallback would be given up, too
+        except NotFoundError:
+            # No member has the remaining pages, and the readable entries are merged already.
+            # Marking the head as merged also gives up its fallback, so this waits while the fallback is unreachable.
+            if not stays_open and head.complete not in out_of_reach:
                 return [MergeBatch(Fold(head.digest, head.entries))]
         except (UnreachableError, TimeoutError):
             out_of_reach[head.ref] = head.device
@@ -111,7 +113,8 @@ async def _read_entries(
     source = before.root_of(head)
     share = await before.drive(next_share(into, source, start, LEAVES_AT_ONCE))
     entries = list(share.entries)
-    if not is_own:  # the newest tree of another device is not copied, and may use the same dots
+    # The newest tree of another device is not copied, but it may use the same entry ids (dots) as the branch.
+    if not is_own:
         entries = await before.drive(reconcile(before.roots[head.device], source, entries))
     entries = await before.drive(reconcile(into, source, entries))
     done = start + len(share.entries) if share.entries else head.entries

@@ -32,7 +32,8 @@ class _UnclaimedVersions:
         except NoSpaceError:
             raise _SendSeparatelyError("") from None
         if not all(claim.is_complete for claim in (*claims, *(one.claim for one in self.arrivals))):
-            await self._recorder.release([one.id for one in claims])  # full nodes take pages only by themselves
+            # A full node accepts catalog pages only if they are sent without files, so they are sent again.
+            await self._recorder.release([one.id for one in claims])
             raise _SendSeparatelyError("")
 
     async def claim(self, blocks: Sequence[Block] = (), claims: Sequence[OpenClaim] = ()) -> None:
@@ -88,7 +89,8 @@ class CommitGroup:
         except CapsaError as error:
             self._outcomes |= {change.path: error for change in self._undecided()}
         failed = [one for one in arrivals if one.is_open and isinstance(self._outcomes[one.entry.key], CapsaError)]
-        await self._recorder.signer.give_up([one.entry.claim for one in failed])  # unless a head names them
+        # The node keeps any of these claims that a published catalog head has recorded despite the error.
+        await self._recorder.signer.give_up([one.entry.claim for one in failed])
         return [self._outcomes[change.path] for change in self._changes]
 
     def _undecided(self) -> list[Change]:
@@ -97,7 +99,8 @@ class CommitGroup:
     async def _record(self, claimed_first: Sequence[NewVersion]) -> None:
         try:
             await _UnclaimedVersions(self._catalog, claimed_first).claim()
-        except CapsaError as error:  # removals go on: they may be what makes room
+        except CapsaError as error:
+            # Only these writes fail. Removals are still committed, because they may free the space that is missing.
             self._outcomes |= {one.entry.key: error for one in claimed_first}
         if not (changes := self._undecided()):
             return
@@ -114,7 +117,8 @@ class CommitGroup:
         return cargo if cargo.arrivals else None
 
     def _conclude(self, change: Change, changed: Changed) -> None:
-        if change.arrival and changed.known_by is None:  # the node went away before it could say who has the head
+        if change.arrival and changed.known_by is None:
+            # The connection to the node broke before it reported who has the new head, so assume the minimum.
             changed = replace(changed, known_by=2 if change.is_promised else 1)
         copies, known_by = self._recorder.owner.copies, changed.known_by
         self._outcomes[change.path] = changed

@@ -108,7 +108,8 @@ class CommitQueue:
         return taken
 
     async def _record(self, taken: list[_Waiting]) -> list[Changed | Exception]:
-        from capsa.client.commit.group import CommitGroup  # here, since every command has a queue, and most only read
+        # This is imported late, because every command creates a queue, but most commands only read.
+        from capsa.client.commit.group import CommitGroup
 
         catalog = taken[-1].catalog
         try:
@@ -130,6 +131,7 @@ def _set_outcome(done: asyncio.Future[Changed], outcome: Changed | Exception) ->
         return
     if isinstance(outcome, Exception):
         done.set_exception(outcome)
-        done.exception()  # looked at, whether or not the caller still waits
+        # Retrieving the exception keeps asyncio from logging it if the caller no longer waits.
+        done.exception()
     else:
         done.set_result(outcome)

@@ -184,7 +184,9 @@ class Recorder:
                     continue
                 transaction = CatalogTransaction(self, before, taken, session, chain)
                 try:
-                    if taken.offered:  # the unchanged catalog supersedes that head, and releases its pages
+                    if taken.offered:
+                        # Other nodes may have seen the head of a failed commit. Publishing the unchanged catalog
+                        # supersedes that head, and releases its pages.
                         superseding = CatalogTransaction(self, before, taken, session, chain)
                         superseding.ended += map(ClaimId, taken.offered)
                         await superseding.merge([])
@@ -192,13 +194,17 @@ class Recorder:
                     if await transaction.join_branches(reply.ended):
                         continue
                     if shares := await salvage.next_shares(before, taken, chain):
-                        await transaction.merge(shares, may_use_reserve=False)  # `work` may need it
+                        # The reserved disk space is left for `work`, which may need it.
+                        await transaction.merge(shares, may_use_reserve=False)
                         continue
                 except NoSpaceError:
-                    pass  # `work` may be the removal that makes space; all branches are read until they are joined
+                    # `work` still runs, because it may be a removal that frees space. Nothing is hidden meanwhile,
+                    # since readers see all branches until they are merged.
+                    pass
                 return await work(transaction)
             finally:
-                with suppress(LostConnectionError):  # a lost session frees the lock by itself
+                # If the connection is lost, the node frees the lock by itself.
+                with suppress(LostConnectionError):
                     await self.link.ask_on(session, FreeHeadLock(), Done)
 
     async def _ask_chain(self) -> ChainReply:
@@ -219,7 +225,8 @@ class Recorder:
     ) -> int:
         """Store and claim catalog pages; return their lowest number of copies, including the local copy."""
         copies = self.owner.copies
-        if not pages:  # as when what is taken over was there already
+        # A merge writes no pages if the catalog already has all the merged entries.
+        if not pages:
             return Redundancy(copies).wanted
         blocks = [*map(Block.of, pages)]
         claims = [OpenClaim(page.claim, copies, 0, [block.sized]) for page, block in zip(pages, blocks, strict=True)]
@@ -365,7 +372,8 @@ class CatalogTransaction:
         )
         self._retired += [one for one in self._superseded if one.claim in waiting]
         self._superseded = [one for one in self._superseded if one.claim not in waiting]
-        # Before the head: if that fails, the node finds these claims in the catalog, and keeps them.
+        # The releases are scheduled before the head is published. If publishing fails, the old claims are still found
+        # in the catalog, and are kept.
         await self._recorder.retire(self._retired)
         shares = await find_entries_to_merge(self.before, self._taken, self.chain, self._recorder.clock.now())
         needs_holder = needs_target or (needs_holder and self._recorder.owner.copies > 0)
@@ -396,7 +404,7 @@ class CatalogTransaction:
         return bool(shares)
 
     async def merge(self, shares: Sequence[MergeBatch], *, may_use_reserve: bool = True) -> None:
-        """Publish a head that only takes over entries of other catalogs."""
+        """Publish a catalog head that adds only entries merged from other devices' catalogs or from branches."""
         await self._publish(shares, may_use_reserve=may_use_reserve)
 
     async def copy_in(self, entries: Sequence[Entry]) -> None:
@@ -429,7 +437,9 @@ class CatalogTransaction:
             needs_target = True
         complete = copies > owner.copies and self._builds_on_complete
         claims = list(self.ended)
-        if complete:  # else others may fall back to an earlier head
+        # Until the new catalog has all its copies, other computers may fall back to an earlier head, which still needs
+        # the old claims.
+        if complete:
             claims += [one.claim for one in superseded]
         else:
             await recorder.retire(superseded)
@@ -459,8 +469,8 @@ class CatalogTransaction:
 
     async def _send_head(self, request: PublishHead) -> HeadPublished:
         try:
-            # Only over the session that holds the lock: if another command had got the lock meanwhile, this head would
-            # be the older one, and its entries would be reported as stored, but be in no catalog.
+            # The head is sent only over the session that holds the lock. After a reconnection, another command may have
+            # committed first. This head's entries would then be reported as stored, but be in no catalog.
             published = await self._recorder.link.ask_on(self._session, request, HeadPublished)
         except CapsaError as error:
             if not request.needs_holder or isinstance(error, LostConnectionError | DeadlineError):
@@ -470,7 +480,7 @@ class CatalogTransaction:
                 raise
             reason = error.message if request.needs_target else ""
             raise NoHolderError(self.entries[0].key, reason, error.advice) from None
-        # A node of an older capsa, which offers no head, may still be running.
+        # A running node of an older release ignores `needs_holder`, so the result is checked here too.
         if request.needs_holder and not request.needs_target and not published.members:
             raise NoHolderError(self.entries[0].key)
         return published

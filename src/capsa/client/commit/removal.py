@@ -76,11 +76,13 @@ class Remover:
         effect.
         """
         for some in batched(dict.fromkeys(paths), PATHS_MAX):
-            (await self._recorder.contents()).check_whole(_NOT_NOW)  # else a hidden file would seem to be missing
+            # Check for gaps first, or a file in an unreadable part of the catalog would be reported as missing.
+            (await self._recorder.contents()).check_whole(_NOT_NOW)
             left = {path: Removed(path) for path in some}
             while left:
                 outcomes = await self._remove_first(left, version, expected, spared_folders)
-                if version is None:  # so that a later put does not take the files for unchanged
+                # Forget the fingerprints, so that a later put does not consider the files unchanged.
+                if version is None:
                     await self._journal.forget([one.path for one in outcomes if one.error is None])
                 for outcome in outcomes:
                     yield outcome
@@ -98,7 +100,8 @@ class Remover:
             chosen = _choose(view, wanted, self._recorder.clock.now())
             if len(chosen) > VERSIONS_MAX:
                 unfinished.add(view.path)
-                return Edit(chosen[-VERSIONS_MAX:])  # the oldest
+                # Remove the oldest versions first, so that the current version stays current until the end.
+                return Edit(chosen[-VERSIONS_MAX:])
             return Edit((*chosen, *(view.markers if len(chosen) == len(view.versions) else ())))
 
         commit = ChangeSet(self._recorder, [Change(path, decide) for path in left], spared_folders)
@@ -110,7 +113,8 @@ class Remover:
         for path, error in commit.refused.items():
             if isinstance(error, IncompleteError):
                 raise error
-            if isinstance(error, BusyError):  # the head is full
+            if isinstance(error, BusyError):
+                # This commit has reached its limit of removed versions, so the next commit takes the path.
                 unfinished.add(path)
             else:
                 unfinished.discard(path)
@@ -123,7 +127,8 @@ class Remover:
         expected = (lambda held: held is None) if only_hidden else None
         async for views in self._views_under(selection, only_hidden=only_hidden):
             async for outcome in self.remove([view.path for view in views], None, expected):
-                if not isinstance(outcome.error, NotFoundError | SurpriseError):  # else another command was first
+                # These errors only mean that another command has removed or changed the file meanwhile.
+                if not isinstance(outcome.error, NotFoundError | SurpriseError):
                     yield outcome
         if not only_hidden:
             await self._forget_empty_folders(selection)

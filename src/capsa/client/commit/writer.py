@@ -57,9 +57,12 @@ class Catalog:
         """The claims of the versions that are treated as lost, although an offline node may still have their data."""
         self._expected: dict[str, Expected] = {}
         self.needs_holder = False
-        """Whether the changes of `put` are refused unless another node has them."""
+        """Whether new versions are refused unless they have a copy outside this computer."""
         self.asked_copies: int | None = None
-        """The copies that the put asked for. New versions are judged by these, even if the owner has lowered them."""
+        """The number of remote copies that the put asked for explicitly, if any.
+
+        New versions are judged by this number, even if the owner has lowered the default.
+        """
         self._under_replicated: dict[ClaimId, VersionCopies] = {}
         """The versions that `prove` found to have too few copies, until `describe` reports them."""
 
@@ -158,7 +161,8 @@ class Catalog:
         """
         commit = ChangeSet(self.recorder, sorted(changes, key=lambda change: change.path))
         changed = await commit.publish()
-        others = [one.edit.has_already for one in changed.values() if one.edit.has_already]  # another put was first
+        # A path already has the new content if another put has committed it first.
+        others = [one.edit.has_already for one in changed.values() if one.edit.has_already]
         kept = {one.path: one for one in await self.describe(others)}
         outcomes: list[tuple[Stored, VersionEntry | None]] = []
         for path, arrival in ((change.path, change.arrival) for change in changes):

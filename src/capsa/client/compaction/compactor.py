@@ -84,7 +84,8 @@ class Compactor:
         """
         try:
             found = [need async for need in survey.users_of(self._rewrite.packs)]
-            found.sort(key=lambda need: (need.version.root, need.version.cap.offset))  # so that each pack is read once
+            # Sort the versions by their position in the old packs, so that each pack is read only once.
+            found.sort(key=lambda need: (need.version.root, need.version.cap.offset))
             for needs in batched(found, _VERSIONS_MAX):
                 await self._move(needs)
             if self._moved and self._rewrite.series:
@@ -221,7 +222,8 @@ async def _record(
     for version in old:
         view, entry = views[version.key], new[name := identity_of(version)]
         there = (*view.versions, *view.metadata)
-        if done := [one for one in there if one.claim == entry.claim]:  # committed before the connection was lost
+        if done := [one for one in there if one.claim == entry.claim]:
+            # An earlier attempt was committed just before its connection was lost.
             recorded[name] = done[0]
         elif (now := next((one for one in there if identity_of(one) == name), None)) and can_be_renewed(view, now):
             recorded[name] = transaction.add_version(describe(entry, attributes_of(now)), entry.lamport)

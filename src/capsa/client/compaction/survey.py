@@ -43,7 +43,7 @@ class CompactionRules(Struct, frozen=True):
     """Whether files that `capsa put` stored may be moved too, and not only those of backups."""
 
     def allow(self, version: VersionEntry) -> bool:
-        """Whether a packed version may move, as far as its own entry tells."""
+        """Whether compaction may move a version to another pack, judging by its catalog entry alone."""
         is_published = any(f"{version.key}{SEPARATOR}".startswith(path and path + SEPARATOR) for path in self.published)
         is_selected = self.puts or (version.packing is not None and version.packing.movable)
         return is_selected and version.retain_until <= self.now and not is_published
@@ -137,7 +137,8 @@ class Survey:
                 await self._count(need)
             else:
                 unread.append(footprint)
-        for need in remote:  # `users_of` must not read their pages either
+        # Mark the estimated versions as walked, so that `users_of` does not download their pages either.
+        for need in remote:
             self._walked.setdefault((need.version.root, need.version.cap.offset), ())
         for pack, estimate in estimate_use(unread).items():
             self.usage.add_estimate(pack, sizes[pack], estimate)
@@ -159,7 +160,10 @@ class Survey:
                 yield need
 
     async def _uses(self, need: PackedNeed) -> Sequence[PackUse]:
-        """Count the pieces of a version, and return its packs; only the first one if its pages cannot be read."""
+        """Record which bytes of which packs a version uses, and return the usage records of these packs.
+
+        If the version's tree cannot be read, the result may contain only the pack with its root page.
+        """
         version, packing = need.version, need.version.packing
         assert packing is not None
         stored = packing.size if version.blocks == 1 else packing.stored

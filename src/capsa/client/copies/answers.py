@@ -50,6 +50,7 @@ async def ask_holders(link: ControlClient, request: Message) -> Answers:
     """Send a request whose reply is a `HoldersReply`."""
     reply = await link.ask(request, HoldersReply)
     silent = {line.node: line.name for line in reply.silent or ()}
-    if reply.silent is None:  # a node that was started by an older capsa only tells which nodes are offline
+    # A running node of an older release does not report who failed to answer, so the offline nodes are used instead.
+    if reply.silent is None:
         silent = {line.node: line.name for line in (await link.ask(Peers(), PeersReply)).nodes if line.state != "alive"}
     return Answers({line.node: set(line.indexes) for line in reply.nodes}, silent)

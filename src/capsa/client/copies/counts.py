@@ -75,7 +75,7 @@ class VersionCopies(Struct, frozen=True):
 
     @property
     def present(self) -> int:
-        """Return the copies that are not offline."""
+        """The number of copies on nodes that are online."""
         return self.durable - self.offline
 
 
@@ -144,7 +144,8 @@ async def ask_watched(
 
 def _read_reply(reply: CopiesReply, versions: Sequence[VersionEntry], *, counted: bool) -> dict[ClaimId, VersionCopies]:
     """Return the copies of those versions that the node knows in full, by their claims."""
-    offline = reply.offline or (0,) * len(versions)  # a node that was started by an older capsa does not say
+    # A running node of an older release does not report offline copies.
+    offline = reply.offline or (0,) * len(versions)
     offloaded, safe = set(reply.offloaded), set(reply.safe_on_targets)
     # A computer that was lost may not have sent all parts of a claim.
     partial = {one.claim for one, blocks in zip(versions, reply.blocks, strict=False) if blocks < one.blocks}
@@ -173,9 +174,10 @@ async def ask_copy_rule(link: ControlClient) -> CopyRule:
 def count_proven(
     version: VersionEntry, proven: int, rule: CopyRule, watched: VersionCopies | None = None
 ) -> VersionCopies:
-    """Count proven copies. The wanted number does not depend on which computer stored the version, or on who answers.
+    """Return a version's copy counts, given how many nodes have just proven that they store it.
 
-    Nodes that do not answer count only if the node has `watched` the version, and knows of their copies.
+    The wanted number does not depend on which computer stored the version, or on who answers. Offline copies count only
+    if they appear in `watched`, the local node's count for a version of another of the owner's computers.
     """
     if watched is None:
         wanted = Redundancy(rule.goal(version.copies)).wanted

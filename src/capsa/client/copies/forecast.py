@@ -74,7 +74,8 @@ async def forecast(
     found, certain = [], await _find_fully_counted(link, own, home)
     for record in records:
         proof = RemainingCopies(record) if record.present else next(proofs)
-        if record.wanted and not proof.copies.present:  # the records tell which nodes that are off have it
+        # No online node has proven a copy, but the local records show which offline nodes have one.
+        if record.wanted and not proof.copies.present:
             is_lost = not record.durable and (proof.is_lost or record.version.claim in certain)
             proof = replace(proof, copies=record, is_lost=is_lost)
         found.append(proof)
@@ -128,7 +129,8 @@ async def prove_remains(
             proof.now = proof.left = 0
             proof.is_lost |= not isinstance(error, UnreachableError)
 
-    for proof in proofs:  # first the roots: to fetch one that no node has would wait for every silent node
+    # Ask about the root blocks first, because fetching a root that no node has would wait for every offline node.
+    for proof in proofs:
         await add(proof, BlockId(proof.version.root))
     await ask()
     await in_parallel(walk, [proof for proof in proofs if proof.now and proof.version.blocks > 1])

@@ -13,7 +13,7 @@ from capsa.runtime import Entropy
 
 
 async def finish_task(link: ControlClient, request: WorkOnTarget, progress: Callable[[int], None]) -> TargetWork:
-    """Have the node carry out a task, and wait for its end; a node that restarts begins it again."""
+    """Have the local node run a task on a backup target, and wait for its end. A restarted node begins it again."""
     told = 0
     while True:
         work = await link.ask(request, TargetWork)
@@ -46,7 +46,8 @@ async def end_borrowing(link: ControlClient, entropy: Entropy, is_borrowing: Cal
     if not await is_borrowing():
         return True
     for line in (await link.ask(ListTargets(), Targets)).lines:
-        with suppress(CapsaError):  # an update that fails fetches the borrowed blocks to this computer, if they fit
+        # Even a failed update may help, because it fetches the borrowed blocks to this computer if they fit.
+        with suppress(CapsaError):
             await finish_task(link, WorkOnTarget(entropy.take(CLAIM_ID_SIZE), Task.UPDATE, line.id), lambda size: None)
         if not await is_borrowing():
             return True

@@ -63,7 +63,8 @@ async def count_holdings(
 ) -> VersionCopies:
     """Return the copies of a version, given what `find_holdings` found."""
     for known in await ask_copies(link, [version], home=home, prove=False) if holdings.drops_local_copies else ():
-        if known.offloaded:  # only the node knows whether a copy in place of the local copy is wanted
+        # Only the node knows whether an additional remote copy is wanted in place of the local copy.
+        if known.offloaded:
             return VersionCopies(version, min(holdings.least, known.wanted), known.wanted, offloaded=True)
     watched = await ask_watched(link, [version], home=home)
     return count_proven(version, holdings.least, await ask_copy_rule(link), watched.get(version.claim))
@@ -157,7 +158,7 @@ class VerifiedVersion(Struct):
     """How many blocks may be only on targets that cannot be read now."""
 
     def add(self, findings: Iterable[Finding]) -> Self:
-        """Add the findings for some of its blocks, and return itself."""
+        """Add the verification results for some of the version's blocks to the totals, and return `self`."""
         for found in findings:
             copies = CopyStatus(found.durable, found.wanted, found.offline)
             self.copies = worst((self.copies, copies)) if self.blocks else copies
@@ -205,7 +206,7 @@ class CopyVerifier:
         """Return the findings for up to `BATCH_MAX` versions, as `verify` does."""
         known = await self._verify_claims([version.claim for version in batch]) if batch else {}
         known = {at: found for at, found in known.items() if sum(one.blocks for one in found) >= batch[at].blocks}
-        # Of a claim that it has just inherited, the node knows no holder yet: all members must be asked.
+        # The node knows no holders yet for a claim that it has just inherited, so all members must be asked.
         known = {at: found for at, found in known.items() if all(one.durable or one.lost for one in found)}
         unknown = [version for place, version in enumerate(batch) if place not in known]
         walked = iter(await _once_a_pack(self._walk, unknown))
@@ -259,7 +260,8 @@ class CopyVerifier:
         except LostConnectionError:  # the local node is gone, not the file
             raise
         except (IntegrityError, NotFoundError, UnreachableError):
-            pass  # the page is among the blocks that are asked for
+            # The unreadable page was listed before it was fetched, so it is verified and reported with the others.
+            pass
         await self._verify_blocks(found, batch, version.dot.device, version.copies)
         self._progress(version.size)
         return found

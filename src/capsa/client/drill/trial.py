@@ -86,7 +86,8 @@ class DrillAttempt:
         self._home = DrillLink(link, at_home=True)
         elsewhere = partial(DrillLink, link, target=target.id if target else "")
         self._others = elsewhere(self._proven, order.turn)
-        self._reader = reader_on(self._others if order.size else elsewhere())  # all blocks are too many to note
+        # A test restore of everything does not remember the fetched blocks, because they are too many.
+        self._reader = reader_on(self._others if order.size else elsewhere())
         self._large, self._looking = asyncio.Lock(), asyncio.Lock()
         self._home_pages = CatalogPageCache()
         self._missed: defaultdict[Outcome, list[Miss]] = defaultdict(list)
@@ -108,7 +109,8 @@ class DrillAttempt:
         """
         known = [Head.parse(signed, self._owner.network) for signed in await ask_heads(self._link)]
         question: Callable[[bytes], Message] = HearElsewhere
-        if target := self._target:  # the owner's other computers need not use it
+        # The owner's other computers need not use this target, so their heads are expected only if they do.
+        if target := self._target:
             question = partial(HearTarget, target.id, state_key(self._owner.keys))
             known = [head for head in known if head.device in {self._device, *(mark.device for mark in target.heads)}]
         heard, self._others.heads = await ask_remote_heads(self._link, self._owner.network, question)
@@ -118,9 +120,8 @@ class DrillAttempt:
                 there = await self._read_catalog(known, all_answered=not silent)
                 async for some in abatched(self._choose(there, suspects), BATCH_MAX):
                     await in_parallel(self._check, some)
-                await CopyVerifier(self._link).verify_versions(
-                    self._lost[:BATCH_MAX]
-                )  # so that the node counts the loss
+                # Verifying the lost files makes the local node record their loss.
+                await CopyVerifier(self._link).verify_versions(self._lost[:BATCH_MAX])
             except _MISSING as error:
                 self._miss(Miss("", _reason_of(error)))
         elif await self._has_stored_anything():
@@ -155,7 +156,8 @@ class DrillAttempt:
     async def _read_catalog(self, known: list[Head], *, all_answered: bool) -> CurrentContents:
         """Read the catalog from remote copies, and report the files that only the local heads (`known`) have."""
         came = self._others.heads
-        read = [*newest(came).values(), *(head for head in known if head in came)]  # both sides of a fork, too
+        # The known heads are added to the newest heads, so that both sides of a forked catalog are read.
+        read = [*newest(came).values(), *(head for head in known if head in came)]
         there = await CurrentContents(self._others, self._owner, [head.signed for head in read]).read()
         behind = any(
             head not in came and not any(compare(other, head) is Relation.NEWER for other in read) for head in known
@@ -189,7 +191,8 @@ class DrillAttempt:
         """
         if not lost:
             return Outcome.UNREACHABLE
-        if self._target:  # its state is written after all that it names
+        # A target's state is written after all data that it refers to, so no page can still be on its way.
+        if self._target:
             return Outcome.LOST
         short = (await self._link.ask(Unfinished(), UnfinishedReply)).short
         return Outcome.WAITING if any(line.durable == 1 for line in short) else Outcome.LOST
@@ -213,7 +216,8 @@ class DrillAttempt:
         """Yield the versions of the catalog, then those that only snapshots show, each with the entry that keeps it."""
         records = [view.snapshots async for view in there.scan_all(INTERNAL_PREFIX) if view.snapshots]
         missing = await self._others.gather(BlockId(entry.root) for entries in records for entry in entries)
-        newest = (entries[0] for entries in records)  # a recovery reads no other schedule that a fork has left
+        # A fork may leave several records under one path, but a recovery reads only the newest schedule.
+        newest = (entries[0] for entries in records)
         for entry in (one for one in newest if one.root in missing and not one.key.startswith(FOLDER + SEPARATOR)):
             if await self._is_kept(entry) and not await self._is_written_off(entry):
                 self._miss(Miss(entry.key, await self._classify_missing_pages(lost=missing[BlockId(entry.root)])))
@@ -241,7 +245,8 @@ class DrillAttempt:
         elif reason is Outcome.LOST and not self._target:
             [copies] = await ask_copies(self._link, [version], home=self._owner.device, prove=False)
             waits = copies.durable == 1 and not copies.offloaded
-            reason = Outcome.WAITING if waits else await self._fetch(version, parts, sink)  # copies may have just come
+            # If the version has remote copies by now, they may have been made after the first attempt, so try again.
+            reason = Outcome.WAITING if waits else await self._fetch(version, parts, sink)
         if reason is Outcome.PASSED:
             self._files += not version.is_folder_metadata
             self._size += min(version.size, sum(map(len, parts)))
@@ -264,7 +269,8 @@ class DrillAttempt:
         if mark in self._proven:
             return Outcome.PASSED
         try:
-            async with self._large if version.size > CHUNK_SIZE else nullcontext():  # each fills a window of memory
+            # Large files are read one at a time, because each needs memory for its read-ahead window.
+            async with self._large if version.size > CHUNK_SIZE else nullcontext():
                 sink.place = parts[0].start
                 root = await self._reader.open(version.cap)
                 try:
@@ -298,7 +304,8 @@ class DrillAttempt:
 
     async def _is_kept(self, entry: VersionEntry) -> bool:
         """Whether an entry is still in the catalog, as this computer knows it: it may have been removed meanwhile."""
-        async with self._looking:  # the first look reads all pages, for all that follow
+        # Lookups run one at a time, so that only the first reads the catalog pages, and the others find them cached.
+        async with self._looking:
             view = await (await read_contents(self._home, self._owner, self._home_pages)).look_up(entry.key)
         return not any(entry.dot in removal.removes for removal in view.removals)
 
