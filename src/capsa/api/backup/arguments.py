@@ -31,18 +31,25 @@ _CONFLICTS: Final = {
     "stdin_from": (*EXCLUSIONS, "exclude_larger_than", "watch", "dry_run"),
     "time": ("daily", "every", "watch", "retain", "local_copy", "before", "after", "adopt", "dry_run"),
 }
-"""The options that cannot be given beside another one."""
+"""For each backup option, the options with which it cannot be combined."""
 
 
 class BackupArguments(TypedDict, total=False):
-    """How a folder is backed up. What is left out is as in its schedule, if it has one."""
+    """The keyword arguments of a backup. Omitted options are taken from the folder's schedule, if it has one."""
 
     exclude: Sequence[str]
-    """Patterns as `.gitignore` has them. These and the next two add to a schedule's, unless a schedule is given."""
+    """Patterns of files to exclude, in `.gitignore` syntax.
+
+    Like `exclude_file` and `exclude_if_present`, they add to the exclusions of an existing schedule. If the call also
+    sets a schedule, they replace those exclusions.
+    """
     exclude_file: Sequence[str | os.PathLike[str]]
-    """Files with patterns as restic has them."""
+    """Files that contain exclude patterns in restic's syntax."""
     exclude_if_present: Sequence[str]
-    """Of a folder that has a file of this name, store only that file; with `NAME:TEXT`, it must begin with the text."""
+    """The names of marker files. If a folder contains a marker, only the marker is stored.
+
+    With `NAME:TEXT`, the marker must also begin with that text.
+    """
     exclude_larger_than: int | str
     """Leave out larger files: bytes, or a size such as `2GB`."""
     reread: bool
@@ -52,10 +59,10 @@ class BackupArguments(TypedDict, total=False):
     stdin_from: str
     """Back up the output of this shell command, as a file with the name that is given in place of a folder."""
     time: str | datetime
-    """Import the folder as it is as a snapshot of this earlier time. No current file changes."""
+    """Import the folder's contents as a snapshot dated at this earlier time. The current stored files do not change."""
     copies: int
     retain: str
-    """For how long nothing of it can be removed, such as `30d`."""
+    """How long the backed-up files are protected from removal, such as `30d`."""
     one_file_system: bool
     caches: bool
     """Also store folders that have a `CACHEDIR.TAG`."""
@@ -64,29 +71,32 @@ class BackupArguments(TypedDict, total=False):
     local_copy: Literal["auto", "yes", "no"]
     """Whether this computer's store keeps a copy; by default unless that takes over half of the free space."""
     before: str
+    """A shell command to run before the backup. If it fails, the backup is not made."""
     after: str
-    """Commands for the shell; the second also runs if the first, or the backup, failed."""
+    """A shell command to run after the backup. It also runs if the backup or the `before` command failed."""
     keep: KeepRules
     """Which snapshots of the folder to keep."""
     daily: str
-    """Have the node back it up each day at this time, such as `03:00`."""
+    """Schedule a backup every day at this time, such as `03:00`."""
     every: str
-    """Have the node back it up this often, such as `12h`."""
+    """Schedule a backup at this interval, such as `12h`."""
     watch: bool
-    """Have the node back it up after every change."""
+    """Have the node watch the folder, and back it up after every change."""
     acknowledge: bool
     """Allow an empty folder, a mass change, or a disk that is no longer mounted inside the folder."""
     meant: bool
     """The name of `acknowledge` in earlier releases."""
     adopt: bool
-    """It takes the place of the folder that has its key."""
+    """Continue an existing backup of the same name from this folder, although it was made from another folder."""
     dry_run: bool
     to: str | os.PathLike[str]
     """A target that must get the backup: its name, or a place as for `add_target`. A new one is remembered."""
     endpoint: str
+    """The URL of the S3 service, if the target is a bucket. The default is Amazon S3."""
     region: str
+    """The S3 region, if the target is a bucket."""
     credentials: str | os.PathLike[str]
-    """These three are for a target in a bucket, as in `BucketArguments`."""
+    """A file with the S3 access key, if the target is a bucket. The default is the AWS environment variables."""
 
 
 _CONVERTED: Final = {*EXCLUSIONS, "exclude_larger_than", "every", "watch"}
@@ -134,7 +144,10 @@ def apply_arguments(
     *,
     is_scheduled: bool,
 ) -> BackupSettings:
-    """Return the settings of a folder with those that were given; `UsageError` if one cannot be used."""
+    """Merge a backup's arguments into the folder's saved or default settings.
+
+    Raises `UsageError` for an invalid value.
+    """
     given: dict[str, Any] = {name: value for name, value in options.items() if name in _AS_GIVEN}
     settings = saved or default_settings(path, stored_path)
     given = {"stdin_from": settings.stdin_from if settings.folder == str(path) else ""} | given
@@ -156,7 +169,8 @@ def apply_arguments(
         raise UsageError("--watch is for folders.", at_terminal("Give --every for a single file."))
     _check_exclusions(settings)
     if settings.retain:
-        parse_duration(settings.retain)  # a day would pass
+        # A schedule needs a duration, because a fixed date would eventually be in the past.
+        parse_duration(settings.retain)
     at = parse_time_of_day(options["daily"]) if "daily" in options else None
     every = parse_every(options["every"]) if "every" in options else DAY
     has_default_rules = not options.get("keep") and (saved is None or saved.forget == USUAL_RULES)

@@ -82,16 +82,18 @@ async def backup(
     exclude_files: ExcludeFiles | None = None,
     before_scheduling: Callable[[RetentionPreview], Awaitable[bool]] = _log_forgetting,
 ) -> BackupSummary:
-    """Back up a folder now, under a key, by default its name; and have the node do so from now on, if asked.
+    """Back up a folder now, and save a schedule for it if the options ask for one.
 
-    Raises `RefusedError` if the key is another folder's, a new backup overlaps a program's folder, or this folder has
-    become empty, and `LockedError` if the node would find the keys locked. A file that fails does not stop the rest.
-    `on_busy` is told if another run of the folder is waited for, and `on_target` which target was named. The backups
-    of one command share their `exclude_files`.
+    The stored path defaults to the folder's name. A failed file does not stop the others. Raises `RefusedError` if the
+    stored path belongs to another folder, if a new backup overlaps an access key's folder, or if the folder has become
+    empty. Raises `LockedError` if scheduled backups would find the keys locked.
 
-    `before_scheduling` is called when a schedule has passed its checks, and nothing has been changed yet. It learns
-    what new keep rules would forget; if it returns False, the schedule keeps all snapshots instead. Otherwise the
-    summary's `warnings` name those snapshots, too.
+    `on_busy` is called before waiting for another run on the same folder, and `on_target` receives the target that the
+    options name. The backups of one command share the cache `exclude_files`.
+
+    `before_scheduling` is called when a schedule has passed its checks, and nothing has been changed yet. It receives
+    the snapshots that new keep rules would forget. If it returns False, the schedule keeps all snapshots instead;
+    otherwise the summary's warnings also name those snapshots.
     """
     check_keywords(options, BackupArguments.__annotations__)
     check_conflicts(options)
@@ -106,7 +108,8 @@ async def backup(
     flags["exclude_files"] = exclude_files or ExcludeFiles()
     request = BackupRequest(settings, report=report, progress=progress, begin=begin, on_copying=on_copying, **flags)
     if "time" in options:
-        async with named_lock(root, lock_of(stored_path)):  # a put of the same keys would take its claims for stale
+        # Without the lock, a put of the same paths would take the import's claims for stale.
+        async with named_lock(root, lock_of(stored_path)):
             time = parse_past_time(options["time"], began)
             request, target_warnings = await _with_target(connection, request, options, on_target)
             done = await import_folder(connection, request, time)
@@ -155,7 +158,8 @@ async def backup(
     if "local_copy" in options and not dry_run:  # only now, since a full disk could not have recorded it before
         await choose_local_copy(connection, stored_path, options["local_copy"])
     if request.acknowledged and not dry_run:
-        await accept_changes(connection, stored_path)  # pins stay: an earlier change may not have been meant
+        # Pinned snapshots stay pinned, because an earlier change may have been unintended.
+        await accept_changes(connection, stored_path)
     done.schedule = describe_schedule(FolderRecord.of(settings)) if is_scheduled else ""
     is_as_scheduled = is_scheduled or is_moved or (saved and saved.folder == settings.folder)
     if is_as_scheduled and not dry_run:  # the node need not do the same again
@@ -176,7 +180,7 @@ async def _with_target(
     options: BackupArguments,
     on_target: Callable[[AddedTarget], None],
 ) -> tuple[BackupRequest, tuple[str, ...]]:
-    """Add the target that the options name, unless this is a dry run; return the order with it, and its warnings."""
+    """Add the target that the options name, except in a dry run; return the updated request and any warnings."""
     service = cast(BucketArguments, {name: value for name, value in options.items() if name in _SERVICE})
     if "to" not in options and service:
         raise UsageError("--endpoint, --region and --credentials go with --to s3://BUCKET/PREFIX.")
@@ -195,7 +199,7 @@ def _source_of(settings: BackupSettings) -> str:
 async def _check_stored_path_is_free(
     connection: CommandContext, settings: BackupSettings, saved: BackupSettings | None
 ) -> None:
-    """Raise `RefusedError` if a key belongs to another source, such as that of its schedule."""
+    """Raise `RefusedError` if the backup's stored path already belongs to another folder or command."""
     if saved and (saved.stdin_from or status_of(saved.folder)):
         raise taken(
             settings.key, f"the backup of {_source_of(saved) or 'a command'}", Path(settings.folder).parent.name

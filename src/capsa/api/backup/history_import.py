@@ -36,11 +36,17 @@ from capsa.core.snapshots.runs import RunRecord, Tally
 from capsa.errors import CapsaError
 
 _SEQUENCE_MIN: Final = 2**62
-"""No head has such a number, so that no dot of an imported file names an entry of the catalog."""
+"""The lowest sequence number for imported file versions.
+
+No real catalog commit reaches it, so the id of an imported version never collides with a catalog entry.
+"""
 
 
 async def import_folder(connection: CommandContext, request: BackupRequest, time: int) -> BackupSummary:
-    """Make an imported snapshot of that Unix time. If a file fails, none is made: an import can be repeated."""
+    """Import a folder as a snapshot dated at the given Unix time.
+
+    If any file fails, no snapshot is made, since the import can be repeated.
+    """
     settings, files = replace(request.settings, caches=True), connection.files()
     sources, done = (
         sources_of(connection.home.root, settings, request.exclude_files),

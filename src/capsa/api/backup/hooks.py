@@ -21,10 +21,11 @@ _PIPELINE_HINT: Final = " Every command of a pipeline must succeed; one that hea
 
 
 async def run_hook(command: str, name: str, facts: Mapping[str, str], on_wait: Callable[[float], None]) -> None:
-    """Run a command, if there is one, by the shell; raise `CapsaError` unless it ends with 0.
+    """Run a backup's before or after command in the shell; raise `CapsaError` unless it exits with status 0.
 
-    It has `facts` in its environment, and no passphrase; what it prints goes to stderr. `on_wait` is called each minute
-    with the seconds so far. The error does not repeat the command, which may hold a password.
+    An empty command does nothing. `facts` contains extra environment variables, and the passphrase is removed from the
+    environment. The output goes to stderr. `on_wait` is called every minute with the elapsed seconds. The error does
+    not quote the command, which may contain a password.
     """
     if not command:
         return
@@ -49,7 +50,7 @@ async def run_hook(command: str, name: str, facts: Mapping[str, str], on_wait: C
 
 
 def open_output(command: str, folder: Path, *, may_be_empty: bool) -> CommandOutput:
-    """Start a command in a folder as `run_hook` does, to read what it prints."""
+    """Start the shell command of `--stdin-from` in a folder, and return a stream of its output."""
     if not folder.is_dir():
         raise NotFoundError(f"The --stdin-from command runs in {folder}, which no longer exists.", "Schedule it again.")
     name = "The command of --stdin-from"

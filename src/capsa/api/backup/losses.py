@@ -26,13 +26,13 @@ class Losses(Struct, frozen=True):
     """What the node knows of lost data."""
 
     are_suspected: bool = False
-    """Whether current files, or the folder's last snapshot, may be affected."""
+    """Whether data of current files, or of the folder's last snapshot, may be lost."""
     are_old: bool = False
     """Whether only earlier snapshots are damaged, which a run can repair only if it stores their content again."""
 
 
 async def glance_at_losses(connection: CommandContext) -> Losses:
-    """Return what the node suspects, without finding out what is affected."""
+    """Return whether the node suspects data loss, from its cached summary and without identifying the files."""
     return Losses((await cached_summary(connection.link)).suspects_loss)
 
 
@@ -58,7 +58,10 @@ async def find_losses(connection: CommandContext, last: StoredSnapshot | None) -
 
 
 async def _wait_until_caught_up(connection: CommandContext) -> None:
-    """Let an old disk image learn which claims it has released since, so that the snapshot does not rely on them."""
+    """Wait until a node that was restored from an old disk image has caught up with the network.
+
+    It must learn which claims it has released since, so that the new snapshot does not rely on them.
+    """
     async for _ in looks(_CATCHING_UP_SECONDS):
         if not ((await ask_unfinished(connection.link)).catching_up and (await ask_status(connection.link)).alive):
             return

@@ -1,7 +1,8 @@
-"""Watch for the removal or change of most files (`capsa.core.health.mass_changes`), until the owner says it was meant.
+"""Detect the removal or change of most files, as by ransomware, and warn until the owner acknowledges it.
 
-Each home remembers that for itself, so that a thief at one computer cannot silence the others. A mass change
-that a backup notices in one folder is noted too, so that the health status can report it without the keys.
+`capsa.core.health.mass_changes` has the rules. Each computer keeps its own record, so that a thief at one computer
+cannot silence the others. A mass change that a backup notices in one folder is recorded too, so that the health status
+can report it without the keys.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ def may_have_mass_change(root: Path) -> bool:
 
 
 def check_changes(root: Path) -> list[Finding]:
-    """Return the findings on mass changes that were not acknowledged; that takes no keys."""
+    """Return the health findings for unacknowledged mass changes. This works while the keys are locked."""
     if (watch := WATCH.get(root)) and watch.hit:
         return watch.findings()
     return [change.finding() for change in FOLDER_CHANGES.read(root).records.values()]
@@ -54,17 +55,17 @@ def note_folder_change(root: Path, change: FolderChange) -> None:
 
 
 def was_compared(root: Path, heads: bytes) -> bool:
-    """Whether `look_for_changes` has seen the catalog whose `Marks.heads` are these, and its result is stored."""
+    """Whether the catalog state with the given digest has been checked for a mass change, and the result is saved."""
     return StateFiles(root).read(_COMPARED) == heads and WATCH.get(root) is not None
 
 
 async def look_for_changes(
     connection: CommandContext, contents: CurrentContents, heads: bytes = b""
 ) -> ChangeWatch | None:
-    """Compare the files with those of a day or two ago, and remember the result if the disk takes it.
+    """Check for a mass change by comparing the files with their state a day or two ago, and try to save the result.
 
-    Returns the result; None if the catalog is incomplete. `heads` are noted for `was_compared`, so they must not be
-    newer than the `contents`.
+    Returns None if the catalog is incomplete. `heads` is the digest of the catalog state that is saved for
+    `was_compared`, so it must not be newer than the catalog that is passed in.
     """
     if contents.gaps or contents.awaited:
         return None
@@ -83,7 +84,7 @@ async def look_for_changes(
 
 
 async def accept_changes(connection: CommandContext, stored_path: str) -> int:
-    """Stop counting the removals and changes so far, in a stored folder or in everything. Pinned snapshots stay.
+    """Acknowledge all changes so far in a stored folder, or everywhere, as intended. Pinned snapshots stay pinned.
 
     Returns how many files in other folders still count as a mass change.
     """
@@ -102,7 +103,10 @@ async def _compare(connection: CommandContext, contents: CurrentContents, watch:
 
 
 async def _first_watch(connection: CommandContext, contents: CurrentContents) -> ChangeWatch:
-    """Begin with the catalog that the node found when it began to keep heads, as after an upgrade or a recovery."""
+    """Create the first baseline for detecting mass changes, as needed after an upgrade or a recovery.
+
+    The baseline is the catalog as it was when the node began to keep old catalog heads.
+    """
     link, here, since = connection.link, (connection.home.node,), contents.lamport
     with suppress(UnknownKindError):
         first = (await link.ask(FindOldHeads(0, here), OldHeads)).first

@@ -1,8 +1,8 @@
-"""Keep backups and the folders of programs apart, because programs can only read a backed-up folder.
+"""Keep backups apart from the folders that access keys write to, because access keys can only read a backup.
 
-If the folder of a key that may write lies in a backup, whichever is set up second is refused. A key that also reaches
-other folders is only reported, and so is an overlap that exists already. Read-only and expired keys conflict with
-nothing.
+If the folder of a writable access key is inside a backup, whichever is set up second is refused. An access key that
+also covers other folders only causes a warning, and so does an overlap that exists already. Read-only and expired
+access keys conflict with nothing.
 """
 
 from __future__ import annotations
@@ -33,12 +33,12 @@ class Overlap(Struct, frozen=True):
 
     @property
     def shuts_out(self) -> bool:
-        """Whether the program can write nowhere."""
+        """Whether the access key's whole folder is inside the backup, so that the key cannot write anywhere."""
         return bool(self.key.folder) and is_under(self.key.folder, self.backup)
 
     @property
     def message(self) -> str:
-        """Return what this means for the program."""
+        """Return the warning that the access key can only read the backup."""
         where = f"the folder {self.key.folder}" if self.key.folder else "all folders"
         return f"The access key {self.key.name} is for {where}, but can only read the backup {self.backup}."
 
@@ -49,9 +49,9 @@ def find_overlaps(connection: CommandContext, backups: Iterable[str]) -> list[Ov
 
 
 async def check_new_access_key(connection: CommandContext, key: AccessKey) -> list[str]:
-    """Return warnings about a key that is to be saved. Asks for no passphrase.
+    """Check a new access key for overlaps with backups, and return warnings. This never asks for a passphrase.
 
-    Raises `RefusedError` if it is for writing to a folder that lies in a backup.
+    Raises `RefusedError` if the key is for writing to a folder inside a backup.
     """
     warnings = list[str]()
     if key.may_write(connection.clock.now()):
@@ -94,7 +94,10 @@ async def check_backup_folder(connection: CommandContext, folder: str) -> list[s
 
 
 async def check_overlaps(connection: CommandContext, patience: float | None) -> list[Finding]:
-    """Return the findings on keys for one folder; the snapshots are read for `patience` seconds at most."""
+    """Return a health warning for each writable access key whose folder is inside a backup.
+
+    `patience` is the time limit for reading the snapshots, in seconds.
+    """
     if keys := [key for key in _writing_keys(connection) if key.folder]:
         remedy = advise(
             "Remove that key with `capsa access remove NAME`, and give its program a folder outside the backup."

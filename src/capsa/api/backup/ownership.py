@@ -1,4 +1,4 @@
-"""A key belongs to one folder of one computer: find out whether a folder may be backed up under it."""
+"""Check whether a folder may be backed up under a stored path. Each path belongs to one folder of one computer."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ _SAMPLE: Final = 100
 
 
 async def find_clash(connection: CommandContext, folder: str, stored_path: str) -> RefusedError | None:
-    """Return the refusal if a key has the files of another folder; None if it is new, or this folder's.
+    """Return an error if a stored path holds another folder's files; None if it is unused or belongs to this folder.
 
     A folder that was moved, or restored to a successor, is recognised by the names in it. The output of a command has
     an empty `folder`.
@@ -63,7 +63,10 @@ async def find_clash(connection: CommandContext, folder: str, stored_path: str) 
 
 
 def taken(stored_path: str, what: str, apart: str) -> RefusedError:
-    """Return the refusal of a key that is `what`; `apart` is a word that tells this folder from that one."""
+    """Return the error for a stored path that is already in use, with a suggestion for another name.
+
+    `what` describes the path's current use. `apart` is a distinguishing word that is put before the suggested name.
+    """
     free = f"{part_of(apart.replace(SEPARATOR, '-')) if apart.strip('.') else 'other'}-{stored_path}"
     return RefusedError(
         f"{stored_path} is {what}.",
@@ -75,7 +78,7 @@ def taken(stored_path: str, what: str, apart: str) -> RefusedError:
 
 
 async def _sample(contents: CatalogView, stored_path: str) -> list[VersionEntry]:
-    """Return the first files under a key, with their folders."""
+    """Return the first few file and folder entries under a stored path."""
     inner = (one async for one in selected(contents, Selection(stored_path)) if one.key != stored_path)
     return await anext(abatched(inner, _SAMPLE), [])
 

@@ -41,7 +41,7 @@ _NOT_STORED_ON_WINDOWS: Final = "Owners, NTFS permissions (ACLs) and alternate d
 _COPIES_S: Final = 120.0
 """How long a scheduled run waits for the copies of what it has stored: its snapshot is made in any case."""
 _WAITING_SHARE: Final = 10
-"""That wait is also limited to the time between two runs, divided by this number."""
+"""A scheduled backup waits for remote copies for at most its interval divided by this number."""
 
 
 async def run_pipeline(connection: CommandContext, request: BackupRequest, sources: PutSources) -> BackupSummary:
@@ -107,7 +107,10 @@ class _Ending(Struct):
     losses: Losses
 
     async def note_checkpoint(self) -> None:
-        """Have a restore add this run's files to the last snapshot; make an interim one if that would be wrong."""
+        """Finish a watched folder's run with a checkpoint, so that a restore adds the run's files to the last snapshot.
+
+        If that would give a wrong result, as after a deletion, make an interim snapshot instead.
+        """
         snapshot = self.snapshot
         if snapshot.before and snapshot.is_needed_at_once(await snapshot.compare()):
             await forget_replaced(self.connection, snapshot.interims, await snapshot.make(owns=True))
@@ -127,7 +130,7 @@ class _Ending(Struct):
         return tally
 
     async def make_snapshot(self, tally: Tally) -> None:
-        """Make the snapshot, unless the policy lets the last one stand."""
+        """Make the backup's snapshot, unless nothing has changed and the policy allows skipping it."""
         request, summary, snapshot = self.request, self.summary, self.snapshot
         await snapshot.check_not_emptied()  # the folder may have been deleted while it was read
         if not request.policy.waits_for_each_file and (tally.differs or summary.stored):

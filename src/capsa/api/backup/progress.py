@@ -17,33 +17,37 @@ from capsa.core.time_left import TimeLeft
 
 _EVERY_S: Final = 1.0
 _STALLED_S: Final = 30.0
-"""After this time without progress, an estimate no longer holds."""
+"""The seconds without progress after which a backup's estimate of its remaining time is discarded."""
 
 
 class BackupProgress(Struct, frozen=True):
-    """How far the backup of `key` is: `done` of `total` bytes of its present `stage`; `total` is None if unknown.
-
-    `seconds_left` are the fewest and the most seconds that this stage will still take; None if that cannot be told.
-    `updated` is the Unix time of these figures.
-    """
+    """The progress of a running backup."""
 
     key: str
+    """The stored path of the folder that is being backed up."""
     stage: Stage
     updated: float
+    """The Unix time at which these figures were recorded."""
     done: int = 0
+    """The bytes processed so far in the current stage."""
     total: int | None = None
+    """The total bytes of the current stage; None if unknown."""
     seconds_left: tuple[int, int] | None = None
+    """The lowest and highest estimate of the current stage's remaining seconds; None if there is no estimate."""
 
 
 class ProgressNotes:
-    """Notes the progress of one backup, whose lock is held. `now` returns Unix time, and `ticks` a monotonic one."""
+    """Writes a backup's progress into its folder's lock file, where other processes can read it.
+
+    The caller must hold that lock. `now` returns Unix time, and `ticks` returns monotonic time.
+    """
 
     def __init__(self, root: Path, stored_path: str, now: Callable[[], float], ticks: Callable[[], float]) -> None:
         self._root, self._stored_path, self._now, self._ticks = root, stored_path, now, ticks
         self.enter("preparing", None)
 
     def follow(self, request: BackupRequest) -> BackupRequest:
-        """Return an order that reports its progress here, too."""
+        """Return a copy of a backup request whose progress callbacks also update the lock file."""
 
         def counted(report: Callable[[int], None]) -> Callable[[int], None]:
             def count(size: int) -> None:
@@ -57,7 +61,7 @@ class ProgressNotes:
         )
 
     def enter(self, stage: Stage, total: int | None) -> None:
-        """Begin a stage, and count from zero: bytes that earlier stages skipped must not seem to be speed."""
+        """Begin a stage, and reset the byte count, so that bytes skipped earlier do not inflate the estimated speed."""
         self._stage, self._total, self._done = stage, total, 0
         self._time_left = TimeLeft(total or 0, self._ticks())
         self._write()
@@ -78,7 +82,7 @@ class ProgressNotes:
 
 
 def running_backups(root: Path, now: float) -> tuple[BackupProgress, ...]:
-    """Return the progress of the backups that run in any process, ordered by key."""
+    """Return the progress of the backups that are running in any process, sorted by stored path."""
     found = []
     for note in read_lock_notes(root):
         with suppress(msgspec.MsgspecError, UnicodeDecodeError):

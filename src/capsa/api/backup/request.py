@@ -30,7 +30,10 @@ class SnapshotRule(Enum):
     ALWAYS = auto()
     IF_CHANGED = auto()
     INTERIM = auto()
-    """Only if a restore could not add the run's files to the last snapshot. Hooks and keep rules do not apply."""
+    """Make a snapshot only if a restore could not add the run's files to the last snapshot.
+
+    Hooks and keep rules do not apply to such a run.
+    """
 
 
 class RunPolicy(Struct, frozen=True):
@@ -38,7 +41,7 @@ class RunPolicy(Struct, frozen=True):
 
     snapshot: SnapshotRule
     waits_for_each_file: bool = False
-    """Otherwise the run waits once, for a limited time, for the copies of all that it stored."""
+    """Whether the backup waits for each file's remote copies, instead of waiting once at the end for a limited time."""
     is_limited_by_schedule: bool = True
     """Whether the schedule decides if packs may be used, and how many deleted files may leave the catalog."""
     defers_errors: bool = True
@@ -56,36 +59,39 @@ MANUAL: Final = RunPolicy(
 )
 SCHEDULED: Final = RunPolicy(SnapshotRule.IF_CHANGED)
 WATCHED: Final = RunPolicy(SnapshotRule.INTERIM)
-"""For the runs over a watched folder between its snapshots."""
+"""The policy for the backups that changes in a watched folder trigger between its regular snapshots."""
 
 
 class BackupRequest(Struct, frozen=True):
-    """How a folder is backed up this time."""
+    """The settings, options and callbacks for one run of a backup."""
 
     settings: BackupSettings
     policy: RunPolicy = MANUAL
     quiet_s: float = 0.0
     """The seconds without a change that the run waits for before it reads the folder."""
     had: int = 0
-    """How many files the folder had at the last run. If it is empty now, it is refused, also without a snapshot."""
+    """The folder's number of files at the last run. If it had files and is empty now, the backup is refused.
+
+    This check works even if the folder has no snapshot.
+    """
     acknowledged: bool = False
     """Whether to allow an empty folder or a mass change, without pinning the last snapshot."""
     dry_run: bool = False
     reread: bool = False
     verbose: bool = False
     report: Callable[[PutResult], None] = lambda result: None
-    """Is called for each file that is compared."""
+    """A callback that receives the result for each file that the backup examines."""
     progress: Progress = ignore_progress
     begin: Callable[[str], None] = lambda key: None
-    """Is called with the key of each file that is read."""
+    """A callback that receives the stored path of each file that is read."""
     on_wait: Callable[[float], None] = lambda seconds: None
-    """As for `run_hook`."""
+    """A callback that receives the elapsed seconds once a minute while a before or after command runs."""
     on_waited: Callable[[float], None] = lambda seconds: None
-    """Is told for how long a scheduled run has waited for its copies."""
+    """A callback that receives the seconds for which a scheduled backup has waited for its remote copies."""
     target: str = ""
-    """The id of a target without whose update the backup fails."""
+    """The id of a target that must be updated for the backup to succeed; empty if there is none."""
     on_copying: Progress = ignore_progress
-    """Is told how many further bytes were copied to targets."""
+    """A callback that receives each further number of bytes copied to targets."""
     on_stage: Callable[[Stage, int | None], None] = ignore_stage
     """Is called when a stage begins, with the bytes that it will report as progress, if these are known."""
     exclude_files: ExcludeFiles = field(default_factory=ExcludeFiles)
@@ -97,41 +103,44 @@ class BackupRequest(Struct, frozen=True):
 
 
 class BackupSummary(Struct):
-    """What became of a `folder` that was backed up under `key`, or would in a dry run."""
+    """The result of backing up one folder, or the predicted result of a dry run."""
 
     key: str
+    """The stored path of the folder."""
     folder: str
     new: int = 0
+    """The number of files that were added since the previous snapshot."""
     changed: int = 0
+    """The number of files that have changed since the previous snapshot."""
     gone: int = 0
-    """These three count files since the snapshot before."""
+    """The number of files that the previous snapshot had, and that this backup no longer has."""
     files: int = 0
     stored: int = 0
-    """How many of the `files` got a new version."""
+    """The number of files for which a new version was stored."""
     sent: int = 0
-    """In bytes."""
+    """The bytes of new data that the backup stored."""
     remote: int = 0
     """The bytes that are only on other computers."""
     failed: int = 0
     failure: str = ""
-    """Why the first of the `failed` files could not be stored."""
+    """The error message of the first file that could not be stored."""
     busy: int = 0
     """How many files changed while they were read."""
     copies: Copies | None = None
-    """Those of the file that has the fewest, on this computer and the `holders`."""
+    """The copies of the least replicated file, including the local copy."""
     holders: tuple[str, ...] = ()
     away: tuple[str, ...] = ()
     """The disks in the folder that are not mounted. Their files are kept."""
     unmatched: tuple[str, ...] = ()
     """The patterns to exclude that matched nothing."""
     pinned: Snapshot | None = None
-    """The snapshot before, if it was pinned because of a mass change."""
+    """The previous snapshot, if this backup pinned it because of a mass change."""
     forgotten: int = 0
     """How many older snapshots the keep rules removed."""
     left_undone: str = ""
     """Why deleted files are still listed, or what else failed at the end."""
     schedule: str = ""
-    """When the node backs it up from now on, if that was asked for."""
+    """A description of the schedule that this call saved; empty if it saved none."""
     snapshot: Snapshot | None = None
     full: tuple[str, ...] = ()
     """The computers that have no space for the missing copies."""
@@ -142,23 +151,26 @@ class BackupSummary(Struct):
     changing: tuple[str, ...] = ()
     """The files that changed while they were read. They are stored as they were read, which may be inconsistent."""
     warnings: tuple[str, ...] = ()
-    """What else the owner may not expect: a failed `after`, patterns that cannot match, an unfinished restore."""
+    """Warnings for the user, such as a failed `after` command, a pattern that cannot match or an unfinished restore."""
     changes: dict[str, str] = {}
-    """With `verbose`: by key, whether a file is `new`, `changed` or `gone`."""
+    """Whether each file is `new`, `changed` or `gone`, by stored path. Only a verbose backup fills this in."""
     targets: tuple[TargetUpdate, ...] = ()
-    """What became of each target of this computer."""
+    """The result of updating each of this computer's targets."""
     target: str = ""
-    """The id of the target that was named."""
+    """The id of the target that the `to` option named; empty without that option."""
     alone: bool = False
     """Whether the network has no other node."""
     remote_copies: Copies | None = None
-    """As `copies`, without the local copy."""
+    """The copies of the least replicated file, not counting the local copy."""
     placeholders: int = 0
     """How many files and folders are only in the cloud, and were not downloaded. They keep their stored versions."""
     not_backed_up: tuple[str, ...] = ()
-    """Those of them that have no stored version, or an outdated one; and all folders among them."""
+    """The cloud-only files that have no stored version or an outdated version, and all cloud-only folders."""
     unacknowledged: int = 0
-    """How many of those the owner has not accepted with `capsa acknowledge`. They make the exit code 1."""
+    """The number of cloud-only files that are not backed up, and were not accepted with `capsa acknowledge`.
+
+    Any such file makes the exit status 1.
+    """
     has_enough_targets: bool | None = None
     """Whether the targets that have the backup are enough; None unless targets take the place of members."""
     local_copy: bool = True
@@ -166,9 +178,9 @@ class BackupSummary(Struct):
     local_copy_waits: bool = False
     """Whether an unwanted local copy of some files stays until their other copies are verified."""
     has_leftovers: bool = False
-    """Whether files that are `gone` from the snapshot may still be current in the catalog, as excluded files are."""
+    """Whether files that are no longer in the snapshot may still be current in the catalog, as excluded files are."""
     size: int = 0
-    """The bytes of all `files`, before compression and deduplication."""
+    """The total size of the backup's files in bytes, before compression and deduplication."""
     would_forget: tuple[str, ...] = ()
     """After a dry run, the short ids of the older snapshots that the keep rules would remove."""
 

@@ -1,4 +1,4 @@
-"""One backup of one folder: take its lock, and run its hooks around the `pipeline`; twice if that finds damage."""
+"""Run one backup: lock the folder, run the hooks and the `pipeline`, and repeat the pipeline if it finds damage."""
 
 from __future__ import annotations
 
@@ -122,9 +122,9 @@ async def _find_late_damage(connection: CommandContext, done: BackupSummary) -> 
 
 
 async def _run_again(connection: CommandContext, request: BackupRequest, first: BackupSummary) -> BackupSummary:
-    """Store what is lost of a `first` run again, and sum up both runs as one.
+    """Repeat a backup to store data that turned out to be lost, and return the combined summary of both passes.
 
-    The new snapshot replaces the first one, unless that shows something of its own.
+    The new snapshot replaces the first snapshot, unless files changed, disappeared or failed in between.
     """
 
     def report_failure(result: PutResult) -> None:
@@ -178,7 +178,7 @@ async def _replace_lost_data(connection: CommandContext, request: BackupRequest,
 
 
 async def _fill_from_folder(connection: CommandContext, request: BackupRequest, done: BackupSummary) -> BackupSummary:
-    """Store files again that a target lacks, because their content has left for another one that is absent."""
+    """Store files again from the source folder if a target lacks them, and only a disconnected target has them."""
     short = [one.id for one in done.targets if one.state == "failed" and one.elsewhere]
     if not short or done.has_enough_targets is None or done.failed or request.settings.stdin_from:
         return done
@@ -192,7 +192,9 @@ async def _fill_from_folder(connection: CommandContext, request: BackupRequest, 
 
 
 async def _fail_if_borrowing(connection: CommandContext, done: BackupSummary) -> None:
-    """Fail a run whose snapshot another computer could damage, because no target could be updated."""
+    """Fail a backup that could update no target, if its snapshot depends on another computer's data on a shared
+    target.
+    """
     is_on_no_target = done.targets and all(one.state != "current" for one in done.targets)
     if is_on_no_target and await is_borrowing(connection, done.key):
         done.failed, done.failure = max(1, done.failed), done.failure or _BORROWING

@@ -1,4 +1,4 @@
-"""Sources that are there; and, for `put --watch`, the files in them that are not being written just now."""
+"""Check that a backup's source exists, and skip files that are still being written during `put --watch`."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ from capsa.runtime import Clock
 
 
 def check_folder(folder: str, files: int = 0) -> None:
-    """Raise unless a path is a file, or a folder that can be listed and is not empty if it had `files` before."""
+    """Raise an error if a backup's source is unreadable, or is an empty folder that used to have files.
+
+    `files` is the number of files at the last backup.
+    """
     if os.path.isfile(folder):  # noqa: PTH113 - it never raises
         return
     try:
@@ -31,22 +34,24 @@ def check_folder(folder: str, files: int = 0) -> None:
 
 
 class SettledSources(PutSources, frozen=True, kw_only=True):
-    """Sources without the files that changed within the last `quiet_s` seconds, whose keys are added to `busy`.
+    """Upload sources that skip recently modified files, since those may still be being written.
 
-    Their sizes and times go into `unstored`.
+    The sizes and times of the skipped files are recorded in `unstored`.
     """
 
     clock: Clock
     quiet_s: float
+    """The number of seconds for which a file must be unchanged before it is uploaded."""
     busy: set[str]
+    """The stored paths of the files that were skipped because they changed too recently."""
 
     @classmethod
     def of(cls, sources: PutSources, *, clock: Clock, quiet_s: float) -> Self:
-        """Return the same sources without what changed lately."""
+        """Wrap upload sources so that recently modified files are skipped."""
         return cls(**asdict(replace(sources, unstored=set(), replaces=False)), clock=clock, quiet_s=quiet_s, busy=set())
 
     def find(self, select: Select = select_all) -> Iterator[Found]:
-        """Yield all files to put that have settled."""
+        """Yield the files to upload, skipping those that changed too recently."""
         for found in PutSources.find(self, select):
             if isinstance(found, Job) and self._is_busy(found):
                 self.busy.add(found.path)

@@ -37,7 +37,11 @@ __all__ = ["ExcludeFiles", "ExcludedFileError", "check_not_excluded", "sources_o
 def sources_of(
     root: Path, settings: BackupSettings, exclude_files: ExcludeFiles, *, had: int = 0, may_be_empty: bool = False
 ) -> PutSources:
-    """Return what a backup reads. Raises as `check_folder` for a folder that `had` files, and for exclude files."""
+    """Build the upload sources for a backup from its settings, including all exclusions.
+
+    `had` is the number of files at the last backup. Raises an error if the folder is unreadable or has become empty, or
+    if an exclude file cannot be used.
+    """
     if settings.stdin_from:
         output = partial(open_output, settings.stdin_from, Path(settings.folder).parent, may_be_empty=may_be_empty)
         return make_sources([], settings.key, homes=[root], streams=[output], snapshot=True)
@@ -76,7 +80,7 @@ def check_not_excluded(settings: BackupSettings) -> None:
 async def with_unfinished_restores(
     connection: CommandContext, settings: BackupSettings, sources: PutSources
 ) -> PutSources:
-    """Return the sources with the keys that unfinished restores are to write into their folder."""
+    """Add the paths of unfinished restores to a backup's sources, so that missing files are not taken for deleted."""
     if (restores := read_all_unfinished(connection.home.root)) is None:
         restores = [*read_unfinished(connection.home.root), await _assume_restore(connection, settings)]
     if not (restores := [one for one in restores if one.affects(settings.key, settings.folder)]):

@@ -35,14 +35,16 @@ class EmptiedTargetBin(Struct, frozen=True):
     files: int
     """How many removed files or versions can no longer be restored from the target."""
     only_there: int
-    """How many of those `files` are not in this computer's bin either."""
+    """How many of the purged files are not in this computer's bin either."""
     names: tuple[str, ...]
-    """The paths of some of those `files`, beginning with the ones that are `only_there`."""
+    """The paths of some purged files, beginning with those that this computer's bin does not have."""
     dropped: int
-    """How many of the target's files were current at its last finished update, and have been removed, or renamed and
-    changed, since then. They are deleted after the target's update, or before it if it does not fit otherwise."""
+    """The number of files on the target that were removed, or renamed and changed, since its last finished update.
+
+    They are deleted after the target's update, or before it if the update does not fit otherwise.
+    """
     dropped_names: tuple[str, ...]
-    """The paths of some of the `dropped` files."""
+    """The paths of some of the files that were removed since the target's last finished update."""
     retained: int
     """The bytes that stay, because no other member's clock confirms that their retention has ended."""
     full: bool = False
@@ -50,15 +52,15 @@ class EmptiedTargetBin(Struct, frozen=True):
 
 
 class _Deletable(Struct, frozen=True):
-    """The data on a target that no claim needs. The fields that `TargetBin` has, too, mean the same."""
+    """The data that emptying a target's bin would delete. Fields that `TargetBin` also has mean the same there."""
 
     size: int
     retained: int
     claims: Set[bytes]
     only_there: Set[bytes]
-    """Those of the `claims` that would lose a block which this computer does not have."""
+    """The released claims for which the target has a block that this computer does not have."""
     dropped: Set[str]
-    """The paths of `EmptiedTargetBin.dropped`."""
+    """The paths of the files on the target that were removed since its last finished update."""
     hindrance: str = ""
     advice: str = ""
 
@@ -109,7 +111,7 @@ async def _check_calm(connection: CommandContext, line: TargetLine) -> None:
 
 
 async def _examine(connection: CommandContext, line: TargetLine) -> _Deletable:
-    """Return what emptying would delete now."""
+    """Return the data that emptying a target's bin would delete now."""
     claims, only_there, after = set[bytes](), set[bytes](), b""
     while True:
         found = await connection.link.ask(DescribeTargetBin(line.id, after), TargetBin)
@@ -130,7 +132,7 @@ async def _describe(connection: CommandContext, line: TargetLine, data: _Deletab
 async def _count_files(
     connection: CommandContext, claims: Set[bytes], only_there: Set[bytes]
 ) -> tuple[int, int, tuple[str, ...]]:
-    """Return how many versions have these `claims`, how many are `only_there`, and some of their paths.
+    """Count the file versions under the given claims: return the total, the number only on the target, and some paths.
 
     A catalog that was recovered from a full target still lists the removed files that this target had given up.
     """

@@ -77,7 +77,10 @@ async def sync_targets(
     drop_removed: bool = False,
     progress: Progress = ignore_progress,
 ) -> list[TargetUpdate]:
-    """Do as `update_targets`. With unlocked keys, also free the space of what has been in their bins long enough."""
+    """Copy new data to the targets. If the keys are unlocked, also delete expired data from their bins.
+
+    The arguments are the same as for `update_targets`.
+    """
     may_delete = None
     if connection.opened is not None:
         with suppress(CapsaError):  # the next update tries again
@@ -127,7 +130,9 @@ async def _claim_inherited(connection: CommandContext, updates: Sequence[TargetU
 
 
 async def _join_fork(connection: CommandContext) -> bool:
-    """Join the catalog of a disk image with the later one from a target; return whether it had forked.
+    """Merge a catalog that forked because this computer was restored from a disk image; return whether it had forked.
+
+    The other branch is the later catalog, which a target has supplied.
 
     A new computer would read only the branch with the higher number.
     """
@@ -140,7 +145,10 @@ async def _join_fork(connection: CommandContext) -> bool:
 
 @asynccontextmanager
 async def relying_only_on(connection: CommandContext, target: str) -> AsyncIterator[None]:
-    """Count what is only on other targets as lost within the context; then note which snapshots the target lacks."""
+    """Within the context, treat data that is only on other targets as lost, so that a backup stores it again.
+
+    Afterwards, record which snapshots the given target still lacks.
+    """
     lacks: tuple[str, ...] = ()
     await connection.link.ask(RelyOnTarget(target), Done)
     try:
@@ -154,7 +162,7 @@ async def relying_only_on(connection: CommandContext, target: str) -> AsyncItera
 
 
 async def is_calm(connection: CommandContext) -> bool:
-    """Whether the whole catalog can be read, has no open fork, and the owner has acknowledged every mass change."""
+    """Whether deleting data is safe: the catalog is complete and not forked, and no mass change is unacknowledged."""
     try:
         contents, chain = await connection.contents(), await connection.link.ask(TellChain(), ChainReply)
         if any(head.device == chain.device and one is Branch.BEYOND for head, one in contents.branches.items()):

@@ -170,7 +170,7 @@ def _exclude_file_stamps(job: BackupSettings) -> list[tuple[int, int] | None]:
 
 
 def library_reports(job: BackupSettings, root: Path, tick_s: float) -> Generator[Report, None, None]:
-    """Report on a folder on macOS and Windows, which watch a tree as a whole."""
+    """Yield a folder's events on macOS and Windows, which can watch a whole tree at once."""
     with closing(watch_tree(job.folder, str(root), tick_s)) as changes:
         next(changes)
         yield BEGAN, ""

@@ -111,7 +111,7 @@ class ObjectView:
         return FolderRules()
 
     async def layers(self, name: str, right: Right = Right.READ) -> list[Layer]:
-        """Return the versions and markers of an object, the newest first, to a program with this right."""
+        """Return an object's versions and delete markers, newest first, if the access key has the given right."""
         try:
             path = path_of_name(name)
         except UsageError:  # so it was never stored

@@ -33,7 +33,10 @@ def read_schedules(root: Path) -> tuple[BackupSettings, ...]:
 
 
 async def stop_backup(connection: CommandContext, folder: str | os.PathLike[str]) -> str:
-    """Stop the schedule of a folder, given by its path or key; return its key. Its snapshots stay."""
+    """Stop a folder's scheduled backup, and return its stored path. Its snapshots are kept.
+
+    The folder may be named by its local or its stored path.
+    """
     _, stored_path, saved = find_job(connection.home.root, os.fspath(folder), None)
     if saved is None:
         raise NotFoundError(
@@ -44,7 +47,7 @@ async def stop_backup(connection: CommandContext, folder: str | os.PathLike[str]
 
 
 async def continue_backup(connection: CommandContext, folder: str | os.PathLike[str]) -> Resumption:
-    """Have the node back up a folder again that was stopped here, or that is paused as for `resume_backup`."""
+    """Resume a scheduled backup that was stopped here, or that is paused since its computer was replaced."""
     path, stored_path, saved = find_job(connection.home.root, os.fspath(folder), None)
     if saved is None:
         return await resume_backup(connection, stored_path, path if is_folder(os.fspath(folder)) else None)
@@ -56,12 +59,12 @@ async def continue_backup(connection: CommandContext, folder: str | os.PathLike[
 async def schedule_local_copy(
     connection: CommandContext, stored_path: str, choice: Literal["auto", "yes", "no"]
 ) -> None:
-    """Set `local_copy` in the schedule of a key, and leave its other settings as they are."""
+    """Change only the `local_copy` setting of a scheduled backup."""
     await change_job(connection, stored_path, {"local_copy": choice})
 
 
 async def choose_local_copy(connection: CommandContext, stored_path: str, choice: Literal["auto", "yes", "no"]) -> None:
-    """Have all later backups of a key follow the owner's choice of a local copy, whether scheduled or not."""
+    """Save whether a folder keeps a local copy, for all its later backups, both manual and scheduled."""
     note_choice(connection.home.root, stored_path, choice)
     # A schedule with `auto` follows the note.
     if any(
@@ -72,7 +75,10 @@ async def choose_local_copy(connection: CommandContext, stored_path: str, choice
 
 
 def find_job(root: Path, text: str, stored_path: str | None) -> tuple[Path, str, BackupSettings | None]:
-    """Return the folder that a path, or the key of a kept one, means; its key; and the schedule of that key."""
+    """Resolve a local path or a scheduled backup's name to the local folder, its stored path and its schedule.
+
+    The schedule is None if that stored path has none.
+    """
     if not text:  # to the file system it would be the folder that we are in
         raise UsageError("A path is empty.", "Write . for the current folder.")
     jobs, path = read_schedules(root), entered(text)
@@ -90,7 +96,7 @@ def find_job(root: Path, text: str, stored_path: str | None) -> tuple[Path, str,
 
 
 async def save_schedule(connection: CommandContext, settings: BackupSettings, *, is_new: bool) -> None:
-    """Have the node back up a folder by these settings; `NoWayError` if it would find the keys locked."""
+    """Save a scheduled backup in `capsa.toml`. Raises `NoWayError` if the node could not unlock the keys for it."""
     await check_unattended(connection)
     record = FolderRecord.of(settings, abbreviated(settings.folder))
     more = {"before": settings.before, "after": settings.after, "stdin_from": settings.stdin_from, "movable": True}

@@ -1,4 +1,4 @@
-"""The kept folders of all of the owner's computers: store this computer's in the network, and list all."""
+"""Store this computer's backup settings in the network, and list the backups of all the owner's computers."""
 
 from __future__ import annotations
 
@@ -64,19 +64,25 @@ from capsa.core.text.times import show_moment
 from capsa.platform.machine.paths import typed_path
 
 RESUME_LOCK: Final = "resume.lock"
-"""Held while a folder is in `capsa.toml` and still counts as paused."""
+"""The lock for changing backup jobs.
+
+It covers the moment in which a job is in `capsa.toml` but still counts as paused.
+"""
 _SETTINGS_LOCK: Final = "settings.lock"
 
 
 class FoundBackup(Struct, frozen=True):
-    """A kept folder, the `record` of its computer, and the `snapshots` that runs made of it, the newest first."""
+    """A folder that one of the owner's computers backs up, with its settings and snapshots."""
 
     shown: Backup
+    """The description of the backup that users and programs see."""
     folder: FolderRecord
     record: SettingsRecord
+    """The stored backup settings of the folder's computer."""
     snapshots: Sequence[StoredSnapshot]
+    """The snapshots that backups have made of the folder, the newest first."""
     is_unscheduled: bool = False
-    """Whether it was only backed up by commands, so that there is no schedule to take over."""
+    """Whether the folder was only backed up manually, so that there is no schedule to take over."""
     pinned: Sequence[tuple[str, str]] = ()
     """The id and the date of each snapshot that a mass change has pinned, the newest first."""
     warning: Advice = Advice()
@@ -89,7 +95,11 @@ class FoundBackup(Struct, frozen=True):
 
 
 async def store_settings(connection: CommandContext, settled: Sequence[bytes] = ()) -> None:
-    """Store what this computer backs up, unless the network has that; add marks of folders that are `settled`."""
+    """Store this computer's backup settings in the network, unless the stored record is up to date.
+
+    `settled` contains markers for other computers' backups that were resumed or dismissed, and should no longer be
+    offered.
+    """
     root, node = connection.home.root, connection.home.node
     async with named_lock(root, _SETTINGS_LOCK):
         contents = await connection.contents()
@@ -104,14 +114,15 @@ async def store_settings(connection: CommandContext, settled: Sequence[bytes] = 
 
 
 async def list_backups(connection: CommandContext) -> Backups:
-    """Return the kept folders of all of the owner's computers, and the targets and `on_problem` of the others."""
+    """List the backups of all the owner's computers, and the other computers' targets and `on_problem` commands."""
     return (await find_backups(connection))[0]
 
 
 async def refresh_backups(connection: CommandContext, contents: CurrentContents) -> None:
-    """Bring `known_backups` up to date, for those who ask often.
+    """Refresh the cached list of other computers' backups if it may be outdated. This is cheap to call often.
 
-    They are listed each hour, and when another computer wrote, a node went, or this one began to keep a folder.
+    The list is rebuilt every hour, when another computer has changed the catalog, when the set of nodes has changed,
+    and when this computer has begun to back up another folder.
     """
     root, node = connection.home.root, connection.home.node
     heads = sorted(head.digest for head in contents.newest.values() if head.device != node)
@@ -123,7 +134,10 @@ async def refresh_backups(connection: CommandContext, contents: CurrentContents)
 
 
 async def find_backups(connection: CommandContext, circumstances: str = "") -> tuple[Backups, list[FoundBackup]]:
-    """Return what `list_backups` does, and the records behind it. Notes the folders for `known_backups`."""
+    """List the backups of all the owner's computers, both as a public result and with their internal records.
+
+    The result is also cached for `known_backups`.
+    """
     gaps, before = connection.link.gaps, connection.link.gaps.mark
     home, contents, now = connection.home, await connection.contents(), connection.clock.now()
     roster = await connection.roster()
@@ -157,7 +171,7 @@ async def find_backups(connection: CommandContext, circumstances: str = "") -> t
 
 
 class _Computers(Struct, frozen=True):
-    """The owner's computers as this `home` sees them `now`, with their records and their snapshots without a name."""
+    """The backup settings and snapshots of all the owner's computers, from which the list of backups is built."""
 
     home: DataDirectory
     roster: Roster
@@ -171,7 +185,10 @@ class _Computers(Struct, frozen=True):
         return self.roster.device_name(device) or format_id(device)[:12]
 
     def backups_of(self, record: SettingsRecord) -> Iterator[FoundBackup]:
-        """Yield the folders of one computer; of a `stopped` one, those that no other has gone on with."""
+        """Yield one computer's backups.
+
+        For a revoked computer, omit stopped backups that another computer continues.
+        """
         device, here, living = record.device, self.home.node, self.roster.nodes
         successor = self.roster.successor_of(device)
         state = "here" if device == here else "elsewhere" if device in living else "stopped"
@@ -189,10 +206,10 @@ class _Computers(Struct, frozen=True):
     def _unrecorded_folders(
         self, record: SettingsRecord, series: Mapping[str, Sequence[StoredSnapshot]]
     ) -> list[FolderRecord]:
-        """Return the folders of a computer that have snapshots, but are missing from its settings `record`.
+        """Return the folders of which a computer has made snapshots, but which are missing from its stored settings.
 
-        `series` has the snapshots of each folder. Such a folder had no schedule. But if the record was never `written`,
-        its schedule is unknown: the record may be lost, and capsa 0.2.0 stores none.
+        `series` contains the snapshots of each folder. Such a folder had no schedule. But if no settings were ever
+        found, its schedule is unknown: the record may be lost, and capsa 0.2.0 stores none.
         """
         device = record.device
         successors = {node for node in self.records if device in self.roster.predecessors(node)}
@@ -212,7 +229,7 @@ class _Computers(Struct, frozen=True):
     def _describe(
         self, record: SettingsRecord, recorded: FolderRecord, state: str, made: Sequence[StoredSnapshot]
     ) -> FoundBackup:
-        """Describe one folder of the computer of a `record`, given the snapshots that were `made` of the folder."""
+        """Build the description of one backup from its computer's stored settings and the folder's snapshots."""
         device, stored_path, root, living = record.device, recorded.key, self.home.root, self.roster.nodes
         computer, successor, known = self.name_of(device), self.roster.successor_of(device), recorded in record.folders
         # The releases that record runs also store schedules; capsa 0.2.0 did neither.
@@ -265,9 +282,11 @@ class _Computers(Struct, frozen=True):
         return FoundBackup(shown, folder, record, made, bool(run), pinned, warning)
 
     def _snapshots_of(self, device: NodeId) -> list[StoredSnapshot]:
-        """Return those that a computer made, whatever its clock did, then those of its predecessors.
+        """Return a computer's snapshots, the newest first regardless of its clock, followed by its predecessors'
+        snapshots.
 
-        Another computer may have written them again since, as `bin restore --at` and compaction do.
+        They are selected by their original maker, since `bin restore --at` or compaction may have rewritten them
+        elsewhere.
         """
         before = self.roster.predecessors(device)
         own = (one for one in self.snapshots if one.maker == device)
@@ -290,5 +309,5 @@ def _suggest_place(stored_path: str, root: Path) -> str:
 
 
 def advise_naming_place(stored_path: str) -> Advice:
-    """Say how to restore a folder whose recorded path is used only if the user names it, too."""
+    """Tell the user to name a restore's destination explicitly, because the recorded path is not used automatically."""
     return at_terminal("Name the place:") + advise_restore(stored_path, "PATH")

@@ -23,7 +23,7 @@ class FolderPlan(Struct, frozen=True):
     chosen: list[FoundBackup]
     """The folders to restore to their recorded paths, in this order."""
     refused: dict[str, RefusedError] = {}
-    """The folders that are restored only to a path that the user names: the reason, by each folder's key."""
+    """The folders whose destination the user must name explicitly, with the reason, by stored path."""
     others: list[FoundBackup] = []
     """The folders of computers that do not seem to be lost. They are restored only if the user names them."""
 
@@ -55,7 +55,7 @@ async def plan_all_folders(connection: CommandContext) -> FolderPlan:
 
 
 async def find_file_outside_backups(connection: CommandContext, plan: FolderPlan) -> str:
-    """Return the key of a stored file that is in no backed-up folder, such as an upload; nothing if there is none."""
+    """Return the path of a stored file that is in no backup, such as an upload; an empty string if there is none."""
     folders = {*await find_backed_up(connection), *plan.refused, *(one.shown.key for one in plan.chosen + plan.others)}
     async for view in (await connection.contents()).scan():
         if folders.isdisjoint((view.path, *folders_of(view.path))):

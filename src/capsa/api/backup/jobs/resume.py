@@ -98,17 +98,17 @@ from capsa.runtime import Lane
 _Result = TypeVar("_Result", Restoration, Resumption)
 
 _COARSE_NS: Final = 2 * 10**9
-"""Some file systems keep times only to two seconds."""
+"""The tolerance for comparing file times. Some file systems have a resolution of only two seconds."""
 
 
 class _WholeBackup(Struct, frozen=True):
     """The newest state of a paused folder that can be read in full."""
 
     snapshot: StoredSnapshot | None
-    """None if that is the folder as it was last stored."""
+    """The snapshot to restore; None if the folder's last stored state is restored instead."""
     contents: CatalogView
     later: Later
-    """What was stored after the last snapshot or checkpoint that counts."""
+    """The changes that were stored after the chosen snapshot or checkpoint."""
     is_outdated: bool = False
     """Whether a later run has finished, and cannot be read in full."""
 
@@ -124,7 +124,9 @@ async def restore_backup(
     on_wait: OnWait = ignore_waiting,
     on_prefetch: OnPrefetch = ignore_prefetch,
 ) -> Restoration:
-    """Restore the last whole backup of a paused folder, by default to its old place; a repeat continues.
+    """Restore a replaced computer's folder from its last complete backup, by default to its original location.
+
+    Calling the function again resumes an interrupted restore.
 
     Nothing that is there is overwritten, and a file that fails does not stop the rest. Holders that are offline
     are handled as in `HolderVisits`. With the id of a `device`, that computer's folder is restored, even if this
@@ -239,11 +241,12 @@ async def _plan_restore(
 async def resume_backup(
     connection: CommandContext, stored_path: str, folder: str | os.PathLike[str] | None = None, *, anyway: bool = False
 ) -> Resumption:
-    """Back up a paused folder from this computer as before, by default from its old place.
+    """Take over a replaced computer's paused backup, by default from the folder's original location.
 
     A folder that had no schedule gets none, and only ceases to be paused.
-    Unless it is to be resumed `anyway`, raises with nothing changed: `RefusedError` while the folder lacks files of its
-    last whole backup, `IncompleteError` while its schedule or a later backup may be on computers that are off.
+
+    Unless `anyway` is true, two checks come before any change. `RefusedError` is raised while the folder lacks files of
+    its last complete backup, and `IncompleteError` while its schedule or a later backup may be on offline computers.
     """
     mark = connection.link.gaps.mark
     found = await _find(connection, stored_path, "paused")
@@ -320,7 +323,7 @@ async def resume_backup(
 
 
 def _note_inherited_backup(root: Path, stored_path: str, made: float, now: float) -> None:
-    """Note when the restored backup of a scheduled folder was `made`, or the status would say that there is none."""
+    """Record the time of a resumed folder's last backup, so that the status does not report it as never backed up."""
     for job, history in kept_histories(root, now):
         if job.key == stored_path and not history.kept:
             records = read_records(root)
@@ -349,9 +352,9 @@ async def copy_settings(connection: CommandContext, targets: Sequence[str]) -> N
 
 
 async def find_named_backup(connection: CommandContext, stored_path: str, *, any_computer: bool = False) -> FoundBackup:
-    """Return the paused backup under a key, and raise as `resume_backup` does if there is none.
+    """Return the paused backup with a stored path. Raises `NotFoundError` or `RefusedError` if there is none.
 
-    With `any_computer`, the newest backup of a computer that this one has not replaced will do instead.
+    If `any_computer` is true, fall back to the newest backup by a computer that this computer has not replaced.
     """
     named = await _list_named(connection, stored_path)
     if any_computer and named and not any(one.shown.state in ("here", "paused") for one in named):
@@ -375,7 +378,10 @@ async def _list_named(connection: CommandContext, stored_path: str) -> list[Foun
 
 
 async def _find(connection: CommandContext, stored_path: str, *states: str, device: str = "") -> list[FoundBackup]:
-    """Return the backups under a key that are in these states, of one `device` or of all; the newest record first."""
+    """Return the backups with a stored path that are in the given states, the newest first; raise if there are none.
+
+    `device` limits the search to one computer.
+    """
     named = [one for one in await _list_named(connection, stored_path) if device in ("", one.shown.device)]
     if found := [one for one in named if one.shown.state in states]:
         return [replace(one, snapshots=await rank_backups(connection, one.snapshots)) for one in found]
@@ -405,7 +411,10 @@ async def _find(connection: CommandContext, stored_path: str, *states: str, devi
 
 
 async def _settle(connection: CommandContext, found: Sequence[FoundBackup], *, is_taken_over: bool = False) -> None:
-    """Stop offering the backups of one folder. If it `is_taken_over`, record it as a folder of this computer."""
+    """Record that a revoked computer's backup of a folder is dealt with, so that it is no longer offered.
+
+    If `is_taken_over` is true, the folder is also recorded as belonging to this computer.
+    """
     marks = [mark_of(one.record.device, one.shown.key) for one in found]
     if is_taken_over:
         marks.append(restored_mark_of(connection.home.node, found[0].shown.key))
@@ -420,7 +429,7 @@ def _may_read(file: Path, folder: Path, root: Path) -> bool:
 
 
 def refuse_place(backup: Backup, root: Path) -> RefusedError | None:
-    """Return the refusal if a folder's recorded path is used only when the user names it, too."""
+    """Return an error if a backup's recorded path is unsafe to restore to without confirmation; otherwise None."""
     doubt = "" if backup.restored else doubt_about(Path(backup.target), root)
     return RefusedError(f"{doubt}.", advise_naming_place(backup.key)) if doubt else None
 
@@ -440,9 +449,10 @@ def _has_watch_runs(backup: FoundBackup) -> bool:
 
 
 async def _choose(connection: CommandContext, backup: FoundBackup) -> _WholeBackup:
-    """Return what is to be restored.
+    """Choose the newest state of a paused backup that can be restored completely.
 
-    Runs of a watched folder, and of capsa 0.2.0, finish without a snapshot: what they stored counts if none is lost.
+    Backups of a watched folder, and backups by capsa 0.2.0, can finish without a snapshot. Their files are included if
+    none of them is lost.
     """
     link, stored_path, catalog = connection.link, backup.shown.key, await connection.contents()
     begun = {one.snapshot for one in read_unfinished(connection.home.root) if one.in_place and one.key == stored_path}
@@ -500,7 +510,10 @@ def _listed(stored_paths: Sequence[str], count: int) -> str:
 
 
 async def _drop_lost(connection: CommandContext, later: Later) -> list[Hint]:
-    """Remove versions that never reached another computer, since no snapshot would be whole with them; tell of them."""
+    """Remove the file versions that were lost with their computer, and return messages about them.
+
+    Otherwise no later snapshot could be complete. Nothing is removed unless the loss is certain.
+    """
     if not later.lost:
         return []
     stored_paths = list(later.lost)
@@ -516,7 +529,9 @@ async def _drop_lost(connection: CommandContext, later: Later) -> list[Hint]:
 async def _check_restored(
     connection: CommandContext, contents: CatalogView, backup: FoundBackup, place: Path, lost: Collection[str]
 ) -> None:
-    """Raise `RefusedError` if the folder lacks files of the `contents` that are not `lost`."""
+    """Raise `RefusedError` if a local folder lacks files of its backup, not counting files that are known to be
+    lost.
+    """
     stored_path, real, count, first = backup.shown.key, without_links(place), 0, ""
 
     order = RestoreOptions(Selection(stored_path), real.parent, False, lambda _: None, name=real.name)
@@ -543,7 +558,7 @@ async def _check_restored(
 
 
 def _lacks(order: RestoreOptions, version: VersionEntry) -> bool:
-    """Whether a file is missing, emptied or older than the stored one; one that was changed since is not."""
+    """Whether a local file still needs restoring, because it is missing, emptied or older than the stored version."""
     with suppress(OSError, CapsaError):
         found = read_status(path := order.target / str(order.place(version)), follow=False)
         if version.kind is Kind.FOLDER:

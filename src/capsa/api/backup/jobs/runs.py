@@ -23,7 +23,7 @@ _PATHS_LOOKED_AT: Final = 100
 
 
 def run_of(done: BackupSummary) -> Run:
-    """Return what the node remembers of a backup."""
+    """Reduce a backup's summary to the outcome that the scheduler records."""
     return Run(
         done.files,
         done.failed,
@@ -53,7 +53,10 @@ async def check_first_run(connection: CommandContext, settings: BackupSettings) 
 
 
 async def _check_own(connection: CommandContext, stored_path: str) -> None:
-    """Raise if another device of the owner has files there: the two would add versions in turn, without end."""
+    """Raise `UsageError` if another of the owner's computers has stored files under a path.
+
+    The two computers would otherwise keep superseding each other's versions.
+    """
     contents, looked_at, home = await connection.contents(), 0, connection.home
     own = (await connection.roster()).predecessors(home.node) | {home.node}
     async for view in contents.scan(stored_path + SEPARATOR):

@@ -1,12 +1,13 @@
-"""The state of scheduled and watched folders, in files of the home that `status` reads.
+"""The state files of scheduled backups and watched folders, which `capsa status` reads from the data directory.
 
-kept.json       the last runs of the folders that `capsa.toml` names
-settings.json   the record of these folders that this computer stored in the network last
-backups.json    the folders and targets of the owner's other computers, as they were when the keys were open last
-problems.json   what is wrong, and whether `on_problem` was told; notified.json has the same for the desktop,
-                and alerted.json for the ntfy topic
+kept.json       the results of the last scheduled backups
+settings.json   the backup settings that this computer last stored in the network
+backups.json    the backups and targets of the owner's other computers, as last seen with unlocked keys
+problems.json   the current problems, and whether `on_problem` was run for them
+notified.json   the current problems, and whether they were shown on the desktop
+alerted.json    the current problems, and whether they were sent to the ntfy topic
 requests/       an empty file for each folder that the owner wants backed up now
-watches/        a file for each running `put --watch`, locked for as long as it runs
+watches/        a file for each running `put --watch`, which is locked while the command runs
 """
 
 from __future__ import annotations
@@ -53,21 +54,22 @@ _log = logging.getLogger(__name__)
 
 
 class KeptRecords(Struct, frozen=True):
-    """By the key of each folder: its history, and why its changes are stored `slower` than at once."""
+    """The saved state of this computer's scheduled backups."""
 
     folders: Mapping[str, FolderHistory] = {}
+    """The results of each folder's last backups, by stored path."""
     slower: Mapping[str, str] = {}
+    """Why changes in a watched folder may not be noticed at once, by stored path."""
 
 
 class KnownBackups(Struct, frozen=True):
-    """Some `folders`, and a digest of the `circumstances` in which they were listed.
-
-    `periods` has the seconds between the runs of those that are scheduled elsewhere, by their devices and keys.
-    """
+    """The cached list of the other computers' backups and targets, which can be read while the keys are locked."""
 
     folders: tuple[Backup, ...] = ()
     circumstances: str = ""
+    """A digest of the inputs from which the list was built, which shows when the cache is outdated."""
     periods: Mapping[str, int] = {}
+    """The interval in seconds of each backup that is scheduled elsewhere, indexed by device id plus stored path."""
     targets: tuple[OtherTarget, ...] = ()
 
 
@@ -78,12 +80,12 @@ OTHER_BACKUPS: Final = RecordKind(
 
 
 def read_records(root: Path) -> KeptRecords:
-    """Return the history of all folders; none if the file is missing or damaged: then they are looked through again."""
+    """Read the results of scheduled backups. If the file is missing or damaged, all folders are backed up again."""
     return RUNS.get(root) or KeptRecords()
 
 
 def write_records(root: Path, records: KeptRecords) -> None:
-    """Save the history of all folders. If the disk is full, the node goes on, and remembers it until it ends."""
+    """Save the results of scheduled backups. A disk error is only logged, since the node also has them in memory."""
     _put(root, RUNS, records)
 
 
@@ -93,7 +95,7 @@ def read_troubles(root: Path, name: str = TROUBLES_FILE) -> dict[Problem, Troubl
 
 
 def write_troubles(root: Path, troubles: Mapping[Problem, Trouble], name: str = TROUBLES_FILE) -> None:
-    """Save problems, as `write_records`."""
+    """Save the current problems and whether they were reported. A disk error is only logged."""
     _write(root / name, troubles)
 
 
@@ -119,7 +121,7 @@ def _write(path: Path, value: object) -> None:
 
 
 def kept_histories(root: Path, now: float) -> list[tuple[BackupSettings, FolderHistory]]:
-    """Return the folders that `capsa.toml` names, and what became of each."""
+    """Return each scheduled backup in `capsa.toml` with the results of its last runs."""
     from capsa.api.home.settings import (  # here: all clients load this module, few ask for it
         SETTINGS_FILE,
         read_settings,
@@ -136,7 +138,7 @@ def kept_histories(root: Path, now: float) -> list[tuple[BackupSettings, FolderH
 
 
 def kept_folders(root: Path, now: float) -> list[KeptFolder]:
-    """Return the same as programs see it."""
+    """Return the public status of each scheduled backup: its last and next run, and any problems."""
     slower = read_records(root).slower
     return [
         KeptFolder(
@@ -179,14 +181,21 @@ def _request_of(root: Path, stored_path: str) -> Path:
 
 
 class WatchNote(Protocol):
-    """Notes of a folder why it is stored `slower`, or the `problem` that keeps it from being stored; empty: no more."""
+    """A callback that updates a watched folder's entry in `capsa status`.
+
+    `slower` says why changes may be noticed late, and `problem` why the folder cannot be stored. An empty string clears
+    the message, and None leaves it unchanged.
+    """
 
     def __call__(self, folder: str, slower: str | None = None, *, problem: str | None = None) -> None: ...
 
 
 @contextmanager
 def announce_watch(root: Path, folders: Sequence[str]) -> Iterator[WatchNote]:
-    """Show these folders in `status`, with what is noted of them. If the disk is full, it does not."""
+    """List watched folders in `capsa status` during the context, and yield a callback that updates their messages.
+
+    If the disk is full, the folders are not listed.
+    """
     watched = {folder: WatchedFolder(escaped(str(Path(folder).absolute())), "") for folder in folders}
     descriptor: int | None = None
 
@@ -215,7 +224,7 @@ def announce_watch(root: Path, folders: Sequence[str]) -> Iterator[WatchNote]:
 
 
 def _take_file(folder: Path, held: ExitStack) -> int | None:
-    """Lock the first file that no command has, so that those of commands that ended are used again."""
+    """Lock the first unused numbered status file, and return its descriptor. Files of finished commands are reused."""
     make_folder(folder)
     for number in range(_COMMANDS_MAX):
         descriptor = open_or_create(folder / f"{number}.json")
@@ -227,7 +236,7 @@ def _take_file(folder: Path, held: ExitStack) -> int | None:
 
 
 def as_note(message: str) -> str:
-    """Return a message as the files of this module hold it: without its full stop."""
+    """Prepare a message for a JSON state file: remove its final full stop, and escape invalid bytes."""
     return escaped(message.rstrip("."))
 
 
@@ -262,21 +271,21 @@ def settings_record(root: Path, node: NodeId, settings: HomeSettings, now: float
 
 
 def noted_settings(root: Path, node: NodeId) -> SettingsRecord:
-    """Return the record that this computer stored last; an empty one if it is not known."""
+    """Return the local copy of the backup settings that were last stored in the network; an empty record if unknown."""
     return _read(root / _SETTINGS_FILE, SettingsRecord) or SettingsRecord(VERSION, node)
 
 
 def note_settings(root: Path, record: SettingsRecord) -> None:
-    """Save the record that the network has, as `write_records`."""
+    """Save a local copy of the backup settings that are stored in the network. A disk error is only logged."""
     if record != noted_settings(root, record.device):
         _write(root / _SETTINGS_FILE, record)
 
 
 def known_backups(root: Path) -> KnownBackups:
-    """Return the kept folders of the owner's other computers, as they were last seen with open keys."""
+    """Return the cached backups of the owner's other computers, as last seen with unlocked keys."""
     return OTHER_BACKUPS.get(root) or KnownBackups()
 
 
 def note_backups(root: Path, backups: KnownBackups) -> None:
-    """Save what `known_backups` returns, as `write_records`."""
+    """Cache the list of the other computers' backups in the data directory. A disk error is only logged."""
     _put(root, OTHER_BACKUPS, None if backups == KnownBackups() else backups)

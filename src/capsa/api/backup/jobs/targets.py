@@ -34,7 +34,7 @@ async def use_target(
     parity: bool | None = None,
     source: Path | None = None,
 ) -> AddedTarget:
-    """Do as `add_target`, and record the target for the owner's other computers.
+    """Add a target with `add_target`, and record it in the catalog so that the owner's other computers know of it.
 
     Raises `RefusedError` for the empty mount point of a disk or a server's volume that a revoked computer used.
     """
@@ -82,7 +82,10 @@ async def stop_using_target(
     progress: Progress = ignore_progress,
     on_loss: Callable[[str], None] = lambda sentence: None,
 ) -> Target:
-    """Do as `remove_target`, or forget a target of a revoked computer. Only the latter calls `unlock` for the keys."""
+    """Remove one of this computer's targets, or dismiss a target that a revoked computer left behind.
+
+    Only the second case calls `unlock` to get the keys. The other arguments are passed to `remove_target`.
+    """
     if isinstance(found := await find_removable(connection, name), OtherTarget):
         await _forget(connection if connection.opened is not None else await unlock(), found.id)
         return Target.of_other(found)

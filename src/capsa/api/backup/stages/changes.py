@@ -32,20 +32,23 @@ _QUIET_WAITS_MAX: Final = 3
 _CACHED_ENTRIES_MIN: Final = 8192
 """The catalog entries that a very large backup caches: enough for a few batches of files."""
 _CACHED_ENTRIES_MAX: Final = 150_000
-"""Enough for the leaves of about a thousand scattered files, in the catalog and in the last snapshot: 75 MB."""
+"""The number of catalog entries that an incremental backup caches, which take about 75 MB.
+
+That is enough for the tree leaves of about a thousand scattered files, in the catalog and in the last snapshot.
+"""
 
 
 class Unchanged(Struct):
-    """The files that a backup does not look at."""
+    """The totals for the files that an incremental backup skips because they are unchanged."""
 
     files: int = 0
     size: int = 0
     remote: int = 0
-    """The bytes of those that have no local copy."""
+    """The total size of the unchanged files that have no local copy, in bytes."""
     copies: Copies | None = None
-    """The copies of the worst one."""
+    """The copies of the least replicated unchanged file, including the local copy."""
     remote_copies: Copies | None = None
-    """The same without the local copy."""
+    """The copies of the least replicated unchanged file, not counting the local copy."""
 
 
 def worst_copies(one: Copies | None, other: Copies) -> Copies:
@@ -96,7 +99,10 @@ class FolderChanges:
             self._connection.catalog.pages.items_max = _CACHED_ENTRIES_MIN
 
     def plan_rereads(self) -> Rereads:
-        """After the scan, have all files read on the file systems without change times where that is due."""
+        """Schedule the weekly full read of file systems that have no change time (ctime), if it is due.
+
+        Call after `scan`.
+        """
         rereads = Rereads(self._connection.home.root, self._settings, self.findings.scan, self._began)
         self.reread_devices = frozenset(rereads.due)
         if rereads.due and (scan := self.findings.scan) and scan.is_incremental:
@@ -104,7 +110,10 @@ class FolderChanges:
         return rereads
 
     async def _read_cache(self) -> set[str]:
-        """Read the cache, and return the keys that are doubtful by now. It stays unused if these are not known."""
+        """Load the previous scan, and return the paths that must be compared again despite it.
+
+        The previous scan is not used if the catalog's changes since then cannot be determined.
+        """
         if (cached := await self._cache.read()) is None:
             return set()
         contents = await self._connection.contents()
@@ -168,7 +177,10 @@ class FolderChanges:
         return len(usable) == len(lines) or not all(line.is_current for line in usable)
 
     async def _count_copies(self, scan: Scan, cached: CachedScan) -> Unchanged:
-        """Do as `check_unchanged`, by what the node knows of each file."""
+        """Compute the totals of the unchanged files by asking the node for each file's copies.
+
+        If a file is lost or keeps an unwanted local copy, fall back to comparing all files.
+        """
         connection, settings, local_copy = self._connection, self._settings, self._local_copy
         unchanged = Unchanged(scan.unchanged_files, scan.unchanged_size)
         contents, home = await connection.contents(), connection.home.node
@@ -186,7 +198,9 @@ class FolderChanges:
         return unchanged
 
     async def note_stored(self) -> None:
-        """Note the state of the catalog now that the changes are stored, and before they are listed."""
+        """Record the catalog's state for the scan cache, after the changes are stored and before the snapshot is
+        made.
+        """
         findings, stored_path = self.findings, self._settings.key
         if (scan := findings.scan) is None:
             return

@@ -1,4 +1,4 @@
-"""Remove from the catalog what was deleted from a folder, but no version before a lasting snapshot shows it.
+"""Remove locally deleted files from the catalog, but only after a regular snapshot has preserved their versions.
 
 The exception is a version whose snapshots the owner has forgotten by name (`capsa.api.snapshots.given_up`).
 """
@@ -32,7 +32,7 @@ from capsa.errors import CapsaError
 
 
 class Deletions:
-    """The deletions of one backup."""
+    """The stage of a backup that removes files from the catalog once they are deleted from the source folder."""
 
     def __init__(self, connection: CommandContext, request: BackupRequest, sources: PutSources) -> None:
         self._connection = connection
@@ -42,7 +42,7 @@ class Deletions:
         self._unshown = ""
         """The path of a deleted file that is missing from every snapshot, if there is one."""
         self.notices: list[str] = []
-        """A sentence for the owner about each snapshot that was made for such files."""
+        """A message for the user about each extra snapshot that was made to preserve deleted files."""
         self.removed = 0
         """How many files have left the catalog."""
         self.error: CapsaError | None = None
@@ -82,7 +82,9 @@ class Deletions:
                 raise CopiesPendingError(len(waiting))
 
     async def _check_shown(self, views: Sequence[PathView]) -> None:
-        """Note whether lasting snapshots show the current versions of some keys."""
+        """Record whether any of these files has a current version that is in no snapshot, ignoring interim
+        snapshots.
+        """
         link, contents = self._connection.link, await self._connection.contents()
         lasting = [one for one in await read_snapshots(link, contents) if not one.interim]
         needed = await NeededData.open(link, contents, lasting)

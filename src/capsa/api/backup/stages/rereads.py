@@ -35,10 +35,10 @@ class _Reading(Struct, frozen=True, array_like=True):
 
 
 class Rereads:
-    """The file systems without change times that one backup meets."""
+    """Tracks when a backup must read all files again on file systems that have no change time (ctime)."""
 
     def __init__(self, root: Path, settings: BackupSettings, scan: Scan | None, now: float) -> None:
-        """Find the file systems that are due, among that of the source and those that the `scan` has entered."""
+        """Determine which of the backup's file systems are due for a full read, including mounts inside the folder."""
         self._notes = StateFiles(root)
         self._readings: dict[str, _Reading] = {}
         self.due = set[int]()
@@ -70,7 +70,7 @@ class Rereads:
 
 
 def _find_file_systems(settings: BackupSettings, scan: Scan | None) -> Iterator[tuple[str, int]]:
-    """Yield the key at which each file system without change times begins, and its device number."""
+    """Yield the stored path and device number of each of the backup's file systems that has no change time."""
     if settings.stdin_from:
         return
     mounts = Mounts(settings.folder)

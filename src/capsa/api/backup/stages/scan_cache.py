@@ -1,4 +1,4 @@
-"""What the last backup of a folder knew of it, so that the next one compares only the files that changed since.
+"""Cache a folder's last scan, so that an incremental backup compares only the files that have changed since.
 
 The cache is encrypted, and may be deleted at any time: a backup without it compares every file with the catalog. So
 does one backup each week, and every backup after a change of the settings that the cache depends on.
@@ -29,23 +29,23 @@ _TAG_SIZE: Final = 16
 
 
 class CachedScan(Struct, frozen=True, array_like=True):
-    """A folder as a backup left it."""
+    """The cached result of a folder's last backup, from which the next backup recognises unchanged files."""
 
     compared: float
     """The Unix time at which a backup last compared every file."""
     rows: Rows
     doubtful: set[str]
-    """The keys for which the rows prove nothing."""
+    """The stored paths that the next backup must compare with the catalog, even if they look unchanged."""
     catalog: FolderState
-    """The state of the catalog in which all other files have their current versions."""
+    """The state of the folder's catalog entries after the backup, which reveals later changes by other writers."""
     snapshot: str
-    """The id of a snapshot that shows these versions; empty if there is none."""
+    """The id of a snapshot that contains the scanned file versions; empty if there is none."""
     has_remote: bool
-    """Whether any of them has no local copy."""
+    """Whether any of the scanned files has no local copy."""
     drops_local_copies: bool = False
     """Whether the backup was asked to keep no local copy."""
     has_waiting: bool = False
-    """Whether any file kept its local copy all the same, because no other place had it yet."""
+    """Whether any file kept an unwanted local copy, because it was not stored anywhere else yet."""
 
     @property
     def has_local_copies(self) -> bool:
@@ -53,7 +53,7 @@ class CachedScan(Struct, frozen=True, array_like=True):
 
 
 class ScanCache:
-    """The cache of one folder. Only the holder of the folder's lock may write it."""
+    """The encrypted file with a folder's last scan. Only the process that holds the folder's lock may write it."""
 
     def __init__(self, connection: CommandContext, settings: BackupSettings) -> None:
         self._connection = connection

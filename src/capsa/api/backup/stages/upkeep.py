@@ -27,7 +27,7 @@ from capsa.errors import CapsaError
 
 
 async def find_late_backup(connection: CommandContext, stored_path: str) -> Snapshot | None:
-    """Return what `BackupSummary.late` describes."""
+    """Return a replaced computer's newest backup of a folder, if it is newer than the backup that was restored here."""
     with suppress(CapsaError):
         late = await find_late_backups(connection, await find_recorded_snapshots(connection))
         return next((Snapshot.of(one) for one in late if one.prefix == stored_path), None)
@@ -56,7 +56,10 @@ async def apply_retention(connection: CommandContext, settings: BackupSettings, 
 
 
 async def collect_garbage(connection: CommandContext, *, after_repair: bool) -> None:
-    """Reconcile and compact if that is due; `after_repair`, also release the lost versions that were replaced."""
+    """Release unneeded claims (pins) and compact packs, if that is due.
+
+    If `after_repair` is true, also release the lost versions that the backup has just stored again.
+    """
     with suppress(CapsaError):
         if after_repair:
             await release_claims(connection)
