@@ -1,4 +1,4 @@
-"""What all messages are made of, and those by which nodes greet each other, gossip, and store and fetch blocks.
+"""The base types of all messages, and the messages by which nodes greet, gossip, and store and fetch blocks.
 
 A message travels as an envelope (request id, kind, body and payload length), a MessagePack body whose type
 the kind names, and a bulk payload behind it (`capsa.core.wire.envelope`). Fields that a reader does not know are
@@ -22,15 +22,15 @@ from capsa.errors import CapsaError, from_wire
 LIST_MAX = 1024
 BODY_SIZE_MAX = 1024 * 1024
 ROUTE_MAX = 8
-"""Nodes that pass blocks on, one after the other."""
+"""The maximum number of nodes in a chain that forwards uploaded blocks from one node to the next."""
 PAYLOAD_SIZE_MAX = 4 * 1024 * 1024
 RELEASES_MAX = 32
 SUMMED_MAX = 32
-"""Claim parts that a node adds up for one request."""
+"""The maximum number of claim parts whose checksums or holders one request asks for."""
 HOLDERS_MAX = 128
-"""Nodes that one `GetPartHolders` asks about."""
+"""The maximum number of nodes that one `GetPartHolders` request asks about."""
 WHOLE_SIZE_MAX = 8 * 1024 * 1024
-"""Bytes of whole blocks that a node reads for one request, the last block apart."""
+"""The bytes that a node reads for one request to verify whole blocks. The last block may exceed this limit."""
 
 Id: TypeAlias = Annotated[bytes, Meta(min_length=32, max_length=32)]
 Claim16: TypeAlias = Annotated[bytes, Meta(min_length=16, max_length=16)]
@@ -52,7 +52,7 @@ Counts: TypeAlias = Annotated[tuple[Count, ...], Meta(max_length=LIST_MAX)]
 
 
 class Message(msgspec.Struct, frozen=True, array_like=True):
-    """A body; `code` is its kind on the wire."""
+    """The base class of all request and reply bodies. `code` identifies the type of the message on the wire."""
 
     code: ClassVar[int]
 
@@ -85,7 +85,10 @@ class Failure(Message, frozen=True, array_like=True):
 
 
 class LocalFailure(Failure, frozen=True, array_like=True):
-    """The `Failure` of the control socket, which also carries remedies. A peer must never choose the user's buttons."""
+    """An error reply on the control socket, which also carries suggested actions for the user.
+
+    Peers cannot send it, because a peer must never choose the buttons that the user sees.
+    """
 
     advice: Advice | None = None
     """The hint for all frontends; None if a node of release 0.4.0 or earlier has answered."""
@@ -108,7 +111,7 @@ def _as_text(text: str) -> str:
 
 
 class Hello(Message, frozen=True, array_like=True):
-    """First on every session, both ways: request and reply have the same shape."""
+    """The first message of every session, sent by both sides: the sender's version, clock and features."""
 
     code = 10
     version: Count
@@ -131,7 +134,7 @@ class Pong(Message, frozen=True, array_like=True):
 
 
 class HeadMark(msgspec.Struct, frozen=True, array_like=True):
-    """A head by name: what the sender already has."""
+    """The id of a catalog head that the sender of a gossip message already has."""
 
     owner: Id
     device: Id
@@ -140,20 +143,17 @@ class HeadMark(msgspec.Struct, frozen=True, array_like=True):
 
 
 class RecordMark(msgspec.Struct, frozen=True, array_like=True):
-    """A node record by name."""
+    """The id and version of a node record that the sender of a gossip message already has."""
 
     node: Id
     incarnation: Count
 
 
 class Sync(Message, frozen=True, array_like=True):
-    """What the sender has (marks), and what it believes the receiver lacks (blobs). The reply is a `Sync`, too.
+    """A gossip message: the ids (marks) of the values that the sender has, and values that the receiver may lack.
 
-    The marks are complete for one shard out of `shards`: the things whose name (digest, node id) begins with two bytes
-    that leave `shard` when divided by `shards`.
-
-    `others` are values in forms that nodes of capsa 0.1.0 would refuse, along with all that comes beside them;
-    those leave the field out: None. `sums` tell whether two nodes keep the same (`capsa.core.gossip.sync`).
+    The reply is another `Sync`. The ids are complete for one shard, which consists of the values whose digest or node
+    id begins with two bytes that equal the shard's number modulo the number of shards.
     """
 
     code = 14
@@ -166,11 +166,13 @@ class Sync(Message, frozen=True, array_like=True):
     shard: Annotated[int, Meta(ge=0, lt=65536)] = 0
     shards: Annotated[int, Meta(ge=1, le=65536)] = 1
     others: Blobs | None = None
+    """Values whose format would make capsa 0.1.0 reject the whole message; None if the sender is such a node."""
     sums: Annotated[bytes, Meta(max_length=4096)] = b""
+    """Hashes of the sender's shards, which tell whether two nodes have the same values (`capsa.core.gossip.sync`)."""
 
 
 class Admit(Message, frozen=True, array_like=True):
-    """A joiner's grant chain and device certificate, as signed statements."""
+    """Ask a member for admission to the network, with the signed invite, join and device certificate."""
 
     code = 16
     statements: Blobs
@@ -209,7 +211,7 @@ class Duplicate(Message, frozen=True, array_like=True):
 
 
 class Present(Message, frozen=True, array_like=True):
-    """A process's proof of presence towards the other one."""
+    """The reply to `Duplicate`: a signed proof that this process is running with the same device key."""
 
     code = 19
     proof: Annotated[bytes, Meta(min_length=64, max_length=64)]
@@ -230,7 +232,7 @@ class DialledBack(Message, frozen=True, array_like=True):
 
 
 class Put(Message, frozen=True, array_like=True):
-    """Keep these blocks, pending, under a claim id; the payload is their bytes, one after the other."""
+    """Store these blocks provisionally, until their claim arrives. The payload is their concatenated bytes."""
 
     code = 20
     claim: Claim16
@@ -239,14 +241,16 @@ class Put(Message, frozen=True, array_like=True):
 
 
 class PutDone(Message, frozen=True, array_like=True):
-    """The blocks are fsynced."""
+    """The reply to `Put`: the blocks are durably stored."""
 
     code = 21
 
 
 class PassOn(Message, frozen=True, array_like=True):
-    """Keep these blocks as for `Put`, then have the first of `route` that can keep and pass them on; the payload is
-    their bytes."""
+    """Store these blocks as for `Put`, and forward them to the first node in `route` that accepts them.
+
+    That node forwards them along the rest of the route. The payload is the blocks' bytes.
+    """
 
     code = 28
     claim: Claim16
@@ -256,7 +260,7 @@ class PassOn(Message, frozen=True, array_like=True):
 
 
 class PassedOn(Message, frozen=True, array_like=True):
-    """The blocks are fsynced here, and at these nodes of the route, as far as is known."""
+    """The reply to `PassOn`: the blocks are durable on the sender and, as far as it knows, on the listed nodes."""
 
     code = 29
     nodes: Route
@@ -295,7 +299,7 @@ class Claimed(Message, frozen=True, array_like=True):
 
 
 class Release(Message, frozen=True, array_like=True):
-    """A signed release."""
+    """Give a holder an owner's signed release, which ends some claims. The reply is `Released`."""
 
     code = 26
     release: Blob
@@ -309,7 +313,7 @@ class Released(Message, frozen=True, array_like=True):
 
 
 class Get(Message, frozen=True, array_like=True):
-    """One block; the reply is `Got` with its bytes as payload, or a `not_found` failure."""
+    """Request one block. The reply is `Got` with the block as its payload, or a `not_found` failure."""
 
     code = 30
     id: Id
@@ -320,14 +324,14 @@ class Got(Message, frozen=True, array_like=True):
 
 
 class GetSeveral(Message, frozen=True, array_like=True):
-    """Small blocks; the reply is `GotSeveral`."""
+    """Request several small blocks at once. The reply is `GotSeveral`."""
 
     code = 34
     ids: Ids
 
 
 class GotSeveral(Message, frozen=True, array_like=True):
-    """Those blocks that are there, as many as one message carries; the payload is their bytes, one after the other."""
+    """The requested blocks that the sender has, as many as fit. The payload is their concatenated bytes."""
 
     code = 35
     ids: Ids
@@ -363,14 +367,14 @@ class Inventory(Message, frozen=True, array_like=True):
 
 
 class Parts(Message, frozen=True, array_like=True):
-    """At most `LIST_MAX` digests; fewer mean that there are no more."""
+    """One page of the digests of a node's claim parts. Fewer than `LIST_MAX` mean that there are no more."""
 
     code = 41
     digests: Ids
 
 
 class GetPart(Message, frozen=True, array_like=True):
-    """One claim part, verbatim; the reply is `Got` with its bytes as payload, or a `not_found` failure."""
+    """Request one signed claim part. The reply is `Got` with the part as its payload, or a `not_found` failure."""
 
     code = 42
     digest: Id
@@ -392,7 +396,7 @@ class Releases(Message, frozen=True, array_like=True):
 
 
 class Missed(Message, frozen=True, array_like=True):
-    """Report that the receiver lacks so many blocks for which it gave receipts. The reply is a `Pong`."""
+    """Tell a holder how many blocks it lacks although it gave receipts for them. The reply is a `Pong`."""
 
     code = 46
     blocks: Count
@@ -407,7 +411,7 @@ class GivenUp(Message, frozen=True, array_like=True):
 
 
 class HaveWhole(Message, frozen=True, array_like=True):
-    """Read these blocks as a whole, and prove it, under this nonce (`capsa.core.copies.proofs`)."""
+    """Ask a holder for storage proofs over the whole of each block, not a sample (`capsa.core.copies.proofs`)."""
 
     code = 48
     ids: Ids
@@ -426,9 +430,9 @@ class HeldWhole(Message, frozen=True, array_like=True):
 
 
 class RepairCopies(Message, frozen=True, array_like=True):
-    """Make missing copies now of blocks of the sender's owner whose home is gone, or is the receiver.
+    """Ask a node to make the missing copies of the sender's owner's blocks now. It replies `Pong` afterwards.
 
-    The reply is a `Pong`, afterwards.
+    This covers the blocks that were stored by the receiver itself, or by a node that is gone.
     """
 
     code = 50
@@ -454,11 +458,11 @@ class PartReport(msgspec.Struct, frozen=True, array_like=True):
     held: Annotated[tuple[BlockBits, ...], Meta(max_length=HOLDERS_MAX)]
     """The blocks that each of the requested nodes is known to have."""
     offloaded: BlockBits = b""
-    """The blocks of which the part's home keeps no local copy."""
+    """A bit mask of the blocks that have no local copy on the computer that stored the claim part."""
     without_local_copy: BlockBits = b""
-    """The offloaded blocks for which no other node replaces that copy."""
+    """A bit mask of the offloaded blocks whose local copy is not replaced by an additional remote copy."""
     has_receipts: bool = False
-    """Whether the report includes the receipts of the part's home."""
+    """Whether the report includes the receipts that were collected by the computer that stored the claim part."""
 
 
 class PartHolders(Message, frozen=True, array_like=True):
@@ -477,7 +481,10 @@ class GetKeptSize(Message, frozen=True, array_like=True):
 
 
 class KeptSize(Message, frozen=True, array_like=True):
-    """The bytes of the blocks there that claims of that owner cover, released or not. Thousands can be added up."""
+    """The bytes that a node stores for the asking owner, including the blocks of released claims.
+
+    The value is bounded, so that thousands can be added without overflow.
+    """
 
     code = 52
     size: Annotated[int, Meta(ge=0, le=2**50)]
@@ -491,15 +498,19 @@ class GetOldHeads(Message, frozen=True, array_like=True):
 
 
 class OldHeads(Message, frozen=True, array_like=True):
-    """The last few heads of each device, and the Unix time at which the `first` one arrived; 0 if none is kept."""
+    """The reply to `GetOldHeads`: each device's last few catalog heads before the requested time."""
 
     code = 54
     heads: Blobs
     first: Count
+    """The Unix time at which the oldest kept head arrived; 0 if none is kept."""
 
 
 class GetSums(Message, frozen=True, array_like=True):
-    """Ask for the sums of an owner's blocks on a node (`capsa.core.copies.inventories`), unless they have this root."""
+    """Ask a node for the checksums of an owner's blocks that it stores (`capsa.core.copies.inventories`).
+
+    `root` is the hash of the checksums that the sender already has. If it still matches, they are not sent again.
+    """
 
     code = 60
     owner: Id
@@ -507,7 +518,7 @@ class GetSums(Message, frozen=True, array_like=True):
 
 
 class Sums(Message, frozen=True, array_like=True):
-    """The root of the sums, empty until they are known; and the sums, unless the root is as asked."""
+    """The reply to `GetSums`: the hash of the checksums (empty until computed), and the checksums if they changed."""
 
     code = 61
     root: Root
@@ -515,14 +526,14 @@ class Sums(Message, frozen=True, array_like=True):
 
 
 class GetPartSums(Message, frozen=True, array_like=True):
-    """Ask for the sum of what a node holds of each of these claim parts, given by their digests."""
+    """Ask a node for a checksum of the blocks that it stores of each of these claim parts."""
 
     code = 62
     parts: Annotated[tuple[Id, ...], Meta(max_length=SUMMED_MAX)]
 
 
 class PartSums(Message, frozen=True, array_like=True):
-    """One sum for each part asked."""
+    """The reply to `GetPartSums`: an 8-byte checksum of the stored blocks of each requested claim part."""
 
     code = 63
     sums: Annotated[bytes, Meta(max_length=8 * SUMMED_MAX)]

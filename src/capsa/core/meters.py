@@ -10,7 +10,7 @@ _WINDOW_SECONDS: Final = 5.0
 
 
 class Meter:
-    """How much a count grew since `start`, and by how much a second during the last `window` seconds or so."""
+    """Tracks a counter's total growth since a starting value, and its rate per second over a recent window."""
 
     def __init__(self, start: int = 0, window: float = _WINDOW_SECONDS) -> None:
         self.total = 0
@@ -20,7 +20,7 @@ class Meter:
         self._samples: deque[tuple[float, int]] = deque()
 
     def note(self, now: float, count: int) -> None:
-        """Add the count at `now`, in seconds. One that shrank began again at zero, as when the node was restarted."""
+        """Record a reading of the counter. A lower reading means that the counter has restarted from zero."""
         self.total += count - self._last if count >= self._last else count
         self._last = count
         self._samples.append((now, self.total))
@@ -31,7 +31,7 @@ class Meter:
 
 
 class RecentRate:
-    """An average in which bytes count less the longer ago they moved: by a factor of e in `seconds`.
+    """An exponentially weighted moving average of a transfer rate. `seconds` is its time constant.
 
     `now` is in seconds, of a clock that never goes back.
     """
@@ -46,5 +46,5 @@ class RecentRate:
         self._rate, self._at = self.at(now) + size / self._seconds, now
 
     def at(self, now: float) -> float:
-        """Return the bytes a second; 0 before any moved."""
+        """Return the current rate in bytes per second; 0 if nothing was transferred yet."""
         return self._rate * math.exp((self._at - now) / self._seconds)

@@ -10,7 +10,7 @@ from msgspec import Struct
 
 BATTERY_PERCENT: Final = 20
 _HYSTERESIS_PERCENT: Final = 5
-"""A battery's level wavers with the load. Without a charger, it must rise by this much to end a pause."""
+"""How far the battery must rise above the limit to end a pause without a charger, as its level fluctuates."""
 
 
 class PauseReason(StrEnum):
@@ -21,12 +21,12 @@ class PauseReason(StrEnum):
 
     @property
     def cause(self) -> str:
-        """Return the words that follow "because"."""
+        """Return the reason for the pause as a clause for messages, such as "the battery is low"."""
         return "the connection is metered" if self is PauseReason.METERED else "the battery is low"
 
 
 class Conditions(Struct, frozen=True):
-    """What the operating system reports. The defaults stand for a system that reports nothing."""
+    """The state of the connection and the battery. The defaults apply if the operating system reports nothing."""
 
     is_metered: bool = False
     battery_percent: float | None = None
@@ -43,7 +43,7 @@ class PauseRules(Struct, frozen=True):
     """The battery level below which the node pauses; 0 for never."""
 
     def changed(self, on_metered: bool | None, below_percent: int | None) -> Self:
-        """Return these rules with the values that are not None."""
+        """Return a copy of the rules, with each setting replaced whose argument is not None."""
         return type(self)(
             self.on_metered if on_metered is None else on_metered,
             self.below_percent if below_percent is None else below_percent,
@@ -51,7 +51,7 @@ class PauseRules(Struct, frozen=True):
 
 
 def find_reasons(conditions: Conditions, rules: PauseRules, before: Set[PauseReason]) -> frozenset[PauseReason]:
-    """Return the reasons to pause now, given those of the last look under the same rules."""
+    """Return the reasons to pause the node now. `before` is the previous result, which is needed for hysteresis."""
     limit = rules.below_percent + (_HYSTERESIS_PERCENT if PauseReason.BATTERY in before else 0)
     holds = {
         PauseReason.METERED: rules.on_metered and conditions.is_metered,

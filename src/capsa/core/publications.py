@@ -1,8 +1,8 @@
-"""Publications: what an owner lets all members read, in a value that the owner signs and the nodes hand on.
+"""Publications: signed lists of the folders that an owner lets all members read, which the nodes pass on.
 
-Each device signs values of its own, and readers see them together, as they do with catalogs: so devices need not agree
-before they publish, and no clock matters. A value says up to which number of each other device's values it builds on
-those (`seen`). So a folder that one value lacks was removed by it if it had seen the folder, and is new otherwise.
+Each device signs its own numbered publications, and readers merge them, as they do with catalogs. So devices need not
+agree before they publish, and no clock matters. Each publication has a version vector (`seen`). If a publication lacks
+a folder that its device had seen, it has removed that folder. Otherwise the folder is new.
 """
 
 from __future__ import annotations
@@ -29,15 +29,18 @@ VERSION: Final = 1
 FOLDERS_MAX: Final = 64
 PUBLICATION_SIZE_MAX: Final = 16 * 1024
 NAME_LENGTH_MAX: Final = 100
-"""Characters of a folder's name."""
+"""The maximum length of a published folder's name, in characters."""
 DEVICES_MAX: Final = 8
-"""Values of one owner that are kept, and devices that one value names: those with the highest numbers."""
+"""The maximum number of one owner's publications that are kept, and of devices in a version vector.
+
+Those with the highest numbers stay.
+"""
 KEPT_MAX: Final = 1024
-"""Values that a node keeps in all."""
+"""The maximum number of publications that a node keeps in total."""
 TRADED_MAX: Final = 64
-"""Values in one message: each takes a signature to check."""
+"""The maximum number of publications in one message, each of which needs a signature check."""
 TRADED_SIZE_MAX: Final = 512 * 1024
-"""Bytes of values in one message."""
+"""The maximum total bytes of the publications in one message."""
 
 Seconds: TypeAlias = Annotated[int, Meta(ge=0, lt=2**53)]
 Number: TypeAlias = Annotated[int, Meta(ge=1, lt=2**53)]
@@ -46,37 +49,35 @@ Values: TypeAlias = Annotated[tuple[Value, ...], Meta(max_length=TRADED_MAX)]
 
 
 class Mark(msgspec.Struct, frozen=True, array_like=True, order=True):
-    """The value of a device with this number, and all its earlier ones."""
+    """An entry of a version vector: a device, and the sequence number of one of its publications."""
 
     device: Id
     number: Number
 
 
 class Folder(msgspec.Struct, frozen=True, array_like=True):
-    """A published folder: its name, the key that it has in the owner's catalog, and where its listing begins.
-
-    `begun` names the value that first had it, `renewed` is the number of the one that last changed it. `listing` is
-    missing while the folder has no files.
-    """
+    """A published folder: its public name, its stored path (`key`), and the root page of its listing."""
 
     name: Annotated[str, Meta(min_length=1, max_length=NAME_LENGTH_MAX)]
     key: Annotated[str, Meta(min_length=1, max_length=PATH_SIZE_MAX)]
     begun: Mark
+    """The publication that first contained this folder, which serves as the folder's id."""
     renewed: Number
+    """The number of the publication that last changed this folder."""
     listing: PageRef | None
+    """The root page of the folder's listing; None while the folder has no files."""
 
 
 class Publication(msgspec.Struct, frozen=True, array_like=True):
-    """All folders that an owner publishes, as one device knows it; `created` in Unix seconds is only shown.
-
-    Folders are in the order of their names, `seen` in that of its devices, without this one.
-    """
+    """One device's numbered list of all folders that its owner publishes, sorted by name."""
 
     version: Annotated[int, Meta(ge=VERSION, le=VERSION)]
     device: Id
     number: Number
     created: Seconds
+    """The Unix time at which the publication was signed. It is only for display."""
     seen: Annotated[tuple[Mark, ...], Meta(max_length=DEVICES_MAX)]
+    """The newest publication of each other device that this publication builds on, sorted by device."""
     folders: Annotated[tuple[Folder, ...], Meta(max_length=FOLDERS_MAX)]
 
 
@@ -96,12 +97,12 @@ class SignedPublication:
 
     @property
     def digest(self) -> bytes:
-        """Return the name of this value, 32 bytes."""
+        """Return the 32-byte hash that identifies this signed publication."""
         return blake3(self.signed).digest()
 
     @property
     def mark(self) -> Mark:
-        """Return the device and number of this value."""
+        """Return the device and the sequence number of this publication."""
         return Mark(self.publication.device, self.publication.number)
 
     @classmethod
@@ -114,7 +115,7 @@ class SignedPublication:
         return cls(OwnerId(outer.owner), publication, signed)
 
     def covers(self, other: SignedPublication) -> bool:
-        """Whether the other value of this owner has nothing that this one does not know."""
+        """Whether this publication supersedes, or equals, another publication of the same owner."""
         mark = other.mark
         if mark.device == self.mark.device:
             return (self.mark.number, self.digest) >= (mark.number, other.digest)
@@ -136,7 +137,10 @@ def _is_name(name: str) -> bool:
 
 
 def _message(network: NetworkId, body: bytes) -> bytes:
-    """Four parts, so that nobody can pass it off as a statement, whose signatures cover three."""
+    """Return the bytes that a publication's signature covers.
+
+    They have four parts, so that nobody can pass them off as a statement, whose signature covers three.
+    """
     return length_prefixed(Label.SIGN_PUBLICATION.encode(), network, b"", body)
 
 
@@ -167,14 +171,14 @@ def check_folder_name(name: str) -> str:
 
 
 class Published(Struct, frozen=True):
-    """What an owner publishes according to all devices: the folders by name, and up to where each device was heard."""
+    """An owner's published folders, merged from all its devices, with the highest number seen from each device."""
 
     folders: tuple[Folder, ...] = ()
     seen: Mapping[bytes, int] = {}
     created: int = 0
 
     def next(self, device: NodeId, created: int, folders: Iterable[Folder]) -> Publication:
-        """Return the value with which a device says that these are all folders now."""
+        """Build a device's next publication, which replaces the published folders with the given folders."""
         others = sorted((Mark(one, number) for one, number in self.seen.items() if one != device), key=_by_number)
         seen = tuple(sorted(others[-DEVICES_MAX:]))
         in_order = tuple(sorted(folders, key=lambda folder: folder.name))
@@ -182,12 +186,12 @@ class Published(Struct, frozen=True):
 
     @property
     def next_number(self) -> int:
-        """Return the number of the next value: above all that are known, whichever device it is."""
+        """Return the number for the next publication, which is higher than that of any device so far."""
         return 1 + max(self.seen.values(), default=0)
 
 
 def newest(values: Iterable[SignedPublication]) -> list[SignedPublication]:
-    """Return those values of one owner that no other covers, at most `DEVICES_MAX`."""
+    """Return those of an owner's publications that no other supersedes, at most `DEVICES_MAX`."""
     kept: list[SignedPublication] = []
     for value in sorted(values, key=lambda value: (value.mark.number, value.digest), reverse=True):
         if not any(one.covers(value) for one in kept):
@@ -196,7 +200,7 @@ def newest(values: Iterable[SignedPublication]) -> list[SignedPublication]:
 
 
 def combine(values: Sequence[SignedPublication]) -> Published:
-    """Return what the values of one owner come to.
+    """Merge the publications of an owner's devices into one list of published folders.
 
     A folder that one device unpublished is gone, though another, which did not know of it, renewed the folder since.
     Of two folders that got one name at once, the one with the higher number stays.
@@ -215,7 +219,7 @@ def combine(values: Sequence[SignedPublication]) -> Published:
 
 
 def _removed(value: SignedPublication, folder: Folder) -> bool:
-    """Whether a value lacks a folder that its device knew."""
+    """Whether a publication has unpublished a folder: its device knew the folder, but left it out."""
     knew = any(
         mark.device == folder.begun.device and mark.number >= folder.begun.number
         for mark in (*value.publication.seen, value.mark)
@@ -235,14 +239,14 @@ def _by_renewal(folder: Folder) -> tuple[int, bytes]:
 
 
 class ComparePublications(Message, frozen=True, array_like=True):
-    """Ask which publications a node keeps, if not those with this sum. The reply is `PublicationNames`."""
+    """Ask a node for its publications' digests, unless their hash equals `sum`. The reply is `PublicationNames`."""
 
     code = 90
     sum: Annotated[bytes, Meta(max_length=32)]
 
 
 class PublicationNames(Message, frozen=True, array_like=True):
-    """The digests of the publications that a node keeps, unless they are the `same`, and of those that it declined."""
+    """The digests of the publications that a node keeps or has declined. `same` says that both nodes agree."""
 
     code = 91
     same: bool
@@ -258,7 +262,7 @@ class TradePublications(Message, frozen=True, array_like=True):
 
 
 class Publications(Message, frozen=True, array_like=True):
-    """The first of those that were asked for, as many as there is room for."""
+    """The reply to `TradePublications`: as many of the requested publications as fit into a message."""
 
     code = 93
     values: Values = ()
@@ -276,9 +280,9 @@ PUBLICATION_MESSAGES: tuple[type[Message], ...] = (
 
 
 class ListPublications(Message, frozen=True, array_like=True):
-    """Ask for what a home's node knows of what members publish, from behind this digest on; with `own`, of its owner.
+    """List, in pages, the publications that the local node knows. The reply is `PublicationList`.
 
-    The reply is `PublicationList`.
+    If `own` is true, only those of the node's owner are listed.
     """
 
     code = 240
@@ -287,7 +291,7 @@ class ListPublications(Message, frozen=True, array_like=True):
 
 
 class PublicationList(Message, frozen=True, array_like=True):
-    """Signed values in the order of their digests; `last` is the digest to go on behind, empty at the end."""
+    """One page of signed publications, sorted by digest. `last` is the next cursor, and is empty at the end."""
 
     code = 241
     values: Values
@@ -295,16 +299,16 @@ class PublicationList(Message, frozen=True, array_like=True):
 
 
 class Publish(Message, frozen=True, array_like=True):
-    """Keep what this home's owner signed, and tell all connected members. The reply is `PublishReply`."""
+    """Store the owner's signed publication, and send it to all connected members. The reply is `PublishReply`."""
 
     code = 242
     value: Value
 
 
 class PublishReply(Message, frozen=True, array_like=True):
-    """Whether it was kept, and how many other nodes have it.
+    """Whether the node has stored a publication, and how many other nodes have received it.
 
-    It is not if this node knows a value that it does not build on: the command makes it anew then.
+    The node refuses it if it knows a publication that the new one does not build on. The command then builds it again.
     """
 
     code = 243
@@ -313,11 +317,11 @@ class PublishReply(Message, frozen=True, array_like=True):
 
 
 def fitting(values: Sequence[SignedPublication]) -> tuple[SignedPublication, ...]:
-    """Return the first values, as many as one message has room for."""
+    """Return as many of the first publications as fit into one message."""
     batches = batched(values, TRADED_MAX, size_max=TRADED_SIZE_MAX, size=lambda value: len(value.signed))
     return tuple(next(batches, ()))
 
 
 def sum_of(digests: Iterable[bytes]) -> bytes:
-    """Return a hash of what a node keeps, 32 bytes."""
+    """Return an order-independent hash of publications' digests, by which two nodes compare their sets."""
     return blake3(b"".join(sorted(digests))).digest()

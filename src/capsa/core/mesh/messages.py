@@ -11,7 +11,7 @@ from capsa.core.mesh.records import RECORD_SIZE_MAX
 from capsa.core.messages import Count, Id, Message, Ping, Pong, Replies, kinds_of
 
 PEERS_MAX: Final = 256
-"""The other peers that one peer is connected to."""
+"""The maximum number of other peers that one peer is connected to."""
 
 SignedRecord: TypeAlias = Annotated[bytes, Meta(max_length=RECORD_SIZE_MAX)]
 StreamId: TypeAlias = Annotated[bytes, Meta(max_length=16)]
@@ -68,7 +68,7 @@ class Deliver(Message, frozen=True, array_like=True):
 
     code = 905
     number: Count
-    """Names this message among those of its sender."""
+    """An id for this message that is unique among the sender's messages."""
     purpose: Purpose
     stream: StreamId = b""
 

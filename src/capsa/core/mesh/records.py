@@ -15,7 +15,7 @@ from capsa.core.signatures import check, decode_signed, encode_signed, sign
 from capsa.errors import FormatError
 
 RECORD_SIZE_MAX: Final = 3 * 1024
-"""Bytes of a signed record. The records of all peers fit into one message."""
+"""The maximum size of a peer's signed record in bytes, chosen so that all records fit into one message."""
 _KIND: Final = "peer"
 
 
@@ -29,7 +29,7 @@ class PeerFacts(Struct, frozen=True, array_like=True):
 
 
 class PeerRecord(Struct, frozen=True):
-    """Facts whose signature has been verified."""
+    """A peer's signed statement of its name and addresses, after its signature was verified."""
 
     node: NodeId
     facts: PeerFacts

@@ -1,7 +1,7 @@
-"""Announced absences: a node says until when it will be away, and others make no copies because it is silent.
+"""Announced absences: a node says until when it will be offline, so that the others do not replace its copies.
 
-They go by that for a limited time, and never so far that a block would be on one node only: a node that announces an
-absence may lie, or never come back.
+The others honour this only for a limited time, and never if a block would be left on one node, because the absent node
+may lie or never return.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ _ASLEEP_SECONDS: Final = 3600.0
 
 
 class Absent(Message, frozen=True, array_like=True):
-    """Announce that this node will be away until a Unix time, or is back (0); nothing changes without one.
+    """Have the node announce that it is away until a Unix time, or that it is back (0). None only queries.
 
     The reply is `AbsentReply`.
     """
@@ -50,14 +50,15 @@ def check_absence(until: int, now: float) -> int:
 
 
 def away_until(record: NodeRecord | None, now: float) -> int:
-    """Return until when a node is away by its own word, if others go by that at `now`; else 0."""
+    """Return the end of the absence that a node record announces; 0 if it has none, or it is over or too long."""
     until = record.away_until if isinstance(record, AwayRecord) else 0
     return until if now < until + MARGIN_SECONDS and until <= now + ABSENCE_SECONDS_MAX + MARGIN_SECONDS else 0
 
 
 def is_back(until: int, now: float, *, clock_passed_s: float, ran_s: float) -> bool:
-    """Whether a node that announced an absence is back, though it was not started anew.
+    """Whether a node's announced absence has ended, although the node was not restarted.
 
-    Its time is over, or the computer slept since: its clock went on for longer than the node ran.
+    It has ended if its time is over, or if the computer has slept, which shows in the clock advancing more than the
+    node ran.
     """
     return now >= until or clock_passed_s - ran_s > _ASLEEP_SECONDS

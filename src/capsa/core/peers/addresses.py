@@ -17,36 +17,42 @@ from capsa.core.messages import Count, Id
 
 ADDRESSES_A_NODE_MAX: Final = 8
 ADDRESSES_MAX: Final = 4096
-"""Addresses of all nodes. Beyond it, that which worked longest ago is forgotten."""
+"""The maximum number of remembered addresses of all nodes. The least recently working are dropped first."""
 FAILED_DAYS_MAX: Final = 90
-"""An address is forgotten once it failed on so many days since it worked last. Days are counted one by one, since a
-clock may jump, and this computer may have been off."""
+"""The number of days with failed connections after which an address is forgotten.
+
+Days are counted one by one, since the clock may jump, and this computer may have been off.
+"""
 _DAY_SECONDS: Final = 86400
 
 
 class KnownAddress(Struct, frozen=True, array_like=True):
-    """An address at which a node answered at `worked` last (Unix time), and failed on so many days since."""
+    """An address at which a node has answered, and its failures since then."""
 
     node: Id
     address: Address
     worked: Count
+    """The Unix time at which the node last answered at this address."""
     failed_days: Count = 0
     failed: Count = 0
-    """When the last of these days was counted."""
+    """The Unix time at which the last day of failure was counted."""
 
 
 class Addresses(Struct, frozen=True, array_like=True):
-    """All that are known, as they are stored."""
+    """The stored form of the address book: all remembered addresses of other nodes."""
 
     known: Annotated[tuple[KnownAddress, ...], Meta(max_length=ADDRESSES_MAX)] = ()
 
 
 class AddressBook:
-    """The addresses that worked, by node. `now` is in Unix seconds. What changes it returns whether to store it."""
+    """Remembers the addresses at which each node has answered.
+
+    Methods that change the book return whether it should be saved. Times are Unix times.
+    """
 
     def __init__(self, known: Iterable[KnownAddress] = ()) -> None:
         self._known: dict[NodeId, dict[str, KnownAddress]] = {}
-        """Of each node in the order in which they worked: a clock may jump."""
+        """Each node's addresses in the order in which they last worked, which is safer than a clock that may jump."""
         self._count = 0
         for one in known:
             self._put(one)
@@ -63,7 +69,7 @@ class AddressBook:
         return list(reversed(self._known.get(node, {})))
 
     def worked(self, node: NodeId, address: str, now: float) -> bool:
-        """Note that a node has proven its identity at an address; not of one that is too long for a record."""
+        """Record that a node proved its identity at an address, unless that is overlong. Return whether to save."""
         if len(address) > ADDRESS_LENGTH_MAX:
             return False
         before = self._known.get(node, {}).get(address)
@@ -71,7 +77,7 @@ class AddressBook:
         return before is None or before.failed_days > 0 or abs(now - before.worked) >= _DAY_SECONDS
 
     def failed(self, node: NodeId, address: str, now: float) -> bool:
-        """Note that nothing answered at an address, though this computer reaches others."""
+        """Record that an address did not answer while this computer was online. Return whether to save the book."""
         one = self._known.get(node, {}).get(address)
         if one is None or (one.failed_days and abs(now - one.failed) < _DAY_SECONDS):
             return False
@@ -81,7 +87,7 @@ class AddressBook:
         return True
 
     def forget(self, node: NodeId, address: str) -> bool:
-        """Forget an address: another node answers there."""
+        """Forget an address of a node, as when another node answers there. Return whether the address was known."""
         known = self._known.get(node, {})
         if known.pop(address, None) is None:
             return False

@@ -19,12 +19,12 @@ NONCE_SIZE: Final = 8
 HOST_SIZE: Final = 16
 _TAG_SIZE: Final = 12
 _TEXT_SIZE: Final = 61
-"""Characters of a name; DNS allows 63."""
+"""The length in characters of the name under which a node announces itself. DNS allows 63."""
 _DAY_SECONDS: Final = 86400
 
 
 class Announcer:
-    """Makes and reads the names of one network's nodes.
+    """Encodes and verifies the multicast DNS names by which a network's nodes find each other on a LAN.
 
     A host is an IPv6 address, maybe a mapped IPv4 one, as 16 bytes. `now` is in Unix seconds.
     """

@@ -26,7 +26,10 @@ from capsa.core.peers.probes import Ask, ProbeSettings, SwimDetector
 from capsa.core.peers.rumours import Rumour
 
 _ENOUGH: Final = 5
-"""Other nodes that one hears within some seconds, unless it is cut off: it probes one each second."""
+"""The number of nodes that must have been heard recently for this node to assume that it is not cut off.
+
+A connected node hears that many within seconds, because it probes one node each second.
+"""
 
 
 class NodeState(StrEnum):
@@ -34,25 +37,28 @@ class NodeState(StrEnum):
 
     ALIVE = "alive"
     SUSPECT = "suspect"
-    """Silent, or not heard so far."""
+    """The node has not answered for a short time, or has not been heard from yet."""
     GONE = "gone"
 
 
 class Settings(Struct, frozen=True):
-    """Times in seconds."""
+    """The timeouts and limits of the failure detector. Times are in seconds."""
 
     ping_after_s: float = 2.0
     """A node quiet for this long is pinged, and again at this interval."""
     suspect_after_s: float = 6.0
     gone_after_s: float = 15.0
     ping_gone_every_s: float = 10.0
-    """Notices a healed partition, or a node that comes back."""
+    """The interval for pinging nodes that count as gone, to notice their return or the end of a partition."""
     absent_after_s: float = 12 * 3600.0
-    """Absence after which placement skips a node; home machines sleep."""
+    """How long a node must be offline before placement skips it. This is long, as household computers sleep."""
     tick_gap_max_s: float = 60.0
     """After a longer gap between ticks, this computer slept itself: the gap counts as no node's absence."""
     direct_max: int = 32
-    """Up to so many other nodes, each quiet one is pinged: the quickest way, at a cost that grows with their number."""
+    """The number of other nodes up to which every quiet node is pinged directly, rather than probed with SWIM.
+
+    Direct pings detect failures sooner, but their cost grows with the number of nodes.
+    """
     probes: ProbeSettings = ProbeSettings()
 
 
@@ -69,21 +75,20 @@ class TickResult(Struct, frozen=True):
     pings: list[NodeId]
     events: list[StateChanged]
     asks: list[Ask] = []
-    """For whom to ask others, which may reach a node that did not answer this one."""
+    """The indirect probes to request: other nodes should try the nodes that did not answer this node."""
 
 
 class NodeView(Struct, frozen=True):
-    """A node as this one sees it; `seen_age_s` is None if it was never heard, `record` until one was learnt.
-
-    `known` is false as long as it was neither heard nor asked in vain since this node started.
-    """
+    """What the failure detector knows about another node."""
 
     node: NodeId
     owner: OwnerId | None
     state: NodeState
     seen_age_s: float | None
+    """The seconds since the node was last heard from; None if it never was."""
     record: NodeRecord | None
     known: bool = True
+    """Whether the node has either answered or failed to answer since the local node started."""
 
 
 class _Node(Struct):
@@ -97,11 +102,11 @@ class _Node(Struct):
     known: bool = False
     pinged_at: float = field(default=float("-inf"))
     able: bool = False
-    """Whether it said that it takes part in probing."""
+    """Whether the node has announced that it supports SWIM probing."""
 
 
 class Isolation:
-    """Whether this node is cut off: from all others, or together with a few, such as those in the same house.
+    """Detects that this node is cut off from the network, alone or with a few others such as those in its house.
 
     A node that hears only a few others asks many. If these do not answer, they count as gone, except those that it
     heard since. Once it hears enough, it trusts its network again.
@@ -111,7 +116,7 @@ class Isolation:
         self._recent: dict[NodeId, float] = {}
         """When nodes were heard lately, the latest last."""
         self._heard: set[NodeId] = set()
-        """Those heard since it began to ask."""
+        """The nodes that have answered since this node began to check whether it is cut off."""
         self._since: float | None = None
         self._cut_off = False
 
@@ -119,11 +124,11 @@ class Isolation:
         return self._cut_off
 
     def excludes(self, node: NodeId) -> bool:
-        """Whether a node counts as gone since this one is cut off."""
+        """Whether a node counts as gone because the local node is cut off and has not heard from it."""
         return self._cut_off and node not in self._heard
 
     def is_missing(self, node: NodeId) -> bool:
-        """Whether to ask a node, to find out whether this one is cut off."""
+        """Whether a node should be pinged to find out whether the local node is cut off."""
         return self._since is not None and node not in self._heard
 
     def heard(self, node: NodeId, now: float) -> None:
@@ -136,7 +141,10 @@ class Isolation:
                 self._since, self._cut_off = None, False
 
     def judge(self, now: float, patience_s: float, *, silent: bool) -> None:
-        """Count the nodes heard within `patience_s`; `silent`: none was, though this node did not sleep."""
+        """Update whether this node is cut off, from the number of nodes heard in the last `patience_s` seconds.
+
+        `silent` says that no node was heard in that time, although this computer did not sleep.
+        """
         while self._recent and now - next(iter(self._recent.values())) >= patience_s:
             del self._recent[next(iter(self._recent))]
         if silent:
@@ -149,7 +157,7 @@ class Isolation:
 
 
 class FailureDetector:
-    """The table of known nodes. Inputs change it at once; `tick` reports what changed since the last one."""
+    """Tracks which nodes are alive, suspect or gone. Inputs apply at once, and `tick` reports the changes."""
 
     def __init__(
         self,
@@ -168,9 +176,9 @@ class FailureDetector:
         self._settings = settings or Settings()
         self._entries: dict[NodeId, _Node] = {}
         self._away: dict[NodeId, _Node] = {}
-        """Those that the last tick did not report as alive."""
+        """The nodes that the last tick did not report as alive."""
         self._silent: dict[NodeId, _Node] = {}
-        """Those that are judged by silence."""
+        """The nodes whose state is decided by direct pings and timeouts, rather than by SWIM probing."""
         self._heard_before: dict[NodeId, float] = {}
         self._absences: dict[NodeId, float] = dict(absences or {})
         self._ticked_at: float | None = None
@@ -184,16 +192,16 @@ class FailureDetector:
         return node in self._swim
 
     def recall(self, absences: Mapping[NodeId, float], heard_at: Mapping[NodeId, float]) -> None:
-        """Take up what was known before a restart: what `absences()` returned, and when nodes were last heard."""
+        """Restore the state from before a restart: each node's seconds of absence, and when it was last heard."""
         self._absences.update(absences)
         self._heard_before.update(heard_at)
         for node, entry in self._entries.items():
             entry.heard_at = entry.heard_at or heard_at.get(node)
 
     def learn(self, node: NodeId, record: NodeRecord, now: float) -> None:
-        """Take in a verified node record; an older incarnation than the known one changes nothing.
+        """Add a verified node record, unless a record with the same or a higher incarnation is known.
 
-        This node's own tells others' rumours apart that are older.
+        The local node's own record sets its incarnation, which makes older rumours about it obsolete.
         """
         if node == self._me:
             self._swim.begin(OwnerId(record.owner), record.incarnation)
@@ -222,7 +230,7 @@ class FailureDetector:
             self._probe(node, entry, now)
 
     def able(self, node: NodeId, *, able: bool = True) -> None:
-        """Note whether a node said that it takes part in probing; others are pinged, however many there are."""
+        """Record whether a node supports SWIM probing. A node that does not is always pinged directly."""
         entry = self._entries.get(node)
         if entry is None:
             return
@@ -253,11 +261,11 @@ class FailureDetector:
             self._swim.missed(node)
 
     def helped(self, node: NodeId, *, reached: bool) -> None:
-        """Note the answer of a node that was asked to probe `node` (`TickResult.asks`): whether that one is there."""
+        """Record the result of an indirect probe (`TickResult.asks`): whether a helper has reached the node."""
         self._swim.helped(node, reached)
 
     def rumours(self, to: NodeId) -> tuple[Rumour, ...]:
-        """Return what to say along with a ping of a node that takes part in probing, or the answer to its ping."""
+        """Return the liveness rumours to piggyback on a ping to a node, or on the reply to its ping."""
         return self._swim.rumours(to)
 
     def news(self, rumours: Iterable[Rumour]) -> list[Rumour]:
@@ -276,7 +284,10 @@ class FailureDetector:
         self._swim.remove(node)
 
     def tick(self, now: float, connected: Collection[NodeId] = ()) -> TickResult:
-        """Judge who does not answer; call this about once a second. Nodes that are connected cost less to probe."""
+        """Update the nodes' states, and return the changes and the nodes to ping. Call this about once a second.
+
+        Connected nodes are preferred for probes, because they cost less.
+        """
         pings: list[NodeId] = []
         events: list[StateChanged] = []
         elapsed = 0.0 if self._ticked_at is None else now - self._ticked_at
@@ -367,7 +378,7 @@ class FailureDetector:
         return None if entry.heard_at is None else now - entry.heard_at
 
     def _to_judge(self, now: float) -> list[tuple[NodeId, _Node]]:
-        """Return those whose state may have changed: all, unless there are too many."""
+        """Return the nodes whose state must be evaluated again: all, or in a large network only the doubtful ones."""
         if self.probing:
             patience = self._settings.gone_after_s
             self._isolation.judge(now, patience, silent=now - self._swim.heard_at >= patience)
@@ -396,17 +407,17 @@ class FailureDetector:
         return quiet and now - entry.pinged_at >= interval
 
     def _patience(self) -> float:
-        """Return how many times longer nodes may be silent, since too many of them have to be pinged."""
+        """Return the factor by which timeouts are stretched when too many nodes have to be pinged directly."""
         return max(1.0, len(self._silent) / self._settings.direct_max) if self.probing else 1.0
 
     def _first(self, due: list[NodeId]) -> list[NodeId]:
-        """Return the part of those due that is pinged at once: each node begins with others."""
+        """Select the due nodes to ping in this tick, least recently pinged first. Each node breaks ties differently."""
         mine = int.from_bytes(self._me[:8], "big")
         due.sort(key=lambda node: (self._entries[node].pinged_at, int.from_bytes(node[:8], "big") ^ mine))
         return due[: max(1, self._settings.direct_max // 2)]
 
     def _missing(self, now: float) -> list[NodeId]:
-        """Return some nodes to ask since this one may be cut off; not many, since silent addresses cost it sockets."""
+        """Return a few nodes to ping to test whether this node is cut off. Each unanswered dial ties up a socket."""
         since = now - self._settings.ping_gone_every_s
         due = [node for node, entry in self._entries.items() if entry.pinged_at <= since and node in self._swim]
         return self._first([node for node in due if self._isolation.is_missing(node)])[: self._settings.direct_max // 4]
@@ -414,7 +425,7 @@ class FailureDetector:
     # --- probing
 
     def _choose_way(self, now: float) -> None:
-        """Ping all of a few nodes; probe one after the other if there are many."""
+        """Switch between direct pings and SWIM probing, according to the number of known nodes."""
         probing = len(self._entries) > self._settings.direct_max
         if probing is self.probing:
             return

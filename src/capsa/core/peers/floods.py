@@ -1,4 +1,4 @@
-"""Count what each owner has a node do, with all their devices, and say how long to let them wait beyond their rate.
+"""Rate-limit the work that each member, with all its devices, can request from a node.
 
 A token bucket for each owner and kind of work. Rates are above what honest members need: an owner with thirty devices,
 a first put of a million small files, a node that comes back after a month.
@@ -16,15 +16,15 @@ from msgspec import Struct
 from capsa.core.ids import OwnerId
 
 WAIT_SECONDS_MAX: Final = 5.0
-"""The longest time that something waits: callers give up after some ten seconds."""
+"""The longest delay that rate limiting imposes on a request. Callers time out after about ten seconds."""
 OWNERS_MAX: Final = 4096
-"""Owners who are counted. Beyond it, the one who was counted longest ago is forgotten."""
+"""The maximum number of owners that the rate limiter tracks. The least recently active is dropped first."""
 NAMED_SECONDS: Final = 24 * 3600.0
-"""How long a member who was slowed down is named."""
+"""How long a rate-limited member is listed in the node's status."""
 
 
 class Work(StrEnum):
-    """What members have each other do."""
+    """A kind of work that members request from a node, and that has its own rate limit."""
 
     REQUESTS = "requests"
     RELEASES = "releases"
@@ -34,7 +34,7 @@ class Work(StrEnum):
 
 
 class Rate(Struct, frozen=True):
-    """How much may come each second in the long run, and how much at once."""
+    """The parameters of a token bucket: the sustained rate per second, and the size of a burst."""
 
     a_second: float
     at_once: float
@@ -57,7 +57,7 @@ class _Bucket(Struct):
 
 
 class Floods:
-    """The buckets of one node. `now` is in seconds of a clock that never jumps."""
+    """A node's rate limiter, with a token bucket for each owner and kind of work. Times are monotonic seconds."""
 
     def __init__(self, rates: Mapping[Work, Rate] = RATES) -> None:
         self._rates = rates
@@ -69,7 +69,7 @@ class Floods:
         return len(self._buckets)
 
     def count(self, owner: OwnerId, work: Work, now: float) -> float:
-        """Count one piece of work; return for how many seconds it is to wait, 0 as a rule."""
+        """Charge an owner for one unit of work, and return the seconds by which to delay it; usually 0."""
         rate, bucket = self._rates[work], self._filled(owner, work, now)
         bucket.left -= 1
         if bucket.left >= 0:
@@ -84,7 +84,7 @@ class Floods:
         return 0.0 if bucket is None else max(0.0, bucket.at - now - bucket.left / rate.a_second)
 
     def admits(self, owner: OwnerId, work: Work, now: float) -> bool:
-        """Whether there is room for one piece of work that can come again later; it is counted only then."""
+        """Whether an owner's rate limit allows one unit of work that can be retried later. If so, charge for it."""
         bucket = self._filled(owner, work, now)
         if bucket.left < 1:
             self.note(owner, work, now)
@@ -100,7 +100,7 @@ class Floods:
             del self._slowed[next(iter(self._slowed))]
 
     def slowed(self, now: float) -> dict[OwnerId, list[Work]]:
-        """Return who went beyond a limit lately, and with what."""
+        """Return the owners who have exceeded a rate limit within the last day, and the kinds of work."""
         found: dict[OwnerId, list[Work]] = {}
         for (owner, work), at in sorted(self._slowed.items()):
             if now - at <= NAMED_SECONDS:
@@ -108,7 +108,7 @@ class Floods:
         return found
 
     def _filled(self, owner: OwnerId, work: Work, now: float) -> _Bucket:
-        """Return a bucket with what came in since it was used last."""
+        """Return an owner's token bucket for a kind of work, refilled for the time since its last use."""
         rate, buckets = self._rates[work], self._buckets.pop(owner, {})
         self._buckets[owner] = buckets  # the last one is forgotten last
         if len(self._buckets) > OWNERS_MAX:

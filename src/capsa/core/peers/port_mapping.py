@@ -9,14 +9,14 @@ from typing import Final, Literal, TypeAlias
 State: TypeAlias = Literal["off", "trying", "open", "failed", "elsewhere"]
 
 LEASE_SECONDS: Final = 3600
-"""What the UPnP Forum recommends. The mapping of a computer that crashed or left ends after it."""
+"""The lifetime to request for a port mapping, as the UPnP Forum recommends. Abandoned mappings then expire."""
 NONCE_SIZE: Final = 12
 _PAUSE_SECONDS_MIN: Final = 4.0  # RFC 6887, section 11.2.1
 _SPARE_PORTS: Final = range(20000, 32000)
 
 
 class Outcome(StrEnum):
-    """The result of the last attempt. Of a router's failures, those that explain more come first."""
+    """The result of the last attempt to map a port on the router. More informative failures are listed first."""
 
     OFF = "off"
     TRYING = "trying"
@@ -95,11 +95,14 @@ WORDS: Final[dict[Outcome, tuple[State, str, str]]] = {
         f"Switch on UPnP or NAT-PMP in the router's settings{_OR_OTHERS}",
     ),
 }
-"""The state, what happened, and what would help. A web page shows them, so they name no command or option."""
+"""The state, explanation and advice for each outcome of port mapping.
+
+The web UI shows these texts, so they mention no command or option.
+"""
 
 
 def judge_address(packed: bytes) -> Outcome:
-    """Return `OPEN` if the internet reaches these 4 bytes of a router's outer address, else why it does not."""
+    """Classify a router's external IPv4 address: `OPEN` if it is public, or else why it is not reachable."""
     match tuple(packed):
         case (100, second, _, _) if 64 <= second < 128:  # RFC 6598
             return Outcome.SHARED
@@ -115,16 +118,22 @@ def judge_address(packed: bytes) -> Outcome:
 
 
 def most_telling(failures: Iterable[Outcome]) -> Outcome:
-    """Return the failure to show, of those of several protocols."""
+    """Return the most informative among the failures of several port mapping protocols."""
     return min(failures, key=list(Outcome).index, default=Outcome.SILENT)
 
 
 def outer_ports(wanted: int, nonce: bytes) -> list[int]:
-    """Return the ports to ask for in turn. They are the same each time, so that a router's table does not fill up."""
+    """Return the external ports to request from the router, in order: the wanted port, then up to three spares.
+
+    They are the same each time, so that the router's table does not fill up.
+    """
     spare = (_SPARE_PORTS[int.from_bytes(nonce[at : at + 4], "big") % len(_SPARE_PORTS)] for at in (0, 4, 8))
     return list(dict.fromkeys((wanted, *spare)))
 
 
 def renewal_seconds(leases: Iterable[int], usual: float) -> float:
-    """Return when to ask again: before half of a lease is over, and at the `usual` time, since routers forget."""
+    """Return the delay until port mappings are renewed: half the shortest lease, or `usual` if that is sooner.
+
+    Even a long lease is renewed regularly, because routers lose their mappings.
+    """
     return min([usual, *(max(_PAUSE_SECONDS_MIN, lease / 2) for lease in leases)])

@@ -24,39 +24,47 @@ from capsa.core.lots import Lots
 from capsa.core.peers.rumours import RUMOURS_MAX, Rumour, RumourQueue
 
 VOICES: Final = 3
-"""Owners whose nodes must suspect a node before others believe it; fewer if there are fewer owners."""
+"""The number of different owners whose nodes must suspect a node before others believe that it is down.
+
+A network with fewer owners needs fewer.
+"""
 NEVER: Final = float("-inf")
 LAST_CALL_S: Final = 5.0
-"""For so long before its time is up, a suspect is asked directly if only others missed it so far."""
+"""For how many seconds a node that only others suspect is pinged directly, before it is declared gone."""
 _CALL_EVERY_S: Final = 1.2
 _CALLS_MAX: Final = 8
-"""Suspects called at a tick; if there are many, most are really out of reach."""
+"""The maximum number of suspects to ping directly in one tick. If there are many, most really are down."""
 _SLOWNESS_MAX: Final = 7
 _AGAIN_AFTER: Final = 5
-"""Probes of others before that of a node which just failed to answer: maybe it was not its fault."""
+"""The number of other nodes to probe before retrying a node that just failed, perhaps through no fault of its own."""
 _ANY_EVERY: Final = 32
-"""Of so many probes, one goes to any node, connected or not."""
+"""One in this many probes goes to an arbitrary node. The other probes prefer connected nodes."""
 
 
 class ProbeSettings(Struct, frozen=True):
-    """Times in seconds. Those of probes are longer while this node doubts itself (`SwimDetector.slowness`)."""
+    """The timing of SWIM probing, in seconds.
+
+    Probes slow down if this node seems unhealthy (`SwimDetector.slowness`).
+    """
 
     every_s: float = 1.0
-    """Between probes of one node after the other."""
+    """The interval between probes, each of which goes to one node."""
     answer_s: float = 2.0
-    """After which others are asked to try."""
+    """How long to wait for the answer to a probe before other nodes are asked to probe indirectly."""
     helped_s: float = 3.0
-    """For them to do so."""
+    """How long to wait for the results of the indirect probes."""
     helpers: int = 3
     recent_s: float = 10.0
-    """For so long after a node was heard, rumours about it change nothing."""
+    """How long after hearing from a node rumours that it is down are ignored."""
     suspected: float = 5.0
-    """Periods, times the logarithm (base 10) of the number of nodes, that a suspect has to answer, if several owners'
-    nodes suspect it."""
+    """The minimum time that a suspect has to answer, in probe intervals times log10 of the number of nodes.
+
+    It applies if the nodes of several owners suspect it.
+    """
     alone: float = 6.0
-    """How many times as long it has if only this node does."""
+    """The factor by which a suspect's time to answer grows if only the local node suspects it."""
     refute_every_s: float = 2.0
-    """Least time between two answers to rumours about this node: their numbers stay below the clock's."""
+    """The minimum time between refutations of rumours about this node. It keeps the incarnation below the clock."""
 
 
 class Ask(Struct, frozen=True):
@@ -67,7 +75,7 @@ class Ask(Struct, frozen=True):
 
 
 class ProbedPeer(Struct):
-    """A node that is probed, as the one that probes it sees it."""
+    """The SWIM failure detector's state for one other node."""
 
     owner: OwnerId
     incarnation: int
@@ -78,20 +86,20 @@ class ProbedPeer(Struct):
     """Whether the probe failed, or the session broke since it was heard."""
     asked_others: bool = False
     answers: int = 0
-    """Helpers that answered, whatever it was."""
+    """The number of helpers that have reported on the current indirect probe, with any result."""
     failed_at: float | None = None
-    """Since when this node itself suspects it."""
+    """The time at which the local node's own probe of this peer failed; None if it has not."""
     accusers: dict[OwnerId, Rumour] = field(default_factory=dict)
     accused_at: float | None = None
-    """Since when enough owners' nodes suspect it."""
+    """The time since which the nodes of enough owners suspect this peer; None if they do not."""
     word: Rumour | None = None
-    """The newest in which it says itself that it is there."""
+    """The newest signed rumour in which the peer itself says that it is alive."""
     suspected_at: float | None = None
     gone: bool = False
 
 
 def time_to_answer(settings: ProbeSettings, voices: int, *, nodes: int) -> float:
-    """Return the seconds that a suspect has to answer if so many owners' nodes suspect it; Lifeguard's formula."""
+    """Return a suspect's seconds to answer, by Lifeguard's formula. `voices` counts the owners who suspect it."""
     least = settings.suspected * settings.every_s * max(1.0, log(nodes, 10))
     most = settings.alone * least
     confirmed = min(1.0, log(max(1, voices)) / log(VOICES))
@@ -104,13 +112,16 @@ class _Call(Struct):
 
 
 class LastCalls:
-    """The suspects whose time is nearly up. Rumours may be late or false, so this node asks each of them itself."""
+    """Schedules direct pings to suspects just before they are declared gone, since rumours may be late or false."""
 
     def __init__(self) -> None:
         self._calls: dict[NodeId, _Call] = {}
 
     def is_over(self, node: NodeId, left_s: float, now: float) -> bool:
-        """Whether a suspect's time is up, and it was asked until now; `left_s` is the rest of its time."""
+        """Whether a suspect may be declared gone: its time is up, and it was pinged directly for long enough.
+
+        `left_s` is its remaining time. When that is nearly over, this call starts the pings.
+        """
         if left_s > LAST_CALL_S:
             return False
         call = self._calls.setdefault(node, _Call(now, now))
@@ -120,11 +131,11 @@ class LastCalls:
         return True
 
     def end(self, node: NodeId) -> None:
-        """Call a node no more: it answered, or is no longer judged."""
+        """Stop the direct pings to a suspect, because it has answered or is no longer monitored."""
         self._calls.pop(node, None)
 
     def due(self, now: float) -> list[NodeId]:
-        """Return whom to ask now, those first that wait longest."""
+        """Return the suspects to ping directly now, the most overdue first."""
         due = sorted((call.next_at, node) for node, call in self._calls.items() if call.next_at <= now)[:_CALLS_MAX]
         for _, node in due:
             self._calls[node].next_at = now + _CALL_EVERY_S
@@ -132,7 +143,7 @@ class LastCalls:
 
 
 class SwimDetector:
-    """The machine: events and the monotonic time `now` go in, probes and judgements come out.
+    """The SWIM failure detector as a state machine: it takes events and monotonic times, and returns probes.
 
     It judges the nodes that were added, each of which was heard since this node started. `sign` signs a rumour of this
     node's (default: not at all, for simulations); those of others must be verified before `take` gets them.
@@ -155,7 +166,7 @@ class SwimDetector:
         self._queue = RumourQueue()
         self._order: deque[NodeId] = deque()
         self._near_order: deque[NodeId] = deque()
-        """Of connected nodes."""
+        """The order in which the connected nodes are probed."""
         self._gone_order: deque[NodeId] = deque()
         self._open: dict[NodeId, ProbedPeer] = {}
         self._doubted: dict[NodeId, ProbedPeer] = {}
@@ -168,9 +179,9 @@ class SwimDetector:
         self._accused = False
         self._refuted_at = NEVER
         self.incarnation = 0
-        """This node's own: that of its newest record, or of what it said since."""
+        """The local node's incarnation number, from its newest node record or its latest refutation of a rumour."""
         self.slowness = 0
-        """How much this node doubts itself: 0 to 7. Its own probes take so many times longer."""
+        """Lifeguard's local health score, from 0 (healthy) to 7. Probe times are multiplied by one plus this score."""
 
     def __contains__(self, node: NodeId) -> bool:
         return node in self._peers
@@ -181,14 +192,14 @@ class SwimDetector:
     # --- who is known
 
     def begin(self, owner: OwnerId, incarnation: int) -> None:
-        """Take this node's own owner, and an incarnation above all that it had, such as Unix time."""
+        """Set the local node's owner and incarnation, which must exceed all earlier ones, as a Unix time does."""
         self._owner = owner
         if incarnation > self.incarnation:
             self.incarnation = incarnation
             self._speak()
 
     def add(self, node: NodeId, owner: OwnerId, incarnation: int, now: float) -> None:
-        """Judge a node from now on that was just heard; of a known one, take a higher incarnation that it signed."""
+        """Start monitoring a node that was just heard, or record a higher incarnation of a monitored node."""
         peer = self._peers.get(node)
         if peer is None:
             self._peers[node] = ProbedPeer(owner, incarnation, heard_at=now)
@@ -199,7 +210,7 @@ class SwimDetector:
             self._clear(node, peer)
 
     def remove(self, node: NodeId) -> None:
-        """Judge a node no longer; a repeat does nothing."""
+        """Stop monitoring a node. This does nothing if the node is not monitored."""
         peer = self._peers.pop(node, None)
         if peer is not None:
             self._owners -= Counter((peer.owner,))
@@ -242,7 +253,7 @@ class SwimDetector:
                 self._put_first(node, 0)
 
     def helped(self, node: NodeId, reached: bool) -> None:
-        """Note what a node answered that was asked to probe another one: whether that one proved that it is there."""
+        """Record the result of an indirect probe: whether a helper got proof that the node is alive."""
         peer = self._peers.get(node)
         if peer is not None and peer.asked_at is not None:
             peer.answers += 1
@@ -250,7 +261,7 @@ class SwimDetector:
                 self._close(node, peer)
 
     def news(self, rumour: Rumour) -> bool:
-        """Whether a rumour may change anything: others need not be verified."""
+        """Whether a rumour may change this node's state, so that its signature is worth verifying."""
         node = NodeId(rumour.node)
         if node == self._me:
             if rumour.alive:  # signed before a restart that lost count
@@ -282,25 +293,27 @@ class SwimDetector:
             self._queue.add(rumour)
         elif rumour.incarnation < peer.incarnation:
             assert peer.word is not None
-            self._queue.add(peer.word)  # who says so has not heard that yet
+            # The accuser has not heard the peer's refutation yet, so spread it again.
+            self._queue.add(peer.word)
         else:
             self._accuse(node, peer, rumour, now)
 
     def rumours(self, to: NodeId) -> tuple[Rumour, ...]:
-        """Return what to say to a node along with the next probe or answer: first what it should defend itself from."""
+        """Return the rumours to piggyback on a message to a node. Suspicions about that node itself come first."""
         peer = self._peers.get(to)
         about = list(peer.accusers.values()) if peer is not None else []
         if peer is not None and about and peer.word is not None:
             about.append(peer.word)
         if peer is not None and peer.suspected_at is not None:
-            return tuple(about)  # it hardly hears this, and others would count as told
+            # A suspect probably will not receive this, so other rumours would wrongly count as sent.
+            return tuple(about)
         others = self._queue.take(RUMOURS_MAX - len(about), len(self._peers) + 1)
         return (*about, *(rumour for rumour in others if rumour not in about))
 
     # --- judging
 
     def gone(self, node: NodeId) -> bool:
-        """Whether a node is probed, and gone."""
+        """Whether a node is monitored by this detector, and has been declared gone."""
         peer = self._peers.get(node)
         return peer is not None and peer.gone
 
@@ -309,7 +322,10 @@ class SwimDetector:
         return self._peers[node].suspected_at is not None
 
     def seen_at(self, node: NodeId) -> float:
-        """Return until when a node was there, as far as known: unless it is suspected, until `heard_at`."""
+        """Return the last time at which a node is believed to have been alive.
+
+        For a node that is not suspected, this is the last time at which any node was heard.
+        """
         peer = self._peers[node]
         until = self._heard_at if peer.suspected_at is None else peer.suspected_at
         return max(peer.heard_at, until)
@@ -335,7 +351,7 @@ class SwimDetector:
             peer.suspected_at = None if peer.suspected_at is None else peer.suspected_at + seconds
 
     def judge(self, now: float) -> list[Ask]:
-        """Judge all that did not answer; return for whom others are to be asked. Call this about once a second."""
+        """Process timeouts and suspicions, and return the indirect probes to request. Call this about once a second."""
         if self._accused and now - self._refuted_at >= self._settings.refute_every_s:
             self._accused, self._refuted_at = False, now
             self.incarnation += 1
@@ -379,7 +395,7 @@ class SwimDetector:
         return None
 
     def _failed(self, node: NodeId, peer: ProbedPeer, now: float) -> None:
-        """Suspect a node that neither this one nor others reached; if no node was heard since, doubt this one."""
+        """Handle a probe that failed directly and indirectly: suspect the node, unless this node has heard nobody."""
         assert peer.asked_at is not None
         if not peer.answers:
             self.slowness = min(_SLOWNESS_MAX, self.slowness + 1)
@@ -414,7 +430,7 @@ class SwimDetector:
         peer.gone = left <= 0 if peer.failed_at is not None else self._last_calls.is_over(node, left, now)
 
     def _clear(self, node: NodeId, peer: ProbedPeer) -> None:
-        """Believe a node's own signature: whatever was said of it before is over."""
+        """Drop all suspicion of a node, because it has signed a higher incarnation."""
         self._close(node, peer)
         peer.accusers = {}
         peer.failed_at = peer.accused_at = peer.suspected_at = None
@@ -449,7 +465,7 @@ class SwimDetector:
             order.insert(min(place, len(order)), node)
 
     def _next(self, order: deque[NodeId], nodes: Collection[NodeId], now: float) -> NodeId | None:
-        """Return the next in order of these that was not heard just now; all others in between are there."""
+        """Return the next node to probe from a shuffled queue, skipping nodes that were just heard or are gone."""
         for _ in range(len(nodes)):
             if not order:
                 order.extend(self._lots.shuffled(list(nodes)))
@@ -473,7 +489,7 @@ class SwimDetector:
         return None
 
     def _helpers(self, target: NodeId) -> tuple[NodeId, ...]:
-        """Return some nodes that are there, as far as is known."""
+        """Choose random healthy nodes to probe a target indirectly."""
         nodes = list(self._peers)
         found: list[NodeId] = []
         for _ in range(4 * self._settings.helpers):

@@ -18,12 +18,12 @@ from capsa.errors import UsageError
 SCHEME: Final = "relay"
 PIECE_SIZE_MAX: Final = 128 * 1024
 PIECES_MAX: Final = 8
-"""Pieces of one direction that are not answered yet. So a relay keeps at most 2 MiB for a connection.
+"""The maximum number of unacknowledged pieces in each direction, so a relay buffers at most 2 MiB for a connection.
 
 Where an answer takes 100 ms, 6 MB pass each way in a second.
 """
 RELAYS_TRIED: Final = 3
-"""Members that are asked, one after the other, to pass on a connection."""
+"""The maximum number of relays that are tried, one after the other, to reach a node."""
 NUMBER_SIZE: Final = 16
 
 Number: TypeAlias = Annotated[bytes, Meta(min_length=NUMBER_SIZE, max_length=NUMBER_SIZE)]

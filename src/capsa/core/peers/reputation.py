@@ -7,7 +7,7 @@ from typing import Final
 from msgspec import Struct
 
 BROKEN_MAX: Final = 3
-"""Audits that a node may fail, and still be trusted: a disk that is replaced fails one."""
+"""The number of failed audits at which a node's copies stop counting. Replacing a disk fails only one."""
 KEPT_WANTED: Final = 3
 """Audits in a row that a node has to pass for its failures to be forgotten."""
 
@@ -20,7 +20,7 @@ class Reputation(Struct, frozen=True, array_like=True):
 
     @property
     def trusted(self) -> bool:
-        """Whether its copies count."""
+        """Whether the node has failed few enough audits that its copies count."""
         return self.broken < BROKEN_MAX
 
     def audited(self, *, whole: bool) -> Reputation:

@@ -1,7 +1,7 @@
-"""Rumours: signed words on whether a node is there, and the messages by which nodes probe each other and pass them on.
+"""Rumours, which are signed statements that a node is alive or suspected, and the probe messages that carry them.
 
-A node's own word proves that it is up. Another's word says that it did not answer, and counts for that owner alone.
-`capsa.core.peers.probes` decides what follows from them.
+A node's rumour about itself proves that it is alive. A rumour about another node says that it did not answer, and
+counts as the vote of one owner. `capsa.core.peers.probes` decides what follows from them.
 """
 
 from __future__ import annotations
@@ -17,13 +17,13 @@ from capsa.core.messages import Count, Id, Message
 from capsa.errors import SignatureError
 
 RUMOURS_MAX: Final = 12
-"""Rumours in one message: some 1,800 bytes."""
+"""The maximum number of liveness rumours in one message. They take about 1,800 bytes."""
 _TIMES: Final = 4
-"""How often a rumour is passed on by each node, times the logarithm (base 10) of their number."""
+"""The retransmission factor: each node forwards a rumour this many times log10 of the number of nodes."""
 
 
 class Rumour(Struct, frozen=True, array_like=True):
-    """What `by` says and signs of a node in its incarnation: of itself that it is there, of another that it is not."""
+    """A signed liveness statement: that the signer (`by`) itself is alive, or that another node does not answer."""
 
     node: Id
     incarnation: Count
@@ -42,7 +42,10 @@ Proof: TypeAlias = Annotated[bytes, Meta(max_length=64)]
 
 
 class ProbePing(Message, frozen=True, array_like=True):
-    """Ask whether a node is there; if another one wants to know, to prove it under its nonce. Answer: `ProbePong`."""
+    """A liveness probe with piggybacked rumours. The reply is `ProbePong`.
+
+    In an indirect probe, the receiver must sign the nonce, as proof for the node that asked.
+    """
 
     code = 64
     rumours: Rumours = ()
@@ -82,12 +85,12 @@ def sign_rumour(device: SigningKey, network: NetworkId, rumour: Rumour) -> Rumou
 
 
 def is_genuine(network: NetworkId, rumour: Rumour) -> bool:
-    """Whether the node that a rumour names said it."""
+    """Whether a rumour has a valid signature of the node that it claims to come from."""
     return _is_signed(rumour.by, _message(network, rumour), rumour.signature)
 
 
 def prove_there(device: SigningKey, network: NetworkId, nonce: bytes) -> bytes:
-    """Sign a nonce of 16 bytes that a node drew which could not reach this one; 64 bytes."""
+    """Prove that this node is alive, by signing the nonce of a node that could not reach it directly."""
     return device.sign(length_prefixed(Label.SIGN_RUMOUR.encode(), network, nonce, b""))
 
 
@@ -97,7 +100,11 @@ def is_there(node: NodeId, network: NetworkId, nonce: bytes, proof: bytes) -> bo
 
 
 def _message(network: NetworkId, rumour: Rumour) -> bytes:
-    """Four parts, of which no signed value of another kind has as many, nor a proof an empty one."""
+    """Return the bytes that a rumour's signature covers.
+
+    They cannot be mistaken for another signed value, which has fewer than four parts, or for a proof, whose last part
+    is empty.
+    """
     incarnation = rumour.incarnation.to_bytes(8, "big")
     return length_prefixed(Label.SIGN_RUMOUR.encode(), network, rumour.node, incarnation)
 
@@ -111,19 +118,19 @@ def _is_signed(by: bytes, message: bytes, signature: bytes) -> bool:
 
 
 class RumourQueue:
-    """What is still to be passed on: each rumour to some nodes, those told least first."""
+    """The rumours that must still be forwarded, each a limited number of times. The least sent go first."""
 
     def __init__(self) -> None:
         self._by_times: list[dict[tuple[bytes, bytes], Rumour]] = [{}]
-        """Those told so many times."""
+        """The queued rumours, grouped by how often they have been sent."""
         self._about: dict[bytes, dict[bytes, int]] = {}
-        """How often each was told, by whom it is about and who says it."""
+        """How often each queued rumour has been sent, keyed by its subject and then by its signer."""
 
     def __len__(self) -> int:
         return sum(map(len, self._about.values()))
 
     def add(self, rumour: Rumour) -> None:
-        """Pass on a rumour, from the start; a node's own newer word replaces what others said of it."""
+        """Queue a rumour with a send count of zero. A node's own "alive" rumour replaces all suspicions about it."""
         if rumour.alive:
             self.drop(NodeId(rumour.node))
         self._remove(rumour.node, rumour.by)
@@ -135,7 +142,7 @@ class RumourQueue:
             self._remove(node, by)
 
     def take(self, count: int, nodes: int) -> list[Rumour]:
-        """Return at most `count` rumours for one of `nodes` nodes, and count them as told once more."""
+        """Return up to `count` rumours for one message, and count them as sent. `nodes` is the network's size."""
         chosen = list(islice(chain.from_iterable(told.values() for told in self._by_times), count))
         limit = times_told(nodes)
         for rumour in chosen:
@@ -163,5 +170,5 @@ class RumourQueue:
 
 
 def times_told(nodes: int) -> int:
-    """Return how often one node passes on a rumour in a network of so many."""
+    """Return how often each node forwards a rumour, in a network with the given number of nodes."""
     return _TIMES * len(str(nodes))

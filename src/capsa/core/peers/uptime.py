@@ -10,26 +10,26 @@ from msgspec import Meta, Struct
 
 STRETCHES_MAX: Final = 12
 _KNOWN: Final = 3
-"""Stretches from which the usual length is known."""
+"""The number of completed online or offline periods that are needed to estimate their usual length."""
 
 _Seconds: TypeAlias = Annotated[int, Meta(ge=0, lt=2**48)]
 _SECONDS_MAX: Final = 2**48 - 1
 
 
 class Uptime(Struct, frozen=True, array_like=True):
-    """The last stretches for which a node was up and away, by turns, in seconds; the last one goes on.
+    """The lengths in seconds of a node's recent, alternating online and offline periods. The last is ongoing.
 
     Only time in which the observing node was up counts. So a node that is up whenever the observer is has never left.
     """
 
     up: bool = True
-    """Whether the last stretch is one up."""
+    """Whether the node is online in the current period."""
     stretches: Annotated[tuple[_Seconds, ...], Meta(max_length=STRETCHES_MAX)] = ()
 
     def after(self, seconds: float, *, up: bool, brief_s: float) -> Uptime:
-        """Return the history after the node was up, or away, for so many seconds more.
+        """Return the history after the node has been online or offline for some more seconds.
 
-        A stretch shorter than `brief_s` is none: a restart, or a computer that woke for a moment.
+        A period shorter than `brief_s`, such as a restart or a brief wake-up, is merged into its neighbours.
         """
         more = min(max(0, round(seconds)), _SECONDS_MAX)
         if not self.stretches:
@@ -45,7 +45,7 @@ class Uptime(Struct, frozen=True, array_like=True):
 
     @property
     def stays_s(self) -> float:
-        """Return for how long a node that is up will be; infinity if that is not known."""
+        """Estimate how many more seconds an online node will stay online; infinity if that is unknown."""
         usual = self._usual(up=True)
         return math.inf if usual is None else max(0.0, usual - self.lasted(up=True))
 
@@ -57,7 +57,7 @@ class Uptime(Struct, frozen=True, array_like=True):
         return math.inf if usual is None or usual < lasted else usual - lasted
 
     def leaves_within(self, seconds: float) -> bool:
-        """Whether the node was up for less than this before each of the last two times it left, and is since then."""
+        """Whether the node's last two online periods, and its current one, were all shorter than the given time."""
         lately = self._ended(up=True)[:2]
         return len(lately) == 2 and max(*lately, self.lasted(up=True)) < seconds
 
@@ -66,12 +66,15 @@ class Uptime(Struct, frozen=True, array_like=True):
         return self.stretches[-1] if self.stretches and up is self.up else 0
 
     def _usual(self, *, up: bool) -> float | None:
-        """Return the median of the ended stretches of one kind: a clock that jumped spoils only one of them."""
+        """Return the median length of the completed online or offline periods; None if there are too few.
+
+        The median is used because a jump of the clock distorts only one period.
+        """
         ended = self._ended(up=up)
         return median(ended) if len(ended) >= _KNOWN else None
 
     def _ended(self, *, up: bool) -> tuple[int, ...]:
-        """Return the ended stretches of one kind, the last one first."""
+        """Return the lengths of the completed online or offline periods, the most recent first."""
         return self.stretches[-2::-2] if up is not self.up else self.stretches[-3::-2]
 
 

@@ -1,4 +1,4 @@
-"""Read the leaves of several catalogs that were not read before, key by key; what is known already is not opened."""
+"""Read only the new leaf pages of several catalogs, path by path, to update the search index incrementally."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from capsa.core.catalog.view import UnionCursor
 
 
 class UnreadLeaves(UnionCursor):
-    """A cursor over the unread leaves of several trees: a key's entries on known leaves are left out."""
+    """A cursor over the union of several catalog trees that skips the leaf pages which were read before."""
 
     def __init__(
         self,
@@ -19,12 +19,12 @@ class UnreadLeaves(UnionCursor):
         known: Collection[bytes],
         wanted: Callable[[str, str | None], bool] = lambda low, high: True,
     ) -> None:
-        """Leave out pages that are `known`, with all below them, and those whose keys are not `wanted`.
+        """Create a cursor that skips the subtrees whose page ids are in `known`, or that `wanted` rejects.
 
-        `wanted` gets the first key of a page, and the last that it may have; None: to the end.
+        `wanted` is given a page's first path, and the last path that it may have, or None if it has no upper bound.
         """
         self.leaves: set[bytes] = set()
-        """The ids of all leaves that were met, known ones included: at the end, of all that there are."""
+        """The ids of all leaf pages encountered so far, including the known pages that were skipped."""
         self.inner: set[bytes] = set()
         """The ids of the inner pages that were read."""
         self.known = known

@@ -1,9 +1,10 @@
-"""The lines of the index: one for each version that the catalog has or had.
+"""The format of the search index, which has one line for each current or removed file version in the catalog.
 
-They lie together in parts, in the order of their keys: the keys as one text, which is searched at once, and rows of
-numbers. A key's versions follow each other, those that are not removed first, then the newest first; only the first of
-them has the key, the others an empty line. Names in removals whose versions are not known yet are kept as lines, too:
-so a catalog's pages can be added in any order.
+The lines are sorted by path, and grouped into parts. A part has all its paths in one text, which is searched at once,
+and a row of numbers for each line. A path's versions are consecutive: those that are not removed come first, and
+otherwise the newest. Only the first has the path, and the others have an empty line.
+
+A version that is known only from its removal also gets a line, so that a catalog's pages can be added in any order.
 """
 
 from __future__ import annotations
@@ -23,41 +24,40 @@ from capsa.core.search.patterns import plain
 
 REMOVED: Final = 1
 UNKNOWN: Final = 2
-"""Only a removal names it."""
+"""The flag of an index row for a version whose removal has been seen, but not the version itself."""
 MARKER: Final = 4
-"""It is a delete marker, and counts as `UNKNOWN`."""
+"""The flag of an index row for a delete marker. Such a row also has the flag `UNKNOWN`."""
 HIDDEN: Final = 8
-"""It is not removed, but a marker hides its key."""
+"""The flag of an index row for a version that is not removed, but is hidden by a delete marker."""
 PART_PATHS: Final = 4096
-"""Keys in a new part; it is cut in two when it has twice as many."""
+"""The number of paths in a new part of the search index. A part is split when it has twice as many."""
 PART_SIZE: Final = 1024 * 1024
-"""Characters of the keys and bytes of the rows in a part, unless a single key has more."""
+"""The maximum size of a part of the search index (path characters plus row bytes), unless it has one path."""
 
 _ROW: Final = Layout("<BBBIQq8sQ8sQI")
 ROW_SIZE: Final = _ROW.size
 _FACTS: Final = Layout(f"<BBBIQq{ROW_SIZE - Layout('<BBBIQq').size}x")
 Facts: TypeAlias = tuple[int, int, int, int, int, int]
-"""The first fields of a `Row`."""
+"""The first fields of an index `Row`: state, kind, copies, media type, size and modification time."""
 Fields: TypeAlias = tuple[int, int, int, int, int, int, bytes, int, bytes, int, int]
-"""All of them."""
+"""All fields of an index `Row`, as a plain tuple."""
 ID_PART: Final = 8
-"""Bytes of a device's id and of a digest that tell them apart among those of one owner."""
+"""The number of leading bytes of device ids and digests that the index stores, which is enough for one owner."""
 _CONTENT_NONE: Final = bytes(ID_PART)
 
 
 class Row(NamedTuple):
-    """One version, in the order of the fields that are packed; `type` is the place of its media type in a table.
-
-    `content` is the beginning of its digest. `lamport`, `device`, `sequence` and `number` are its age, and name it.
-    """
+    """The search index's record of one file version. The last four fields identify it, and order it by age."""
 
     state: int
     kind: int
     copies: int
     type: int
+    """The index of the version's media type in the table of types."""
     size: int
     mtime_ns: int
     content: bytes
+    """The first bytes of the hash of the file's content."""
     lamport: int
     device: bytes
     sequence: int
@@ -65,10 +65,11 @@ class Row(NamedTuple):
 
 
 class Part(msgspec.Struct, frozen=True, array_like=True):
-    """Lines that lie together; `folded` is their text as `plain` makes it, or nothing if the text is ASCII."""
+    """A block of consecutive lines of the search index: their paths as one text, and their packed rows."""
 
     text: str
     folded: str
+    """The paths in lower case and without accents; empty if they are all ASCII."""
     rows: bytes
 
     @property
@@ -77,21 +78,21 @@ class Part(msgspec.Struct, frozen=True, array_like=True):
         return self.folded or self.text.lower()
 
     def facts(self, line: int) -> Facts:
-        """Return what is known of the version on a line, but for its content and age."""
+        """Return the state, kind, copies, media type, size and modification time of the version on a line."""
         found: Facts = _FACTS.unpack_from(self.rows, line * ROW_SIZE)
         return found
 
     def all_facts(self) -> Iterator[Facts]:
-        """Yield the same for all lines."""
+        """Yield the state, kind, copies, media type, size and modification time of every line's version."""
         return cast(Iterator[Facts], _FACTS.iter_unpack(self.rows))
 
     def all_rows(self) -> Iterator[Fields]:
-        """Yield what a `Row` has for each line."""
+        """Yield the unpacked row of every line, as a plain tuple with the fields of `Row`."""
         return cast(Iterator[Fields], _ROW.iter_unpack(self.rows))
 
 
 class Lines:
-    """Lines by their keys, to be merged with what is new."""
+    """A mutable, sorted run of the search index's paths and rows, into which new catalog entries are merged."""
 
     def __init__(self, part: Part | None = None) -> None:
         self.paths: list[str] = []
@@ -104,7 +105,7 @@ class Lines:
             self.rows = [part.rows[start:end] for start, end in bounds]
 
     def merge(self, path: str, entries: Iterable[StoredEntry], type_of: Callable[[str], int]) -> int:
-        """Add entries of a key, in any order and with any repeats; return how many keys lie before it."""
+        """Merge a path's catalog entries, in any order and with any duplicates. Return the position of the path."""
         last = not self.paths or path > self.paths[-1]
         place = len(self.paths) if last else bisect_left(self.paths, path)
         known = not last and self.paths[place] == path
@@ -117,7 +118,7 @@ class Lines:
         return place
 
     def cut(self, count: int) -> Part:
-        """Take up to `count` of the first keys out, and return them as a part."""
+        """Remove up to `count` paths from the start, and return them as one part of the index."""
         size = 0
         for place in range(min(count, len(self.paths))):
             size += len(self.paths[place]) + len(self.rows[place])
@@ -131,7 +132,7 @@ class Lines:
 
 
 def merge_rows(known: bytes, entries: Iterable[StoredEntry], type_of: Callable[[str], int]) -> bytes:
-    """Return the rows of one key with further entries of it."""
+    """Merge more catalog entries of one path into its packed index rows, and return the new rows."""
     entries = [one for one in entries if not (isinstance(one, RemovalEntry) and is_note(one) and not marker_in(one))]
     if len(entries) == 1 and isinstance(entries[0], VersionEntry):  # as nearly all keys have it
         if not _is_file(entries[0]):
@@ -167,7 +168,7 @@ def _short(dot: Dot) -> tuple[bytes, int, int]:
 
 
 def _is_file(entry: VersionEntry) -> bool:
-    """Whether a version is one of its key, as `PathView` has them."""
+    """Whether an entry is a listed version, rather than a folder's metadata or a snapshot."""
     return not (entry.is_folder_metadata or entry.is_snapshot)
 
 
@@ -188,7 +189,7 @@ def _pack(entry: VersionEntry, type_of: Callable[[str], int]) -> bytes:
 
 
 def _age(row: Row) -> tuple[object, ...]:
-    """Return what orders versions as `PathView` does; the rest only matters after a fork, where dots repeat."""
+    """Return a key that sorts index rows by age, like `PathView`. The whole row breaks the ties after a fork."""
     return row[7:], row
 
 

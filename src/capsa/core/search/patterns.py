@@ -1,6 +1,6 @@
-"""Parse a search text: words of a name, or a shell pattern for the name or for the whole key.
+"""Parse a search text: words of a name, or a shell pattern for the name or for the whole path.
 
-Accents and normal forms never matter; capitals do where the pattern has some.
+Accents and Unicode normal forms never matter. Case matters only if the pattern has capitals.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from capsa.core.files.names import SEPARATOR
 from capsa.errors import UsageError
 
 PATTERN_SIZE_MAX: Final = 1024
-"""Characters."""
+"""The maximum length of a search text, in characters."""
 
 _WILD: Final = re.compile(r"[*?\[]")
 _TOKEN: Final = re.compile(r"\\(.)|\[([!^]?)(\]?[^\]]*)\]|(\*+)|(\?)|([^\\*?\[]+)|(.)", re.DOTALL)
@@ -25,25 +25,25 @@ _ANY: Final = r"[^/\n]"
 
 
 class Pattern(Struct, frozen=True):
-    """A parsed pattern. It compares texts that `fold` prepared.
-
-    Every match contains the `literal`. Without a `regex`, all `words` must be in a path, and one end in its last part.
-    `by_name`: only the last part is compared. Only folders can fit if `only_folders`.
-    """
+    """A parsed search pattern. It matches paths that its method `fold` has normalized."""
 
     literal: str
+    """A substring that every match contains, which is used to find candidates quickly."""
     capitals: bool
+    """Whether the search is case-sensitive."""
     words: tuple[str, ...] = ()
+    """Without a regular expression: the words that a path must all contain, one ending in its last component."""
     regex: re.Pattern[str] | None = None
     by_name: bool = True
+    """Whether only the last component of a path is matched."""
     only_folders: bool = False
 
     def fold(self, text: str) -> str:
-        """Return a text as this pattern compares it."""
+        """Normalize a text for matching, by removing accents and, unless the pattern has capitals, case."""
         return without_marks(text) if self.capitals else plain(text)
 
     def fits(self, path: str) -> bool:
-        """Whether the folded key of a file, or path of a folder, is looked for."""
+        """Whether a file's or folder's path matches the pattern. The path must be normalized with `fold`."""
         name = path.rfind(SEPARATOR) + 1
         if self.regex is not None:
             return self.regex.fullmatch(path, name if self.by_name else 0) is not None
@@ -73,10 +73,10 @@ def parse_words(text: str) -> Pattern:
 
 
 def parse_pattern(text: str) -> Pattern:
-    """Parse a shell pattern, or else words; `UsageError`.
+    """Parse a search text as a shell pattern if it has wildcards, or else as words. Raises `UsageError`.
 
-    A pattern with a slash, other than one at its end, is compared with whole keys, as gitignore(5) has it; one that
-    ends with a slash finds folders. A pattern also finds the name that is spelt as it is.
+    As in gitignore(5), a pattern with a slash before its end is matched against whole paths, and a trailing slash finds
+    only folders. A pattern also matches its own literal text.
     """
     if not _WILD.search(text):
         return _of_words(text, capitals=text != text.lower())
@@ -124,7 +124,7 @@ def _check(text: str) -> None:
 
 
 def _joined(parts: list[str], regexes: list[str]) -> str:
-    """Return the expression of a path. A run of parts behind `**` is taken where it fits first: no backtracking."""
+    """Join the regular expressions of a pattern's components into one for a path. `**` never backtracks."""
     runs: list[list[str]] = [[]]
     for part, regex in zip(parts, regexes, strict=True):
         if part == "**":
@@ -140,7 +140,7 @@ def _joined(parts: list[str], regexes: list[str]) -> str:
 
 
 def _of_part(part: str) -> tuple[str, list[str]]:
-    """Return the expression of one part of a path, and the texts that all have that fit."""
+    """Translate one component of a shell pattern to a regular expression. Also return its literal substrings."""
     pieces, runs, run = [""], list[str](), ""
     for found in _TOKEN.finditer(part):
         escaped, inverted, characters, stars, one, plain_text, other = found.groups()

@@ -1,8 +1,8 @@
-"""Seal the index for the home's disk: others may read that while the owner's keys are locked.
+"""Encrypt the search index for the local disk, which others may read while the owner's keys are locked.
 
-Each part is sealed as catalog pages are, under a label of its own, and named by the id of its block. The table that
-names the parts, and has their keys, is sealed in the same way; its own key lies before it, as that of a catalog's root
-does in a head: sealed with a key that follows from the owner's catalog key and the id of the table's block.
+Each part is encrypted like a catalog page, under its own label, and is named by the id of its block. The table that
+lists the parts and their keys is encrypted in the same way. The table's own key is stored in front of it, encrypted
+with a key that is derived from the owner's catalog key and the id of the table's block.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from capsa.core.search.lines import Part
 from capsa.errors import FormatError, IntegrityError
 
 VERSION: Final = b"capsa names 1\n"
-"""What an index begins with. Another one is thrown away: change it whenever the format changes."""
+"""The header of the search index. An index with another header is discarded, so change this with the format."""
 
 _NONCE: Final = bytes(12)
 _SEALED_KEY_SIZE: Final = KEY_SIZE + TAG_SIZE
@@ -29,23 +29,21 @@ T = TypeVar("T", bound=msgspec.Struct)
 
 
 class PartRef(msgspec.Struct, frozen=True, array_like=True):
-    """Where a part is, how to open it, its first and last key, and the number of its keys.
-
-    The representation leaves out the key that opens it.
-    """
+    """A reference to an encrypted part of the search index, with its range of paths. `repr` hides its key."""
 
     id: bytes
     secret: bytes
     first: str
     last: str
     keys: int
+    """The number of paths in the part."""
 
     def __repr__(self) -> str:
         return f"PartRef(id={self.id.hex()}, keys={self.keys})"
 
 
 class Table(msgspec.Struct, frozen=True, array_like=True):
-    """The parts in the order of their keys, all media types, and the ids of the catalog's leaves that were read."""
+    """The root of the search index: its parts in path order, all media types, and the indexed catalog leaves."""
 
     parts: tuple[PartRef, ...] = ()
     types: tuple[str, ...] = ()
@@ -53,25 +51,25 @@ class Table(msgspec.Struct, frozen=True, array_like=True):
 
 
 def seal_part(keys: OwnerKeys, part: Part) -> tuple[PartRef, bytes]:
-    """Return a part's block, and what the table says of it; `FormatError` if it is too large for a block."""
+    """Encrypt a part of the search index. Return its reference and block, or raise `FormatError` if too large."""
     found = [path for path in part.text.split("\n") if path]
     block, secret = _seal(keys, part)
     return PartRef(block_id(block), secret, found[0], found[-1], len(found)), block
 
 
 def open_part(ref: PartRef, block: Buffer) -> Part:
-    """Return the part in a block; `IntegrityError` if it is damaged, or another one."""
+    """Decrypt a part of the search index. Raises `IntegrityError` if the block is damaged or is another part."""
     return _open(Part, ref.secret, block)
 
 
 def seal_table(keys: OwnerKeys, table: Table) -> bytes:
-    """Return the table as it lies on the disk; `FormatError` if it is too large for a block."""
+    """Encrypt the search index's root table for the disk. Raises `FormatError` if it is too large for a block."""
     block, secret = _seal(keys, table)
     return VERSION + _aead(keys, block_id(block)).encrypt(_NONCE, secret, Label.NAMES_TABLE.encode()) + block
 
 
 def open_table(keys: OwnerKeys, data: bytes) -> Table:
-    """Return the table that lies on the disk; `IntegrityError` if it is damaged, or of another version or owner."""
+    """Decrypt the search index's root table. Raises `IntegrityError` for damage, or another format or owner."""
     if not data.startswith(VERSION):
         raise FormatError("The index of names has another format.")
     block = memoryview(data)[len(VERSION) + _SEALED_KEY_SIZE :]
@@ -91,7 +89,7 @@ def _seal(keys: OwnerKeys, value: msgspec.Struct) -> tuple[bytes, bytes]:
 
 
 def _open(kind: type[T], secret: bytes, block: Buffer) -> T:
-    """Decode what only the owner can have sealed: so it need not be checked as what comes from others."""
+    """Decrypt and decode a block of the search index. Strict checks are skipped, as only the owner can write it."""
     padded = memoryview(unseal(secret, Label.SEAL_NAMES, block))
     size = int.from_bytes(padded[:_PREFIX_SIZE], "big")
     try:

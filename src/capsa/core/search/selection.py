@@ -19,32 +19,33 @@ KINDS: Final = {"file": Kind.FILE, "link": Kind.LINK, "folder": Kind.FOLDER}
 
 
 class Scope(StrEnum):
-    """Which versions of a key are looked at."""
+    """Which versions of each path a search considers."""
 
     NEWEST = "newest"
-    """The newest of each key, removed or not."""
+    """Search the newest version of each path, whether or not it is removed."""
     CURRENT = "current"
-    """The current one of each key that has one."""
+    """Search only the current version of each existing path."""
     DELETED = "deleted"
-    """The newest of each key that has no current one."""
+    """Search only the newest version of each deleted path."""
     ALL = "all"
 
 
 class Query(Struct, frozen=True):
-    """The conditions that a version among some `paths` must all meet.
-
-    `type` is a kind, a media type such as `image/jpeg`, or a half of one: `image`, `pdf`. `newer` and `older` bound the
-    time of the file, in Unix seconds, and `larger` and `smaller` its size in bytes. Only `newer` is inclusive.
-    """
+    """The conditions of a file search, all of which a version must meet."""
 
     pattern: Pattern | None = None
     scope: Scope = Scope.NEWEST
     paths: PathRange = PathRange()
     type: str = ""
+    """A kind (`file`, `link`, `folder`), a media type such as `image/jpeg`, or half of one: `image`, `pdf`."""
     newer: float | None = None
+    """The earliest modification time to find, in Unix seconds; inclusive."""
     older: float | None = None
+    """The Unix time before which a file must have been modified."""
     larger: int | None = None
+    """The size in bytes that a file must exceed."""
     smaller: int | None = None
+    """The size in bytes that a file must stay below."""
 
     @property
     def finds_folders(self) -> bool:
@@ -59,11 +60,7 @@ class Query(Struct, frozen=True):
 
 
 class Hit(Struct, frozen=True, gc=False):
-    """A version that was found; or, with a key that ends with `/`, a folder that has files.
-
-    `rank` is its place among the versions of the key: first those that are not `removed`, each the newest first.
-    It is `hidden` if a delete marker hides its key.
-    """
+    """A search result: a file version or, if its path ends with `/`, a folder that contains files."""
 
     path: str
     kind: int
@@ -72,11 +69,13 @@ class Hit(Struct, frozen=True, gc=False):
     mtime_ns: int = 0
     removed: bool = False
     rank: int = 0
+    """The version's index among its path's versions, with removed versions last, and otherwise newest first."""
     hidden: bool = False
+    """Whether a delete marker hides the path."""
 
 
 class Selector:
-    """Selects from one part after the other, in the order of their keys."""
+    """Runs a query against the parts of the search index, which must be passed in path order."""
 
     def __init__(self, query: Query) -> None:
         self._query = query
@@ -90,7 +89,7 @@ class Selector:
             inf if query.older is None else round(query.older * 1e6) * 1000,
         )
         self._seen = ""
-        """The last key whose folders were looked at."""
+        """The last path whose parent folders were matched, which prevents reporting a folder twice."""
 
     def select(self, part: Part, types: Sequence[str]) -> list[Hit]:
         """Return the hits in a part; `types` are the media types that its rows refer to."""
@@ -146,7 +145,7 @@ class Selector:
         return found
 
     def _hit(self, part: Part, types: Sequence[str], path: str, line: int, rank: int) -> tuple[Hit, ...]:
-        """Return the version on a line if it is looked for."""
+        """Return the search result for a line of the index if it passes the query's filters; otherwise nothing."""
         state, kind, _, place, size, time = part.facts(line)
         scope = self._query.scope
         if (
@@ -163,7 +162,7 @@ class Selector:
         return (Hit(path, kind, types[place], size, time, state == REMOVED, rank, state == HIDDEN),)
 
     def _folders(self, path: str, pattern: Pattern) -> Iterator[str]:
-        """Yield the folders of a key that fit, but for those that were looked at before."""
+        """Yield the parent folders of a path that match the pattern, except those that were already checked."""
         seen, self._seen = self._seen, path
         end = path.find(SEPARATOR)
         while end >= 0:
@@ -175,7 +174,7 @@ class Selector:
 
 
 def _candidates(text: str, literal: str) -> Iterator[tuple[int, int, int, int]]:
-    """Yield each line with a key that has the literal: its number, where it begins and ends, and where the literal is.
+    """Yield (line number, start, end, match offset) for each non-empty line that contains a substring.
 
     Looking for a plain text first takes a tenth of the time of an expression that begins with anything.
     """
@@ -192,7 +191,7 @@ def _candidates(text: str, literal: str) -> Iterator[tuple[int, int, int, int]]:
 
 
 def _repeats(text: str, end: int) -> int:
-    """Return how many empty lines follow the one that ends here: further versions of the same key."""
+    """Count the empty lines after the line that ends at an offset. They are more versions of the same path."""
     place = end
     while place < len(text) and text[place] == "\n":
         place += 1

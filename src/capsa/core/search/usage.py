@@ -12,44 +12,52 @@ from capsa.core.files.restore_paths import Selection
 from capsa.core.search.lines import HIDDEN, ID_PART, REMOVED, UNKNOWN, Part
 
 DISTINCT_MAX: Final = 100_000
-"""Contents that are remembered to count equal ones once. Of more, a sample is: the sum is then off by about 1 %."""
+"""The maximum number of content hashes that are tracked to count duplicates once.
+
+Beyond this, a sample is tracked, and the total is off by about 1 %.
+"""
 
 Name: TypeAlias = tuple[bytes, int, int]
-"""What names a version: its device, sequence and number, as a `Row` has them."""
+"""The id of a file version in the search index: its device, sequence number and index."""
 
 
 class FolderUsage(Struct):
-    """What is stored in a folder, with all below: bytes of the current versions, of older ones that are not removed,
-    and of removed ones that only snapshots show."""
+    """The numbers and sizes of the files that are stored in a folder and its subfolders."""
 
     files: int = 0
     versions: int = 0
     size: int = 0
+    """The bytes of the current versions."""
     older: int = 0
+    """The bytes of the earlier versions that are not removed."""
     snapshots: int = 0
+    """The bytes of the removed versions that only snapshots contain."""
 
 
 class DistinctSize:
-    """Sums up sizes, equal contents once, in a bounded memory: the larger a content, the likelier it is remembered."""
+    """Estimates the deduplicated size of many files in bounded memory, by sampling them in proportion to size."""
 
     def __init__(self, most: int = DISTINCT_MAX) -> None:
         self._most = most
         self._step = 1
-        """Contents of this size or more are all remembered, and smaller ones stand for so many bytes."""
+        """The sampling threshold in bytes.
+
+        Larger files are all tracked, and each sampled smaller file counts as this.
+        """
         self._sizes: dict[bytes, int] = {}
 
     @property
     def exact(self) -> bool:
-        """Whether all contents are remembered."""
+        """Whether the total is exact, because no sampling was needed."""
         return self._step == 1
 
     @property
     def size(self) -> int:
-        """Return the sum."""
+        """Return the total size in bytes, with equal contents counted once."""
         return sum(self._sizes.values() if self.exact else (max(size, self._step) for size in self._sizes.values()))
 
     def add(self, content: bytes, size: int) -> None:
-        """Add a content by a random name of eight bytes."""
+        """Add a file, given its size and eight bytes of its content's hash."""
         if self._keeps(content, size):
             self._sizes[content] = size
             while len(self._sizes) > self._most:
@@ -61,23 +69,26 @@ class DistinctSize:
 
 
 class Usage:
-    """Adds up part after part; `folders` go `depth` levels down from the selected one, whose own name is empty."""
+    """Adds up disk usage by folder from the parts of the search index, like `du`.
+
+    `folders` has the totals down to the given depth. The selected folder itself has the empty name.
+    """
 
     def __init__(self, selection: Selection, depth: int, device: bytes) -> None:
-        """`device` is the one that has what it stored itself."""
+        """Start with empty totals. `device` is this computer, which has local copies of the files that it stored."""
         self.folders = {"": FolderUsage()}
         self.here = DistinctSize()
         self.elsewhere = DistinctSize()
-        """The copies that other nodes shall have."""
+        """The total size of the copies that other nodes should store."""
         self.removed: dict[str, dict[Name, int]] = {}
-        """The removed versions of each key, and their sizes: snapshots may show them."""
+        """The sizes of each path's removed versions, which snapshots may still contain."""
         self._selection = selection
         self._start = len(selection.prefix)
         self._depth = depth
         self._device = device[:ID_PART]
 
     def add(self, part: Part) -> None:
-        """Add the lines of a part, as far as they are selected."""
+        """Add the selected files in one part of the search index to the totals."""
         prefix, alone, start = self._selection.prefix, self._selection.path, self._start
         path, folder, selected, sums = "", None, False, FolderUsage()
         for text, row in zip(part.text.split("\n"), part.all_rows(), strict=True):
@@ -104,7 +115,7 @@ class Usage:
         self._add_sums(folder, sums)
 
     def _add_sums(self, folder: str | None, sums: FolderUsage) -> None:
-        """Add what lies directly in one folder to that and to those above it."""
+        """Add the totals of the files directly in one folder to that folder and to its parents."""
         for place in self._places(folder or ""):
             place.files += sums.files
             place.versions += sums.versions
@@ -112,7 +123,7 @@ class Usage:
             place.older += sums.older
 
     def add_shown(self, path: str, size: int) -> None:
-        """Add a removed version that a snapshot shows."""
+        """Add the size of a removed version that a snapshot still contains to its folders' totals."""
         for place in self._places(path):
             place.snapshots += size
 

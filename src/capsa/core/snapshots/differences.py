@@ -1,4 +1,4 @@
-"""Find what differs between two moments, and read no page that both have."""
+"""Compare two snapshots or catalog states, without reading the pages that they share."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from capsa.core.catalog.view import PathView
 
 
 class Difference(Struct, frozen=True):
-    """A key that is not the same: its version `before` and `after`, of which one may be None."""
+    """A path that differs between two states, with its old and new version. Either is None if it does not exist."""
 
     path: str
     before: VersionEntry | None
@@ -21,14 +21,14 @@ class Difference(Struct, frozen=True):
 
 
 def content_of(version: VersionEntry) -> object:
-    """Return what tells the content of versions apart, whenever and wherever they were stored."""
+    """Return a value that is equal for versions with the same content, whenever and wherever they were stored."""
     return version.kind, version.size, version.digest
 
 
 class Differences:
-    """The keys in a range that differ between two moments, each the union of some trees, in order.
+    """A cursor over the paths that differ between two states, each of which is the union of some catalog trees.
 
-    Where each is one tree, as the listings of two snapshots are, pages that both have are left out.
+    If each state is one tree, as with two snapshots, the pages that they share are skipped.
     """
 
     def __init__(
@@ -39,7 +39,7 @@ class Differences:
         *,
         look: Callable[[VersionEntry], object] = content_of,
     ) -> None:
-        """Compare what `look` finds in the current version of each key."""
+        """Create the cursor. `look` extracts the value to compare from a version, by default its content."""
         self._look = look
         self._before = [_Tree(root, paths) for root in before]
         self._after = [_Tree(root, paths) for root in after]
@@ -64,7 +64,7 @@ class Differences:
 
 
 class _Tree:
-    """What is still to be read of one tree: entries, and places of pages, the next one last."""
+    """The unread remainder of one catalog tree, as a stack of entries and unopened pages."""
 
     def __init__(self, root: PageRef | None, paths: PathRange) -> None:
         self._paths = paths
@@ -72,13 +72,13 @@ class _Tree:
         self.ahead: list[Place | StoredEntry] = []
 
     def begin(self) -> Steps[None]:
-        """Read the page at the top, once."""
+        """Read the tree's root page, unless that was done before."""
         if self._root is not None:
             self._add((yield from fetch_root(self._root)), None)
             self._root = None
 
     def open_next(self) -> Steps[None]:
-        """Put what a page has in its place."""
+        """Read the page on top of the stack, and replace it with its children or entries."""
         place = self.ahead[-1]
         assert isinstance(place, Place)
         page = yield from fetch(place)
@@ -93,7 +93,7 @@ class _Tree:
 
 
 def _take_current(trees: Sequence[_Tree], path: str) -> Steps[VersionEntry | None]:
-    """Take the entries of a key from those trees in which it comes next; return its current version."""
+    """Consume a path's entries from the trees in which it comes next, and return its current version."""
     entries: list[StoredEntry] = []
     for tree in trees:
         while tree.ahead and _path_of(item := tree.ahead[-1]) == path:
@@ -119,6 +119,6 @@ def _path_of(item: Place | StoredEntry) -> str:
 
 
 def _turn(tree: _Tree) -> tuple[str, int]:
-    """Sort trees by which goes on first: the one that is behind, and of pages that begin alike the higher one."""
+    """Return a sort key for which tree to advance first: the lowest next path, and then the highest page."""
     item = tree.ahead[-1]
     return _path_of(item), -1 - item.height if isinstance(item, Place) else 0

@@ -14,7 +14,7 @@ LATEST: Final = "latest"
 
 
 def name_folders(snapshots: Sequence[Dated], given: Mapping[str, str], zone: tzinfo | None = None) -> dict[str, str]:
-    """Return the names that were `given` before, and one for each further snapshot, by their ids.
+    """Map each snapshot's id to its folder name in a mount, keeping the names that were assigned before.
 
     A name is a local time, as `--at` takes it. It never passes to another snapshot: the kernel caches files by path.
     """
@@ -28,7 +28,7 @@ def name_folders(snapshots: Sequence[Dated], given: Mapping[str, str], zone: tzi
 
 
 def name_links(snapshots: Sequence[Dated], folders: Mapping[str, str]) -> dict[str, str]:
-    """Return the folder of the newest snapshot of each name, by that name as far as a folder can have it."""
+    """Return a mount's symbolic links: from each sanitized snapshot name to its newest snapshot's folder."""
     links: dict[str, str] = {}
     taken = {"", ".", "..", LATEST, *folders.values()}
     newest = {one.name: one for one in sorted(snapshots, key=lambda one: (one.created, one.number)) if one.name}

@@ -18,13 +18,13 @@ from capsa.core.ids import NodeId
 from capsa.core.snapshots.runs import CONTINUED_MAX, RunMark, RunRecord
 
 Vector: TypeAlias = Mapping[NodeId, int]
-"""By computer, the Lamport time of the last run that a folder continues; 0 if it continues none."""
+"""A folder's version vector: for each computer, the Lamport time of the last backup it builds on, or 0."""
 Predecessors: TypeAlias = Callable[[NodeId], Set[NodeId]]
 """Returns the computers that a computer replaces, directly or not."""
 
 
 class Backup(Protocol):
-    """A snapshot, as far as this module needs it."""
+    """The interface of a snapshot for ordering backups: the computer that made it, and its backup run."""
 
     @property
     def maker(self) -> NodeId: ...
@@ -37,23 +37,23 @@ B = TypeVar("B", bound=Backup)
 
 
 def vector_of(marks: Iterable[RunMark]) -> dict[NodeId, int]:
-    """Return the vector that `marks_of` has encoded."""
+    """Convert a folder's stored version vector to a dictionary from computers to Lamport times."""
     return {mark.device: mark.lamport for mark in marks}
 
 
 def marks_of(vector: Vector) -> tuple[RunMark, ...]:
-    """Return a vector as it is stored. If it is too long, the computers with the oldest runs are left out."""
+    """Convert a version vector to its stored form. If it is too long, the oldest entries are left out."""
     newest = sorted(vector, key=lambda device: (-vector[device], device))[:CONTINUED_MAX]
     return tuple(RunMark(device, vector[device]) for device in sorted(newest))
 
 
 def merge(*vectors: Vector) -> dict[NodeId, int]:
-    """Return the vector that continues all that any of these continues."""
+    """Merge version vectors, by taking the highest Lamport time for each computer."""
     return {device: max(one.get(device, 0) for one in vectors) for vector in vectors for device in vector}
 
 
 def last_runs(backups: Iterable[Backup], until: int | None = None) -> dict[NodeId, int]:
-    """Return the vector that continues all these backups, or those `until` a Lamport time."""
+    """Return the Lamport time of each computer's last backup, ignoring any backups later than `until`."""
     vector: dict[NodeId, int] = {}
     for one in backups:
         if one.run and (until is None or one.run.lamport <= until):
@@ -79,7 +79,7 @@ def run_order(backups: Iterable[Backup]) -> Callable[[Backup], tuple[int, int, i
 
 
 def continued_by(backup: Backup, known: Sequence[Backup], predecessors: Predecessors) -> dict[NodeId, int]:
-    """Return the vector of a folder that is restored from a backup. `known` are all backups of that folder.
+    """Return a folder's version vector after restoring it from a backup. `known` are all the folder's backups.
 
     A run's record says nothing about the computers that its maker had not replaced at the time, and capsa 0.4.0
     recorded no vectors. The run is then assumed to continue the known runs that have lower Lamport times, except those
@@ -95,7 +95,7 @@ def continued_by(backup: Backup, known: Sequence[Backup], predecessors: Predeces
 def find_vector(
     computer: NodeId, backups: Sequence[Backup], predecessors: Predecessors, noted: Vector
 ) -> dict[NodeId, int]:
-    """Return the vector of a folder on a computer, with an entry for each computer that it replaces.
+    """Return a folder's version vector: which backup of each replaced computer the folder builds on.
 
     `backups` are those that the computer and its predecessors made of the folder. `noted` is what the computer has
     recorded at its own restores, backups and acknowledgements. Where that says nothing, the newest backup decides.
@@ -106,6 +106,6 @@ def find_vector(
 
 
 def find_late(backups: Sequence[B], vector: Vector) -> list[B]:
-    """Return the backups that a folder with this vector does not continue, the newest first."""
+    """Return the backups of replaced computers that are newer than a folder's version vector, newest first."""
     late = [one for one in backups if one.run and one.maker in vector and one.run.lamport > vector[one.maker]]
     return sorted(late, key=run_order(backups), reverse=True)

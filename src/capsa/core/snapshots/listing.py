@@ -37,34 +37,40 @@ from capsa.core.files.pages import Kind
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId, NodeId
 
 _CUTS: Final = 128
-"""One item in so many ends a page. Where a larger page ends, a compact one does, too."""
+"""The average number of items in a page of a snapshot's listing. An item's hash decides whether a page ends.
+
+Every boundary of such a page is also a boundary of the smaller, compact pages.
+"""
 _COMPACT_INNER_CUTS: Final = 32
 _COMPACT_PATHS_MIN: Final = 22
 _COMPACT_LEAF_CUTS: Final = 8
-"""A compact leaf ends soon after it has so many keys. Of leaves of any size, a change would mostly hit a large one."""
+"""Once a compact leaf has `_COMPACT_PATHS_MIN` paths, one path in this many ends the leaf.
+
+This keeps the sizes even. With widely varying sizes, most changes would hit a large leaf.
+"""
 _CHILD_SIZE_MAX: Final = PATH_SIZE_MAX + 256
 _ENTRY_SIZE_MAX: Final = PATH_SIZE_MAX + 1024
 _NOTE_SIZE_MAX: Final = PATH_SIZE_MAX + ATTRIBUTES_SIZE_MAX * 4 // 3
 
 
 LISTING: Final = NodeId(bytes(32))
-"""Stands for the device that wrote a listing."""
+"""A placeholder for the id of the device that wrote the entries of a snapshot's listing."""
 UNCLAIMED: Final = ClaimId(bytes(CLAIM_ID_SIZE))
-"""In place of the claim on a version whose blocks could not all be found out: the next snapshot tries it again."""
+"""The placeholder claim id for a version whose blocks could not all be determined. The next snapshot retries."""
 
 
 class LeafEnds:
-    """Follows the keys of a listing in order, and says where its leaves end."""
+    """Finds the content-defined boundaries between the leaf pages of a snapshot's listing, from its sorted paths."""
 
     def __init__(self, *, compact: bool) -> None:
         self._compact = compact
         self._last: str | None = None
         self._count = 0
         self.reached = True
-        """Whether the next key begins a leaf."""
+        """Whether the current leaf page is complete, so that the next path begins a new leaf."""
 
     def add(self, path: str) -> None:
-        """Go on by one version."""
+        """Advance past the next version's path, and update whether the leaf page ends there."""
         if path != self._last:
             self._last, self._count = path, 1 if self.reached else self._count + 1
             is_long = self._compact and self._count >= _COMPACT_PATHS_MIN
@@ -72,12 +78,12 @@ class LeafEnds:
 
 
 class ListingWriter:
-    """Writes a listing from its versions in order. Leaves of an older one can be taken over as they are."""
+    """Builds the tree that lists a snapshot's files, from sorted versions and reused leaves of an older listing."""
 
     def __init__(
         self, secret: bytes, new_claim: Callable[[], ClaimId], known: Mapping[bytes, PageRef], *, compact: bool = False
     ) -> None:
-        """Seal pages with the owner's convergence key; `known` are pages of the older listing by the ids of blocks."""
+        """Create a writer. `secret` is the convergence key, and `known` has the older listing's pages by block id."""
         self._secret = secret
         self._new_claim = new_claim
         self._known = known
@@ -95,7 +101,7 @@ class ListingWriter:
         return self._ends.reached
 
     def add(self, entry: VersionEntry) -> None:
-        """Add a version; its key and dot are behind those of the one before."""
+        """Append a version to the listing. Versions must be added in the order of path and dot."""
         entries = as_entries(entry)
         may_be_noted = len(entries) > 1 or entry.kind is Kind.FOLDER  # only a folder's key has two versions
         room = 2 * (_ENTRY_SIZE_MAX + _NOTE_SIZE_MAX * may_be_noted)
@@ -107,7 +113,7 @@ class ListingWriter:
         self._ends.add(entry.key)
 
     def take_over(self, leaf: Child) -> None:
-        """Add a leaf of the older listing; only `at_cut`."""
+        """Append an unchanged leaf page of the older listing. This is allowed only at a leaf boundary (`at_cut`)."""
         assert self.at_cut
         if self._entries:
             self._close_leaf()
@@ -119,7 +125,7 @@ class ListingWriter:
         return pages
 
     def finish(self) -> PageRef | None:
-        """Write what is left; return where the listing begins, None if it is empty."""
+        """Write the remaining pages, and return the listing's root page; None if the listing is empty."""
         if self._entries:
             self._close_leaf()
         for height, row in enumerate(self._rows):  # which grows on the way
@@ -137,7 +143,10 @@ class ListingWriter:
         self._add_child(self._write(leaf), 0)
 
     def _add_child(self, child: Child, height: int) -> None:
-        """Put a page of this height below an inner page, which is written one page later than it is full."""
+        """Add a written page to its future parent page.
+
+        A full parent is written only when the next is full too, so that a single leftover child can still join it.
+        """
         if height == len(self._rows):
             self._rows.append(_Row())
         row, size = self._rows[height], len(encode(child))
@@ -166,7 +175,7 @@ class ListingWriter:
 
 
 class _Row:
-    """The pages of one height that no inner page has yet: those of one that is `full`, and those behind them."""
+    """The pages of one tree level whose parents are not written yet: one full group, and the group being filled."""
 
     def __init__(self) -> None:
         self.full: list[Child] | None = None
@@ -175,8 +184,7 @@ class _Row:
 
 
 def pages_of(root: PageRef | None) -> Steps[tuple[list[Place], dict[bytes, PageRef]]]:
-    """Return the leaves of a listing in order, and all its pages by the ids of their blocks. No leaf is read, but one
-    that is the root."""
+    """Return a listing's leaf pages in order, and all its pages by block id. No leaf is read, unless it is the root."""
     leaves: list[Place] = []
     pages: dict[bytes, PageRef] = {}
     if root is None:
@@ -199,7 +207,7 @@ def pages_of(root: PageRef | None) -> Steps[tuple[list[Place], dict[bytes, PageR
 
 
 def spans_of(leaves: Sequence[Place]) -> list[tuple[PathRange, Place | None]]:
-    """Return which keys each leaf of an older listing stands for: together all."""
+    """Pair each leaf page of a listing with the range of paths that it covers. The ranges cover all paths."""
     if not leaves:
         return [(PathRange(), None)]
     return [
@@ -220,9 +228,9 @@ def versions_on(leaf: Place) -> Steps[list[VersionEntry]]:
 
 
 def layers(prefixes: Sequence[str]) -> list[tuple[PathRange, int]]:
-    """Return ranges of keys in order, each with the place of the last of these folders that has them.
+    """Split overlapping folders into sorted path ranges, each with the index of the last folder that covers it.
 
-    Of several snapshots that show a key, the newest counts.
+    This overlays snapshots: of several that contain a path, the newest counts.
     """
     ranges = [PathRange.of_folder(prefix) for prefix in prefixes]
     ends = {end for some in ranges for paths in some for end in (paths.low, paths.high)}

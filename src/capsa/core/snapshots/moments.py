@@ -24,7 +24,7 @@ EXAMPLES: Final = "2026-12-15, '15 Dec 2026 03:00', yesterday or '3 days ago'"
 _LENGTH_MAX: Final = 80
 _DASHES: Final = re.compile("[\u2010-\u2015\u2212]")
 _FILLING: Final = re.compile(r"[,.](?=\s|$)|\b(?:at|on|of|the)\s")
-"""What stands between the parts of a date and says nothing."""
+"""Matches the punctuation and filler words in a date, such as "of" and "the", which are ignored."""
 _ZONE: Final = "z|utc|gmt|[+-][0-9]{2}(?::?[0-5][0-9]){0,2}"
 _ISO_DAY: Final = "[0-9]{4}(?:-[0-9]{2}-[0-9]{2}|[0-9]{4}|-w[0-9]{2}(?:-[0-9])?|w[0-9]{2,3})"
 _TIMESTAMP: Final = re.compile(
@@ -296,19 +296,19 @@ def _month_end(year: int, month: int) -> date:
 
 
 def _index(word: str, names: Sequence[str]) -> int | None:
-    """Return which name a word is, or is the beginning of."""
+    """Return the index of the name that a word equals or abbreviates to at least three letters; or None."""
     if len(word) < 3:
         return None
     return next((index for index, name in enumerate(names) if name.lower().startswith(word)), None)
 
 
 def _start_of(day: date, at: time, zone: tzinfo | None) -> float:
-    """Return when clocks first showed this, or when they skipped it."""
+    """Return the Unix time at which a local time first occurred, or at which a clock change skipped it."""
     return min(_unix(datetime.combine(day, at), zone), _end_of(day, at, zone))
 
 
 def _end_of(day: date, at: time, zone: tzinfo | None) -> float:
-    """Return when the last second ends at which clocks showed this, or before which they skipped it."""
+    """Return the Unix time at which a local second ended for the last time, or at which a clock change skipped it."""
     wall = datetime.combine(day, at)
     first, last = (_unix(wall.replace(fold=fold), zone) for fold in (0, 1))
     if last >= first:  # it comes once, or twice
@@ -324,5 +324,5 @@ def _unix(wall: datetime, zone: tzinfo | None) -> float:
 
 
 def local_time(unix_seconds: float, zone: tzinfo | None) -> datetime:
-    """Return what a clock shows in a zone, by default this computer's."""
+    """Convert a Unix time to a naive local time in a time zone, by default this computer's."""
     return datetime.fromtimestamp(unix_seconds, UTC).astimezone(zone).replace(tzinfo=None)

@@ -24,45 +24,48 @@ BATCH_SIZE: Final = 8
 _ADDED_TO_RUNS: Final = (1, 2, 6)
 """How many of the last fields of a `RunRecord` earlier versions lack; capsa 0.3.0 lacks six."""
 SHARED: Final = "shared"
-"""The name of a snapshot that is made to share a folder. The cap ends when its file is written anew."""
+"""The name of a snapshot that is made to share a folder. Rewriting its record invalidates the shared cap."""
 
 
 class SnapshotState(IntEnum):
-    """How far a snapshot has come."""
+    """The stage of a snapshot's life cycle."""
 
     BEGUN = 1
-    """It is being made, or its maker died."""
+    """The snapshot is being made, or the process that made it has died."""
     WHOLE = 2
     ENDING = 3
-    """It is being forgotten."""
+    """The snapshot is being deleted."""
     RELEASED = 4
-    """No snapshot: another device took this one for gone, and released claims of its snapshots."""
+    """Not a snapshot, but a notice that another device considered this device gone and released its snapshots'
+    claims.
+    """
 
 
 class SnapshotRecord(msgspec.Struct, frozen=True, array_like=True):
-    """What was in a folder, or in everything, at one time. Grows.
-
-    `created` in Unix seconds by the clock of the `device` that made it; its snapshots of one `prefix` are counted by
-    `number`, whatever the clock did. `listing` is where its listing begins; `files` and `size` are sums over it, and
-    `lacking` counts versions that had too few copies when it was made. `batch` begins the ids of its new claims.
-    """
+    """The metadata of a snapshot, which is stored as a small file in the catalog. Later releases may add fields."""
 
     version: Annotated[int, Meta(ge=VERSION, le=VERSION)]
     state: SnapshotState
     device: Device
     number: Count
+    """The snapshot's sequence number among its device's snapshots of the same folder, independent of the clock."""
     created: Count
+    """The Unix time of the snapshot, by the clock of the device that made it."""
     name: Annotated[str, Meta(max_length=NAME_LENGTH_MAX)]
     prefix: Annotated[str, Meta(max_length=PATH_SIZE_MAX)]
+    """The stored folder that the snapshot covers; empty for all files."""
     batch: Annotated[bytes, Meta(min_length=BATCH_SIZE, max_length=BATCH_SIZE)]
+    """The common prefix of the ids of the claims that were created for this snapshot."""
     listing: PageRef | None = None
+    """The root page of the tree that lists the snapshot's files."""
     files: Count = 0
     size: Count = 0
     lacking: Count = 0
+    """The number of versions that had too few copies when the snapshot was made."""
 
     @classmethod
     def parse(cls, content: Buffer) -> SnapshotRecord:
-        """Read the content of such a file; raises `FormatError`."""
+        """Decode a snapshot's record as the most specific subclass that fits. Raises `FormatError`."""
         for kind in (RepackedRecord, FolderSnapshotRecord, InheritedRecord):
             try:
                 return decode(kind, content, size_max=INLINE_SIZE_MAX, grows=True, grown=True)
@@ -71,7 +74,7 @@ class SnapshotRecord(msgspec.Struct, frozen=True, array_like=True):
         return decode(cls, content, size_max=INLINE_SIZE_MAX, grows=True)
 
     def made_by(self, maker: NodeId, run: RunRecord | None) -> SnapshotRecord:
-        """Return a record that has none of the later fields with those that it needs."""
+        """Extend a basic record with the computer that made the snapshot and with its backup run, where needed."""
         if run is not None:
             return FolderSnapshotRecord(**msgspec.structs.asdict(self), maker=maker, run=run)
         return self if maker == self.device else InheritedRecord(**msgspec.structs.asdict(self), maker=maker)
@@ -85,30 +88,32 @@ class SnapshotRecord(msgspec.Struct, frozen=True, array_like=True):
 
 
 class InheritedRecord(SnapshotRecord, frozen=True, array_like=True, kw_only=True):
-    """A snapshot of a revoked computer, its `maker`, that `device` has written anew, and whose claims that one has."""
+    """The record of a snapshot that `device` has taken over, with its claims, from a revoked computer."""
 
     maker: Device
+    """The computer that originally made the snapshot."""
 
 
 class FolderSnapshotRecord(InheritedRecord, frozen=True, array_like=True, kw_only=True):
-    """A snapshot that shows what a `run` over a folder found. Its `maker` may be `device` itself."""
+    """The record of a snapshot that was made by reading a folder on the disk. It need not be inherited."""
 
     run: RunRecord
 
 
 class RepackedRecord(InheritedRecord, frozen=True, array_like=True, kw_only=True):
-    """A snapshot that was written anew, since its files moved to other packs. Its id is still its `first` batch."""
+    """The record of a snapshot that was rewritten because compaction moved its files to other packs."""
 
     run: RunRecord | None
     first: Annotated[bytes, Meta(min_length=BATCH_SIZE, max_length=BATCH_SIZE)]
+    """The snapshot's original claim prefix (`batch`), which remains its id."""
 
 
 def was_forgotten(maker: bytes, removals: Sequence[RemovalEntry], devices: Container[bytes]) -> bool:
-    """Whether another of the owner's `devices` forgot a snapshot, by the removals of the snapshot's file.
+    """Whether another of the owner's devices has deleted a snapshot, judged by the removals of its record.
 
-    A maker that was cut off may have written the file anew meanwhile, and that version outlives the others' removals.
-    Removing the first version is no forgetting: it only ends a snapshot that seemed to be abandoned half made. Removals
-    that the joining of a fork made up are by no device.
+    A disconnected maker may have rewritten the record meanwhile, and that version survives the others' removals.
+    Removing the record's first version does not count, since that only cleans up a snapshot that seemed abandoned. Nor
+    do the removals that merging a fork has generated, which belong to no device.
     """
     rewrites = {one.dot.sequence for one in removals if one.dot.device == maker}
     return any(

@@ -38,18 +38,25 @@ from capsa.core.text.quantities import join, means_minutes, parse_count, parse_d
 from capsa.errors import UsageError
 
 KEEP_ALL: Final = 1_000_000
-"""More snapshots than there can be; what `unlimited` means."""
+"""The count in a keep rule that means `unlimited`. It is more than the number of snapshots can be."""
 COMPLETE: Final = 256
+"""A value in place of a snapshot's number of copies, which says that it has all wanted copies."""
 DAMAGED: Final = -1
-"""In place of a snapshot's number of copies: it has all that are wanted; it cannot be restored whole."""
+"""A value in place of a snapshot's number of copies, which says that it cannot be restored completely."""
 _PAUSES_IGNORED: Final = 3
-"""Further long pauses count, or backups that are rarer than the time of `keep-within` would all stay for ever."""
+"""The number of long gaps between snapshots that `keep-within` ignores, because they may be clock jumps.
+
+Further gaps count. Otherwise backups that are rarer than the period would all be kept for ever.
+"""
 
 S = TypeVar("S", bound=Dated)
 
 
 class KeepRules(Struct, frozen=True):
-    """How many of the last snapshots, hours, days … to keep, and all of the last `within` seconds; 0 for no rule."""
+    """A retention policy, as in restic: how many of the latest, hourly, daily and further snapshots to keep.
+
+    The value 0 turns a rule off.
+    """
 
     last: int = 0
     hourly: int = 0
@@ -58,6 +65,7 @@ class KeepRules(Struct, frozen=True):
     monthly: int = 0
     yearly: int = 0
     within: int = 0
+    """The period, in seconds, within which all snapshots are kept."""
 
     def __bool__(self) -> bool:
         """Whether there is a rule."""
@@ -139,10 +147,11 @@ def apply_rules(
     copies: Sequence[Mapping[str, int]] = (),
     run_of: Callable[[S], RunRecord | None] = lambda snapshot: None,
 ) -> tuple[KeptSnapshot[S], ...]:
-    """Return all snapshots in their order, each with the rules that keep it; `UsageError` without a sound rule.
+    """Apply a retention policy: return all snapshots in their given order, each with the reasons to keep it.
 
-    `computer` tells whose a snapshot is: those of a computer and of its successor are one series. `run_order`
-    sorts a series without the clock. Each of `copies` is an estimate of the snapshots' copies, by their ids.
+    `computer` tells to which series a snapshot belongs; a computer and its replacement share one. `run_order` sorts a
+    series without the clock. Each item of `copies` is an estimate of the snapshots' copies, by their ids. Raises
+    `UsageError` if there is no rule, or a negative one.
     """
     if not rules:
         raise UsageError("No rule says which snapshots to keep.", at_terminal("Give one, such as --keep-daily 30."))
@@ -198,7 +207,10 @@ def pair_with_successors(
 def _kept_in_any_case(
     rules: KeepRules, last_first: Sequence[Dated], copies: Sequence[Mapping[str, int]]
 ) -> Iterator[tuple[int, str]]:
-    """Yield the places of the last runs and of the newest best-replicated snapshot, also among backups alone."""
+    """Yield (index, reason) for the snapshots that are always kept: the last runs, and the best replicated.
+
+    Both are chosen once among all snapshots, and once among the backups only.
+    """
     backups = [place for place, one in enumerate(last_first) if one.displaces]
     yield from ((place, "last run") for place in (0, *backups[: max(1, rules.last)]))
     for estimate in copies:
@@ -208,7 +220,10 @@ def _kept_in_any_case(
 
 
 def _kept_as_clean(last_first: Iterable[RunRecord | None]) -> Iterator[tuple[int, str]]:
-    """Yield the places of the last complete run, and of the last clean version of each file that is marked now."""
+    """Yield (index, reason) for the last complete backup, and for the last clean copy of each unstable file.
+
+    A file is unstable if it changed while the newest backup was reading it.
+    """
     runs = [(place, run) for place, run in enumerate(last_first) if run]
     yield from [(place, "last complete") for place, run in runs if not run.unread][:1]
     for path in runs[0][1].changing if runs else ():
@@ -217,14 +232,14 @@ def _kept_as_clean(last_first: Iterable[RunRecord | None]) -> Iterator[tuple[int
 
 
 def _spared(snapshot: Dated, now: float) -> list[str]:
-    """Return why no rule applies to a snapshot; nothing if rules do."""
+    """Return why a snapshot is exempt from the keep rules: it has a name or a future date. Empty if it is not."""
     if snapshot.name:
         return [{SHARED: "others can read it", PINNED: "pinned"}.get(snapshot.name, "has a name")]
     return ["dated in the future"] if snapshot.created > now else []
 
 
 def _kept_by_count(rules: KeepRules, newest_first: Sequence[Dated], zone: tzinfo | None) -> Iterator[tuple[int, str]]:
-    """Yield the places of the snapshots that rules keep, each with the name of the rule."""
+    """Yield (index, rule name) for each snapshot that a rule such as `last` or `daily` keeps."""
     yield from ((place, "last") for place in range(min(rules.last, len(newest_first))))
     local = [datetime.fromtimestamp(one.created, UTC).astimezone(zone) for one in newest_first]
     counts = asdict(rules)
@@ -244,7 +259,7 @@ def _kept_by_count(rules: KeepRules, newest_first: Sequence[Dated], zone: tzinfo
 
 
 def _kept_within(seconds: int, newest_first: Sequence[Dated]) -> Iterator[tuple[int, str]]:
-    """Yield the places of the snapshots of the last `seconds`, not counting long pauses.
+    """Yield (index, reason) for the snapshots within a period before the newest, ignoring a few long gaps.
 
     A jump of the clock cannot be told from a pause in which snapshots were forgotten, or none was made.
     """

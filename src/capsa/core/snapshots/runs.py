@@ -1,4 +1,4 @@
-"""What a run over a folder records in its snapshot, and when a run looks like an accident."""
+"""What a backup run records in its snapshot, and the tests for a mass change or an unmounted disk."""
 
 from __future__ import annotations
 
@@ -13,21 +13,24 @@ PINNED: Final = "before a large change"
 """The name of a snapshot that is pinned: no rule of any release forgets one that has a name."""
 _LIST_SIZE_MAX: Final = 12 * 1024
 CHANGING_SIZE_MAX: Final = 6 * 1024
-"""Bytes of `RunRecord.changing`: all lists together must fit into one page."""
+"""The maximum bytes of the list `RunRecord.changing`. All lists of a record together must fit into one page."""
 CONTINUED_MAX: Final = 32
-"""Entries of `RunRecord.continues`."""
+"""The maximum number of replaced computers in a backup's version vector (`RunRecord.continues`)."""
 _UPHEAVAL_FILES: Final = 20
 _UPHEAVAL_SHARE: Final = 10
 _NEARLY_NONE: Final = 20
 
 
 class RunFilters(Struct, frozen=True, array_like=True):
-    """What a run left out by other means than the patterns of gitignore(5). Grows."""
+    """A backup's exclusions other than gitignore patterns: exclude files, tag files and a size limit.
+
+    Later releases may append fields.
+    """
 
     top: bytes
     """The absolute path of the folder, with which the `listed` patterns were compared."""
     listed: tuple[bytes, ...]
-    """The patterns of its exclude files."""
+    """The patterns from the backup's exclude files."""
     tags: tuple[bytes, ...]
     size_max: Count | None
 
@@ -42,32 +45,43 @@ class RunMark(Struct, frozen=True, array_like=True):
 
 
 class RunRecord(Struct, frozen=True, array_like=True):
-    """A run over a `folder`: its path, in which `~` is the user's home directory. Grows.
+    """The details of the backup run that made a snapshot: its source, exclusions and errors.
 
-    `lamport` is the catalog's time then: it orders runs, whatever the clocks did and whichever computer writes their
-    snapshots anew. A run that `owns` its key was a backup, not just a put.
-    So many files and folders `failed`; these and others that
-    are `unread` keep their last versions. `exclude` has its patterns, `skipped` the keys of folders that it did not
-    enter, and `disks` those at which file systems are mounted. Unless `whole`, not all of this had room.
+    Later releases may append fields.
     """
 
     folder: Annotated[bytes, Meta(max_length=4096)]
+    """The path of the folder on the disk, in which `~` stands for the user's home directory."""
     lamport: Count = 0
+    """The catalog's Lamport time at the run. It orders runs regardless of clocks, and survives rewriting."""
     owns: bool = False
+    """Whether the run was a backup, which owns its stored folder, rather than just a put."""
     failed: Count = 0
+    """The number of files and folders that could not be backed up."""
     unread: tuple[str, ...] = ()
+    """The paths that failed or were not read for another reason, and so keep their previous versions."""
     exclude: tuple[bytes, ...] = ()
+    """The run's exclude patterns."""
     skipped: tuple[str, ...] = ()
+    """The stored paths of the folders that the run did not enter."""
     disks: tuple[str, ...] = ()
+    """The stored paths of the folders at which file systems were mounted."""
     whole: bool = True
+    """Whether the lists in this record are complete, rather than truncated to fit."""
     changing: tuple[str, ...] = ()
     """The files that changed while they were read, or folders that have such files."""
     imported: bool = False
-    """Whether the folder is an older state, dated by the owner. Its files were never current, and `lamport` is 0."""
+    """Whether the snapshot was imported from an old copy of the folder, with a date that the owner gave.
+
+    Its files were never current, and its Lamport time is 0.
+    """
     filters: RunFilters | None = None
-    """Set only if all exclusions had room. Such a run is not `whole`, since older releases do not know the filters."""
+    """The run's further exclusions; set only if all exclusions fitted into the record.
+
+    Such a record is not marked as `whole`, since older releases do not know these filters.
+    """
     interim: bool = False
-    """Whether a watched folder got it between two regular snapshots. The next snapshot takes its place."""
+    """Whether this is a temporary snapshot of a watched folder, which the next snapshot replaces."""
     in_cloud: bool = False
     """Whether some of the `unread` files are cloud placeholders that are not backed up."""
     continues: Annotated[tuple[RunMark, ...], Meta(max_length=CONTINUED_MAX)] = ()
@@ -85,12 +99,12 @@ def encode_texts(texts: Iterable[str]) -> tuple[bytes, ...]:
 
 
 def decode_texts(encoded: Iterable[bytes]) -> list[str]:
-    """Undo `encode_texts`."""
+    """Decode the patterns of a `RunRecord` from UTF-8, preserving invalid bytes as surrogates."""
     return [data.decode("utf-8", "surrogateescape") for data in encoded]
 
 
 def covering(stored_paths: Iterable[str], size_max: int = _LIST_SIZE_MAX) -> tuple[str, ...]:
-    """Return some keys of one folder, in order. If they need more space, folders stand for the deepest of them."""
+    """Fit paths into a sorted list of limited size, by replacing the deepest paths with their parent folders."""
     paths = {tuple(stored_path.split("/")) for stored_path in stored_paths}
     while len(taken := first_few(sorted(map("/".join, paths)), size_max)) < len(paths):
         depth = max(map(len, paths))
@@ -99,7 +113,7 @@ def covering(stored_paths: Iterable[str], size_max: int = _LIST_SIZE_MAX) -> tup
 
 
 def first_few(texts: Iterable[str], size_max: int = _LIST_SIZE_MAX) -> tuple[str, ...]:
-    """Return as many of some keys or patterns as a list of a `RunRecord` has room for."""
+    """Return as many of the first paths or patterns as fit into `size_max` encoded bytes."""
     taken, size = [], 0
     for text in texts:
         size += len(text.encode(errors="replace")) + 3
@@ -110,23 +124,22 @@ def first_few(texts: Iterable[str], size_max: int = _LIST_SIZE_MAX) -> tuple[str
 
 
 class Tally(Struct):
-    """How a folder differs from its last snapshot, which showed so many `files`.
-
-    `touched` ones have the same content, but other attributes or another time. `unshown` counts the versions that are
-    current in the catalog, but that the next snapshot does not show.
-    """
+    """Counts how a folder differs from its last snapshot."""
 
     files: int = 0
+    """The number of files in the last snapshot."""
     new: int = 0
     changed: int = 0
     gone: int = 0
     touched: int = 0
+    """The number of files with the same content, but different attributes or a different time."""
     unshown: int = 0
+    """The number of versions that are current in the catalog, but will not be in the next snapshot."""
     changes: dict[str, str] | None = None
-    """If they were asked for: by key, whether a file is `new`, `changed` or `gone`."""
+    """For each differing path, whether it is `new`, `changed` or `gone`; None unless this was requested."""
 
     def add(self, path: str, what: Literal["new", "changed", "gone"]) -> None:
-        """Count a file."""
+        """Count a file as new, changed or gone."""
         self.new += what == "new"
         self.changed += what == "changed"
         self.gone += what == "gone"
@@ -135,16 +148,16 @@ class Tally(Struct):
 
     @property
     def differs(self) -> bool:
-        """Whether a new snapshot would show anything else."""
+        """Whether a new snapshot would differ from the last snapshot."""
         return bool(self.new or self.changed or self.gone or self.touched)
 
     @property
     def is_mass_change(self) -> bool:
-        """Whether so much went or changed that the last snapshot is to be pinned."""
+        """Whether more than 20 files, and more than a tenth, were changed or deleted. This pins the last snapshot."""
         lost = self.changed + self.gone
         return lost > _UPHEAVAL_FILES and lost * _UPHEAVAL_SHARE > self.files
 
 
 def fewest_files(before: int) -> int:
-    """Return how many files a folder that had so many must have, or it looks like a disk that is not mounted."""
+    """Return the fewest files that a folder may have, given its earlier count, without looking unmounted."""
     return before // _NEARLY_NONE + 1 if before else 0

@@ -27,10 +27,12 @@ _MOUNTED_TIME: Final = re.compile("^[0-9-]{10}t[0-9:]{8}-(?=[0-9a-f]{8}$)")
 
 
 class Dated(Protocol):
-    """What is known of a snapshot: when it was `created` (Unix seconds), and the `prefix` that it shows, maybe all.
+    """The interface of a snapshot for selection and retention.
 
-    A device counts its snapshots of a prefix by their `number`, whatever its clock does. One that `displaces` others
-    under the rules of forgetting shows a whole folder as it was on the disk.
+    - `created` is its Unix time, and `prefix` is the folder that it covers, or empty for all files.
+    - `number` orders a device's snapshots of one folder, regardless of the clock.
+    - `displaces` says that it has a whole folder as it was on the disk, so that keep rules may drop others in its
+      favour.
     """
 
     @property
@@ -70,13 +72,13 @@ def means_snapshot(text: str, snapshots: Sequence[Dated]) -> bool:
 
 
 def check_snapshot_name(name: str) -> None:
-    """Refuse a name with `UsageError` if it means another snapshot each day, and so would hide that."""
+    """Raise `UsageError` if a snapshot's name is a reserved word, such as `latest` or `yesterday`."""
     if " ".join(name.split()).lower() in (*_LATEST, "today", "yesterday"):
         raise UsageError(f"{name!r} is reserved: it always refers to the newest snapshot.", "Choose another name.")
 
 
 def select_snapshots(text: str, snapshots: Sequence[S], asked: str, now: float, zone: tzinfo | None = None) -> list[S]:
-    """Return the snapshots that together show the `asked` key or prefix as it was at a time, the oldest first.
+    """Resolve a snapshot id, name or time to the snapshots that together cover the path `asked`, oldest first.
 
     A date means the last snapshot up to the end of that day, a time the last up to then: the one that shows all that is
     asked for, and newer ones of folders in it. A name means the newest snapshot that is called so; an exact match wins.
@@ -122,7 +124,7 @@ def _newest_of_each(snapshots: Sequence[S]) -> list[S]:
 
 
 def find_exactly(text: str, snapshots: Sequence[S], now: float, zone: tzinfo | None = None) -> S:
-    """Return the one snapshot of this id or name, or that was made in this minute or second: it is to be forgotten.
+    """Return the only snapshot with this id, name, minute or second. The match is strict, as it is for deletion.
 
     Raises `NotFoundError` if there is none, `UsageError` if there are several.
     """
@@ -147,13 +149,13 @@ def find_exactly(text: str, snapshots: Sequence[S], now: float, zone: tzinfo | N
 
 
 def shows(snapshot: Dated, asked: str) -> bool:
-    """Whether a snapshot shows all that may be below a key or prefix."""
+    """Whether a snapshot covers a path and everything below it."""
     prefix = snapshot.prefix.rstrip("/")
     return not prefix or f"{asked.rstrip('/')}/".startswith(f"{prefix}/")
 
 
 def with_id(text: str, snapshots: Sequence[S]) -> list[S]:
-    """Return the snapshots whose ids begin with a text, if that is as long as ids are shown."""
+    """Return the snapshots whose ids begin with a text, which must have at least `ID_SHOWN` characters."""
     begin = _MOUNTED_TIME.sub("", text.strip().lower())
     return [one for one in snapshots if one.id.startswith(begin)] if len(begin) >= ID_SHOWN else []
 
