@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from capsa.frontends.cli.demo.sample_file import make_film
+from capsa.frontends.cli.demo.sample_file import write_sample_file
 from tests.walks import machines
 from tests.walks.households import YES
 from tests.walks.local_cluster import try_the_readme
@@ -44,7 +44,7 @@ def test_the_examples_run_on_a_new_installation(tmp_path, how):
     here = Machine(tmp_path / "here", answers=YES)
     (here.folder / ".venv").unlink()
     (here.folder / ".venv").symlink_to(install(how, tmp_path))
-    make_film(here.folder / "film.mkv", 3_000_000)
+    write_sample_file(here.folder / "film.mkv", 3_000_000)
     try_the_readme(here)
 
 
@@ -53,7 +53,7 @@ def test_the_examples_run_with_five_gigabytes(tmp_path, monkeypatch):
     monkeypatch.setattr(machines, "_PATIENCE_SECONDS", 1800.0)
     here = Machine(tmp_path / "here", answers=YES)
     try:
-        make_film(here.folder / "film.mkv", 5 * 10**9)
+        write_sample_file(here.folder / "film.mkv", 5 * 10**9)
         try_the_readme(here)
     finally:
         shutil.rmtree(here.folder)

@@ -9,11 +9,11 @@ import sys
 
 import pytest
 
-from capsa.frontends.cli.runner import Complaints
+from capsa.frontends.cli.runner import LoopErrorHandler
 
 
 async def test_scarce_descriptors_are_told_once_and_in_a_sentence(caplog: pytest.LogCaptureFixture) -> None:
-    Complaints().heed()
+    LoopErrorHandler().install()
     for _ in range(100):
         error = OSError(errno.EMFILE, "Too many open files")
         asyncio.get_running_loop().call_exception_handler({"message": "out of system resource", "exception": error})
@@ -22,7 +22,7 @@ async def test_scarce_descriptors_are_told_once_and_in_a_sentence(caplog: pytest
 
 
 async def test_a_fault_is_a_line_without_a_traceback(caplog: pytest.LogCaptureFixture) -> None:
-    Complaints().heed()
+    LoopErrorHandler().install()
     error = ValueError("a fault\nof ours")
     asyncio.get_running_loop().call_exception_handler({"message": "it broke", "exception": error})
     assert "it broke" in caplog.text and "of ours" in caplog.text
@@ -33,7 +33,7 @@ async def test_a_fault_is_told_in_full_to_who_asks(
     caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("CAPSA_DEBUG", "1")
-    Complaints().heed()
+    LoopErrorHandler().install()
     error = ValueError("a fault of ours")
     asyncio.get_running_loop().call_exception_handler({"message": "it broke", "exception": error})
     assert caplog.records[0].exc_info and caplog.records[0].exc_info[1] is error

@@ -20,7 +20,7 @@ from capsa.client.scan.jobs import PutOptions, Stored
 from capsa.core.control.status import Status, StatusReply
 from capsa.errors import HomeError, HomeInUseError
 from capsa.frontends.cli.node_process import run_node
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 from capsa.node.app import Ready
 from tests.frontends.cli.inprocess import Capsa
 from tests.node.network import job_of, live, noise, write
@@ -65,7 +65,7 @@ async def test_a_command_without_a_node_becomes_one_and_leaves_nothing_behind(tm
     home = await lay_out(tmp_path)
     source = write(tmp_path / "note.bin", noise(100))
     for _ in range(2):
-        async with at_home(options_of(home.root), keys=True) as context:
+        async with connect_command(options_of(home.root), keys=True) as context:
             assert not (await context.link.ask(Status(), StatusReply)).serving
             assert (await put(context, source)).error is None
         assert not (home.root / "control.sock").exists()
@@ -75,20 +75,20 @@ async def test_a_command_without_a_node_becomes_one_and_leaves_nothing_behind(tm
 
 async def test_a_command_talks_to_the_node_that_is_up(tmp_path: Path) -> None:
     home = await lay_out(tmp_path)
-    async with up(home.root), at_home(options_of(home.root), keys=True) as context:
+    async with up(home.root), connect_command(options_of(home.root), keys=True) as context:
         assert (await context.link.ask(Status(), StatusReply)).serving
 
 
 async def test_an_absent_home_is_said_at_once(tmp_path: Path) -> None:
     with pytest.raises(HomeError, match="There is no data directory"):
-        async with at_home(options_of(tmp_path), keys=True):
+        async with connect_command(options_of(tmp_path), keys=True):
             pass
 
 
 async def test_what_fails_in_a_command_comes_out_as_itself(tmp_path: Path) -> None:
     home = await lay_out(tmp_path)
     with pytest.raises(ZeroDivisionError):
-        async with at_home(options_of(home.root), keys=True):
+        async with connect_command(options_of(home.root), keys=True):
             raise ZeroDivisionError
 
 
@@ -96,7 +96,7 @@ async def test_a_node_that_cannot_start_is_the_commands_error(tmp_path: Path) ->
     home = await lay_out(tmp_path)
     write(home.root / "state.db", b"no database" * 1000)
     with pytest.raises(HomeError, match="damaged"):
-        async with at_home(options_of(home.root), keys=True):
+        async with connect_command(options_of(home.root), keys=True):
             pass
 
 
@@ -107,14 +107,14 @@ async def test_a_command_goes_on_when_the_one_it_had_joined_is_done(tmp_path: Pa
     first_is_up, second_is_up = asyncio.Event(), asyncio.Event()
 
     async def first() -> None:
-        async with at_home(options_of(home.root), keys=True):
+        async with connect_command(options_of(home.root), keys=True):
             first_is_up.set()
             await second_is_up.wait()
 
     async with asyncio.TaskGroup() as tasks:
         host = tasks.create_task(first())
         await first_is_up.wait()
-        async with at_home(options_of(home.root), keys=True) as context:
+        async with connect_command(options_of(home.root), keys=True) as context:
             second_is_up.set()
             await asyncio.wait([host], timeout=0.2)
             assert (await put(context, source)).error is None
@@ -127,13 +127,13 @@ async def test_a_command_takes_over_when_the_one_it_had_joined_is_killed(tmp_pat
     first_is_up = asyncio.Event()
 
     async def first() -> None:
-        async with at_home(options_of(home.root), keys=True):
+        async with connect_command(options_of(home.root), keys=True):
             first_is_up.set()
             await asyncio.get_running_loop().create_future()
 
     host = asyncio.ensure_future(first())
     await first_is_up.wait()
-    async with at_home(options_of(home.root), keys=True) as context:
+    async with connect_command(options_of(home.root), keys=True) as context:
         host.cancel()
         await asyncio.wait([host])
         assert (await put(context, source)).error is None
@@ -146,13 +146,13 @@ async def test_commands_that_start_at_once_share_one_node(tmp_path: Path, count:
     sources = [write(tmp_path / f"{number}.bin", noise(9000, str(number))) for number in range(count)]
 
     async def command(source: Path) -> None:
-        async with at_home(options_of(home.root), keys=True) as context:
+        async with connect_command(options_of(home.root), keys=True) as context:
             assert (await put(context, source)).error is None
 
     async with asyncio.TaskGroup() as tasks:
         for source in sources:
             tasks.create_task(command(source))
-    async with at_home(options_of(home.root), keys=True) as context:
+    async with connect_command(options_of(home.root), keys=True) as context:
         contents = await context.contents()
         assert [view.path async for view in contents.scan()] == sorted(source.name for source in sources)
 
@@ -160,7 +160,7 @@ async def test_commands_that_start_at_once_share_one_node(tmp_path: Path, count:
 async def test_up_waits_for_a_command_that_holds_the_home(tmp_path: Path) -> None:
     home = await lay_out(tmp_path)
     async with asyncio.TaskGroup() as tasks:
-        async with at_home(options_of(home.root), keys=True):
+        async with connect_command(options_of(home.root), keys=True):
             starting = tasks.create_task(up(home.root).__aenter__())
             await asyncio.wait([starting], timeout=0.2)
             assert not starting.done()
@@ -171,7 +171,7 @@ async def test_up_waits_for_a_command_that_holds_the_home(tmp_path: Path) -> Non
 async def test_up_says_once_whom_it_waits_for(tmp_path: Path) -> None:
     home = await lay_out(tmp_path)
     said: asyncio.Queue[str] = asyncio.Queue()
-    async with at_home(options_of(home.root), keys=True):
+    async with connect_command(options_of(home.root), keys=True):
         starting = asyncio.ensure_future(
             run_node(home.root, UP, lambda _: None, lambda held: said.put_nowait(held.message))
         )
@@ -195,7 +195,7 @@ async def test_a_command_outlives_a_restart_of_the_node(tmp_path: Path) -> None:
     home = await lay_out(tmp_path)
     source = write(tmp_path / "note.bin", noise(100))
     async with up(home.root):
-        context_of = at_home(options_of(home.root), keys=True)
+        context_of = connect_command(options_of(home.root), keys=True)
         context = await context_of.__aenter__()
     async with up(home.root):
         assert (await put(context, source)).error is None

@@ -9,16 +9,24 @@ from xml.etree import ElementTree
 from starlette.requests import Request
 
 from capsa.api.view.tree import Item
-from capsa.frontends.dav.documents import parse_lock, parse_patch, parse_wanted
+from capsa.frontends.dav.documents import parse_lock, parse_patch, parse_propfind
 from capsa.frontends.dav.if_header import parse_if
 from capsa.frontends.dav.locks import Lock
-from capsa.frontends.dav.properties import Facts, describe, describe_locks, describe_patch, document
-from capsa.frontends.dav.requests import DavError, destination_of, href_of, parse_time, path_in, path_of, seconds_of
+from capsa.frontends.dav.properties import ResourceInfo, describe, describe_locks, describe_patch, document
+from capsa.frontends.dav.requests import (
+    DavError,
+    destination_of,
+    href_of,
+    lock_timeout_of,
+    parse_time,
+    path_in,
+    path_of,
+)
 from capsa.frontends.http.conditions import Conditions, Validators, wanted_range
 from tests.frontends.dav.conftest import LOCK, patch
 from tests.fuzz.target import Target
 
-_FILE: Final = Facts(Item("a"), is_folder=False, modified=0, etag='"t"')
+_FILE: Final = ResourceInfo(Item("a"), is_folder=False, modified=0, etag='"t"')
 
 
 def _request(method, headers=()):
@@ -28,7 +36,7 @@ def _request(method, headers=()):
 def _xml(data):
     answers = []
     with suppress(DavError):
-        answers.append(describe(_FILE, "/a", parse_wanted(data), ""))
+        answers.append(describe(_FILE, "/a", parse_propfind(data), ""))
     with suppress(DavError):
         asked = parse_patch(data)
         answers += [describe_patch(_FILE, "/a", asked.names, asked.refused), *filter(None, asked.changes.values())]
@@ -41,7 +49,7 @@ def _xml(data):
 def _header(data):
     text, current = data.decode("latin-1"), Validators('"t"', 0, is_date_strong=True)
     parse_time(text)
-    seconds_of(_request("LOCK", [(b"timeout", data)]))
+    lock_timeout_of(_request("LOCK", [(b"timeout", data)]))
     wanted_range({"range": "bytes=1-", "if-range": text}, current, 9)
     for name in ("if-match", "if-unmodified-since", "if-modified-since"):
         Conditions.parse({name: text}, reads=True).allow_change(current)

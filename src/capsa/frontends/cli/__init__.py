@@ -57,10 +57,10 @@ def _run(words: Sequence[str], screen: Screen) -> int:
     read_local_paths_as_stored(options)
     code = load(options.command).main(options, screen)
     if isinstance(code, Coroutine):
-        from capsa.frontends.cli.gaps import heeding_gaps
+        from capsa.frontends.cli.gaps import run_reporting_gaps
         from capsa.frontends.cli.runner import run  # here, since help needs no event loop
 
-        code = run(heeding_gaps(code, options, screen))
+        code = run(run_reporting_gaps(code, options, screen))
     return code or Exit.DONE
 
 

@@ -11,17 +11,17 @@ from typing import Final, TypeAlias
 
 _END: Final = "--"
 """The marker that ends the options: all later arguments are positional."""
-SHIELD: Final = "\0"
+ESCAPE_PREFIX: Final = "\0"
 """A prefix that stops argparse from parsing the arguments of an embedded command (`--stdin-from CMD …`) as options.
 
 No real argument can contain a NUL character.
 """
 
-_Known: TypeAlias = Mapping[str, argparse.Action]
+_OptionTable: TypeAlias = Mapping[str, argparse.Action]
 """A mapping from option strings, such as `--json`, to their argparse actions."""
 
 
-def arranged(parser: argparse.ArgumentParser, words: Sequence[str]) -> list[str] | None:
+def reorder_arguments(parser: argparse.ArgumentParser, words: Sequence[str]) -> list[str] | None:
     """Reorder command-line arguments into the order that argparse accepts.
 
     Each option is moved after the subcommand that defines it, and the positional arguments are made contiguous. Returns
@@ -29,7 +29,7 @@ def arranged(parser: argparse.ArgumentParser, words: Sequence[str]) -> list[str]
     """
     commands, known = _commands(parser), parser._option_string_actions
     if not commands:
-        options, operands, _ = _parted(parser, known, words)
+        options, operands, _ = _split_arguments(parser, known, words)
         spread = [word for option in options for word in option]
         dashed = any(word.startswith("-") for word in operands)
         return [*spread, _END, *operands] if dashed else [*operands, *spread]
@@ -37,12 +37,12 @@ def arranged(parser: argparse.ArgumentParser, words: Sequence[str]) -> list[str]
         if (child := commands.get(word)) is None:
             continue
         theirs = known_options(child)
-        options, operands, lacks_value = _parted(child, theirs, words[:place])
-        if operands or lacks_value or not all(_takes(theirs, option) for option in options):
+        options, operands, lacks_value = _split_arguments(child, theirs, words[:place])
+        if operands or lacks_value or not all(_is_valid_option(theirs, option) for option in options):
             continue  # the word is an option's value, or something else is the command
-        own = [word for option in options if _takes(known, option) for word in option]
-        lent = [word for option in options if not _takes(known, option) for word in option]
-        rest = arranged(child, [*lent, *words[place + 1 :]])
+        own = [word for option in options if _is_valid_option(known, option) for word in option]
+        lent = [word for option in options if not _is_valid_option(known, option) for word in option]
+        rest = reorder_arguments(child, [*lent, *words[place + 1 :]])
         return None if rest is None else [*own, word, *rest]
     return None
 
@@ -51,7 +51,7 @@ def _commands(parser: argparse.ArgumentParser) -> Mapping[str, argparse.Argument
     return next((each.choices for each in parser._actions if isinstance(each, argparse._SubParsersAction)), {})
 
 
-def known_options(parser: argparse.ArgumentParser) -> _Known:
+def known_options(parser: argparse.ArgumentParser) -> _OptionTable:
     """Return the options of a parser and of its direct subcommands, by option string."""
     known: dict[str, argparse.Action] = {}
     for child in _commands(parser).values():
@@ -59,8 +59,8 @@ def known_options(parser: argparse.ArgumentParser) -> _Known:
     return known | parser._option_string_actions
 
 
-def _parted(
-    parser: argparse.ArgumentParser, known: _Known, words: Sequence[str]
+def _split_arguments(
+    parser: argparse.ArgumentParser, known: _OptionTable, words: Sequence[str]
 ) -> tuple[list[Sequence[str]], list[str], bool]:
     """Split command-line arguments into options and positional arguments.
 
@@ -78,16 +78,16 @@ def _parted(
             operands.append(word)
             place += 1
             continue
-        end = place + 1 + _values(known, word, words[place + 1 :])
+        end = place + 1 + _count_values(known, word, words[place + 1 :])
         value = words[place + 1 : end]
         if (action := known.get(word)) is not None and action.nargs == argparse.REMAINDER:
-            value = [f"{SHIELD}{each}" for each in value]
+            value = [f"{ESCAPE_PREFIX}{each}" for each in value]
         options.append([word, *value])
         place = end
     return options, operands, place > len(words)
 
 
-def _values(known: _Known, word: str, rest: Sequence[str]) -> int:
+def _count_values(known: _OptionTable, word: str, rest: Sequence[str]) -> int:
     """Return how many of the arguments that follow the option `word` are its values."""
     action = known.get(word)
     # In combined short options such as -ro, only the last letter can take the next argument as its value.
@@ -104,10 +104,10 @@ def _values(known: _Known, word: str, rest: Sequence[str]) -> int:
     return 1
 
 
-def _takes(known: _Known, option: Sequence[str]) -> bool:
+def _is_valid_option(known: _OptionTable, option: Sequence[str]) -> bool:
     """Whether an option is known, and is given with the number of values that it expects."""
     word, *value = option
     if word.startswith("--"):
-        return word.partition("=")[0] in known and _values(known, word, value) == len(value)
+        return word.partition("=")[0] in known and _count_values(known, word, value) == len(value)
     action, rest = known.get(word[:2]), word[2:]
-    return action is not None and (not rest or action.nargs != 0 or _takes(known, [f"-{rest}", *value]))
+    return action is not None and (not rest or action.nargs != 0 or _is_valid_option(known, [f"-{rest}", *value]))

@@ -16,14 +16,14 @@ from capsa.frontends.cli.output import Screen, safe_line, sentence
 
 _NOT_READERS: Final = frozenset({"put", "wait", "leave", "revoke", "unpublish"})
 """Commands that do not need the complete catalog. If a part is unreadable, they warn but keep their exit status."""
-_REPORTERS: Final = frozenset({"status", "doctor", "support-bundle"})
+_DIAGNOSTIC_COMMANDS: Final = frozenset({"status", "doctor", "support-bundle"})
 """Commands that report unreadable catalogs themselves, and so need no extra warning."""
-_ANSWERERS: Final = frozenset({"get", "ls", "info", "history", "find", "du", "diff", "snapshots"})
+_QUERY_COMMANDS: Final = frozenset({"get", "ls", "info", "history", "find", "du", "diff", "snapshots"})
 """Commands that read the catalog, and end by naming the offline computers whose latest changes may be missing."""
-_OUTWEIGHED: Final = (Exit.DONE, Exit.NOT_FOUND, Exit.FEWER_COPIES)
+_OVERRIDDEN_STATUSES: Final = (Exit.DONE, Exit.NOT_FOUND, Exit.FEWER_COPIES)
 
 
-async def heeding_gaps(work: Coroutine[None, None, int | None], options: Namespace, screen: Screen) -> int:
+async def run_reporting_gaps(work: Coroutine[None, None, int | None], options: Namespace, screen: Screen) -> int:
     """Run a command, and then report any parts of the owner's catalogs that it could not read.
 
     Raises `IncompleteError` if the command depends on the complete catalog and has no worse failure. `at_home` puts the
@@ -32,22 +32,22 @@ async def heeding_gaps(work: Coroutine[None, None, int | None], options: Namespa
     try:
         code = await work or Exit.DONE
     except NotFoundError as error:
-        if (unread := _unread(options)) is None or not _reads(options):
+        if (unread := _incomplete_error(options)) is None or not _reads(options):
             if "gaps" in options and _reads(options):
                 options.gaps.explain(error)
             raise
         screen.complain(error)
         raise unread from None
-    if (unread := _unread(options)) is None or options.command in _REPORTERS:
-        if "gaps" in options and options.command in _ANSWERERS and (silent := options.gaps.describe_silent()):
+    if (unread := _incomplete_error(options)) is None or options.command in _DIAGNOSTIC_COMMANDS:
+        if "gaps" in options and options.command in _QUERY_COMMANDS and (silent := options.gaps.describe_silent()):
             screen.note(safe_line(silent))
         return code
-    if _reads(options) and code in _OUTWEIGHED:
+    if _reads(options) and code in _OVERRIDDEN_STATUSES:
         raise unread
     if _reads(options):
         screen.complain(unread)
     else:
-        screen.note(sentence(_unread(options, "Some of your files may be hidden") or unread))
+        screen.note(sentence(_incomplete_error(options, "Some of your files may be hidden") or unread))
     return code
 
 
@@ -55,7 +55,7 @@ def _reads(options: Namespace) -> bool:
     return options.command not in _NOT_READERS and (options.command != "bin" or options.action == "list")
 
 
-def _unread(options: Namespace, *consequence: str) -> IncompleteError | None:
+def _incomplete_error(options: Namespace, *consequence: str) -> IncompleteError | None:
     if "gaps" not in options or not (gaps := options.gaps.since()):
         return None
     from capsa.core.catalog.gaps import incomplete  # here, since many commands need no catalog

@@ -23,7 +23,7 @@ def home_root(options: Namespace) -> Path:
         raise UsageError("--home is empty.", "Name a folder, or leave out --home.")
     if options.home:
         return _expanded(options.home)
-    if (usual := usual_home()) is not None:
+    if (usual := home_from_environment()) is not None:
         return usual
     from capsa.api.home.folder import default_home
 
@@ -36,7 +36,7 @@ def home_root(options: Namespace) -> Path:
     raise UsageError("This user has no home directory.", "Choose a folder for capsa with --home.")
 
 
-def usual_home() -> Path | None:
+def home_from_environment() -> Path | None:
     """Return the data directory that `CAPSA_HOME` names, or None if the variable is not set."""
     named = os.environ.get("CAPSA_HOME")
     return _expanded(named) if named else None

@@ -13,13 +13,13 @@ from capsa.errors import NotFoundError, UsageError, from_os_error
 STDIN: Final = "-"
 TEXT_SIZE_MAX: Final = 1024 * 1024
 """The maximum size in bytes of an input file with a cap, a contact card, an invite or recovery words."""
-_READ_WHERE_STDIN: Final = (
+_STDIN_OPTIONS: Final = (
     "paths what cap_file invite invite_file card kit phrase_file passphrase_file new_passphrase_file"
 )
 """The names of the options and arguments for which the value `-` means stdin."""
 _STORED_PATH_OPTIONS: Final = ("what", "key", "keys", "prefix", "sources", "target", "exclude", "subjects")
 """The names of the options and arguments whose values are stored paths or patterns for stored paths."""
-_STORED: Final = ("what", "key", "keys", "prefix", "sources", "target")
+_TRANSLATED_PATH_OPTIONS: Final = ("what", "key", "keys", "prefix", "sources", "target")
 """The names of the options and arguments in which a local path is translated to its stored path."""
 _COMMANDS_WITH_NEW_PATHS: Final = ("put", "backup")
 """Commands that create stored paths, so that their arguments are not translated from local paths."""
@@ -30,7 +30,7 @@ _STDIN_WITHOUT: Final = (("invite", "invite_file"), ("card", "kit", "source"))
 def check_stdin(options: Namespace) -> None:
     """Raise `UsageError` if these options of one command would read two things from stdin."""
     given = vars(options)
-    readers = sum(STDIN in _as_list(given.get(name)) for name in _READ_WHERE_STDIN.split())
+    readers = sum(STDIN in _as_list(given.get(name)) for name in _STDIN_OPTIONS.split())
     readers += sum(all(given.get(name, STDIN) is None for name in names) for names in _STDIN_WITHOUT)
     if readers > 1:
         raise UsageError("Two inputs cannot both come from stdin.", "Give one of them in a file.")
@@ -53,7 +53,7 @@ def read_stored_paths_as_utf8(options: Namespace) -> None:
 
 def read_local_paths_as_stored(options: Namespace) -> None:
     """Replace local paths in the options with the stored paths under which those files or folders are backed up."""
-    for name in _STORED:
+    for name in _TRANSLATED_PATH_OPTIONS:
         value = getattr(options, name, None) if options.command not in _COMMANDS_WITH_NEW_PATHS else None
         typed = value if isinstance(value, list) else [value]
         if any(isinstance(text, str) and _is_path(text) for text in typed):

@@ -15,12 +15,12 @@ _FLUSH_SECONDS: Final = 1.0
 
 
 @asynccontextmanager
-async def gathering(screen: Screen) -> AsyncIterator[None]:
+async def buffered_output(screen: Screen) -> AsyncIterator[None]:
     """Buffer stdout within the block, and flush it about once a second. Output to a terminal is not buffered."""
     if is_terminal(sys.stdout):
         yield
         return
-    screen.gathers = True
+    screen.is_buffered = True
     try:
         async with flat_task_group() as group:
             flushing = group.create_task(_flush_often(screen))
@@ -29,7 +29,7 @@ async def gathering(screen: Screen) -> AsyncIterator[None]:
             finally:
                 flushing.cancel()
     finally:
-        screen.gathers = False
+        screen.is_buffered = False
     screen.flush()
 
 

@@ -11,14 +11,14 @@ from msgspec import Struct
 
 from capsa.frontends.cli.output import Screen
 
-Ended: TypeAlias = int | None
+CommandResult: TypeAlias = int | None
 """The return type of a command's `main`: an exit status, or None for success."""
 
 
 class Command(Struct, frozen=True):
     """The entry point, options and help texts of one subcommand, as defined by its module."""
 
-    main: Callable[[Namespace, Screen], Ended | Coroutine[None, None, Ended]]
+    main: Callable[[Namespace, Screen], CommandResult | Coroutine[None, None, CommandResult]]
     """Runs the command and returns its exit status, or returns a coroutine that does so."""
     examples: Sequence[tuple[str, str]]
     """The examples for the help, each as a command line and its description."""

@@ -23,7 +23,7 @@ from capsa.errors import CapsaError, HomeInUseError
 from capsa.frontends.cli.exits import Exit
 from capsa.frontends.cli.logs.setup import end_logging, start_logging
 from capsa.frontends.cli.output import OutputClosedError, Screen
-from capsa.frontends.cli.runner import Complaints
+from capsa.frontends.cli.runner import LoopErrorHandler
 from capsa.frontends.http.server import S3, WEBDAV, HttpServer
 from capsa.platform.limits import share_one_heap
 from capsa.platform.privacy import how_to_make_private, is_readable_by_others
@@ -40,7 +40,7 @@ _SIZE_PLAUSIBLE: Final = 10**6
 """The smallest plausible capacity or quota in bytes. A smaller setting probably lacks its unit, and gets a warning."""
 
 
-class EndDeadline:
+class ShutdownWatchdog:
     """A watchdog that forces the process to exit if the node's shutdown takes too long.
 
     `begin` starts the timer, and leaving the context cancels it. The timer runs in a thread, because a disk or a name
@@ -75,7 +75,7 @@ class EndDeadline:
         self._end(again)
 
 
-def keep_running(
+def run_in_foreground(
     root: Path,
     given: HomeSettings,
     screen: Screen,
@@ -94,12 +94,12 @@ def keep_running(
         share_one_heap()  # with a heap for each thread, a bucket's buffers take 90 MB more
     start_logging(remembered)
     try:
-        with EndDeadline(partial(_end_at_once, again)) as deadline, ExitStack() as listening:
+        with ShutdownWatchdog(partial(_end_at_once, again)) as deadline, ExitStack() as listening:
             servers: dict[str, HttpServer] = {}
             for make in (serve, S3.listen, WEBDAV.listen):
                 if (server := make(root, remembered)) is not None:
                     servers[server.name] = listening.enter_context(closing(server))
-            _note_absurd(remembered, root, screen)
+            _warn_of_unlikely_settings(remembered, root, screen)
             node = run_node(
                 root,
                 remembered,
@@ -122,7 +122,7 @@ async def run_node(
     ready: Callable[[Ready], None],
     waiting: Callable[[HomeInUseError], None] = lambda _: None,
     *,
-    deadline: EndDeadline | None = None,
+    deadline: ShutdownWatchdog | None = None,
     beside: Sequence[BackgroundTask] = (),
     until_exit: bool = False,
 ) -> bool:
@@ -136,7 +136,7 @@ async def run_node(
         if deadline is not None:
             deadline.begin(again=again)
 
-    Complaints().heed()
+    LoopErrorHandler().install()
     running = asyncio.ensure_future(
         run_home(root, settings, ready, waiting, beside=beside, asked=asked, until_exit=until_exit)
     )
@@ -159,7 +159,7 @@ def _end_at_once(arguments: Sequence[str], starts_again: bool) -> None:
     os._exit(Exit.DONE)
 
 
-def _note_absurd(options: HomeSettings, root: Path, screen: Screen) -> None:
+def _warn_of_unlikely_settings(options: HomeSettings, root: Path, screen: Screen) -> None:
     """Warn of settings that are probably mistakes. They are accepted: a larger disk may come later."""
     total = available_space(root).size
     if options.capacity is not None and options.capacity > total and not options.store:

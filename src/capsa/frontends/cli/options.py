@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from capsa.core.text.typed_paths import with_tilde
 from capsa.errors import UsageError
-from capsa.frontends.cli.argument_order import SHIELD
+from capsa.frontends.cli.argument_order import ESCAPE_PREFIX
 
 _VERSIONED: Final = ("capsa get", "capsa cp", "capsa rm", "capsa bin restore")
 """The commands whose `--version` may name one of a file's versions."""
@@ -50,7 +50,7 @@ class TakesCommand(argparse.Action):
     def __call__(
         self, parser: argparse.ArgumentParser, namespace: argparse.Namespace, values: object, option: Any = None
     ) -> None:
-        words = [str(word).removeprefix(SHIELD) for word in values] if isinstance(values, list) else []
+        words = [str(word).removeprefix(ESCAPE_PREFIX) for word in values] if isinstance(values, list) else []
         words = words[1:] if words[:1] == ["--"] else words
         operands = next(action for action in parser._actions if not action.option_strings)
         if not words or getattr(namespace, operands.dest, None):
@@ -97,10 +97,10 @@ def _lister(program: str) -> str:
 def add_stored_path(parser: argparse.ArgumentParser) -> None:
     """Add a positional argument for one stored path, and the passphrase options."""
     parser.add_argument("key", metavar="STORED_PATH", help="the path of a file, as 'capsa ls' shows it")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
-def add_keys(parser: argparse.ArgumentParser, *, making: bool = False) -> None:
+def add_passphrase_options(parser: argparse.ArgumentParser, *, making: bool = False) -> None:
     """Add `--passphrase-file` and `--no-passphrase`. `making` selects the help for a command that creates keys."""
     what = "store the keys unencrypted" if making else "do not ask for a passphrase, because the keys have none"
     parser.add_argument(

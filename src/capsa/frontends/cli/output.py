@@ -24,11 +24,11 @@ Json: TypeAlias = Mapping[str, object]
 
 _RED: Final = "\x1b[31m"
 _PLAIN: Final = "\x1b[0m"
-_TURNING: Final = {"LRE", "RLE", "LRO", "RLO", "PDF", "LRI", "RLI", "FSI", "PDI"}
+_BIDI_CONTROLS: Final = {"LRE", "RLE", "LRO", "RLO", "PDF", "LRI", "RLI", "FSI", "PDI"}
 """The classes of Unicode's bidirectional control characters, which could make `gpj.exe` look like `exe.jpg`."""
-_WORDY: Final = re.compile(r"(?:[a-z]{3,8}[\W\d_]+){7}[a-z]{3,8}", re.IGNORECASE)
+_MAYBE_RECOVERY_WORDS: Final = re.compile(r"(?:[a-z]{3,8}[\W\d_]+){7}[a-z]{3,8}", re.IGNORECASE)
 """Matches eight short words in a row: a cheap test for recovery words that avoids loading the word list."""
-_FAILING: Final = ("strict", "surrogateescape")
+_RAISING_ERROR_HANDLERS: Final = ("strict", "surrogateescape")
 """The codec error handlers that raise an error for a character which the encoding lacks."""
 
 
@@ -45,7 +45,7 @@ class Screen:
     def __init__(self, *, json: bool = False, quiet: bool = False) -> None:
         self.json = json
         self.quiet = quiet
-        self.gathers = False
+        self.is_buffered = False
         """Whether stdout is buffered instead of being flushed after each line; see `line_buffer`."""
         self.erase_progress: Callable[[], None] | None = None
         """A callback that erases the progress display before a line is printed to the terminal."""
@@ -108,7 +108,7 @@ class Screen:
     def _print(self, line: str) -> None:
         if self.erase_progress is not None and is_terminal(sys.stdout):
             self.erase_progress()
-        _write_line(line, flush=not self.gathers)
+        _write_line(line, flush=not self.is_buffered)
 
     def _remark(self, line: str) -> None:
         if self.erase_progress is not None:
@@ -177,7 +177,10 @@ def _is_safe(character: str) -> bool:
         return True
     if show_spelt(character) is not None:
         return False
-    return unicodedata.category(character) not in {"Cc", "Cs"} and unicodedata.bidirectional(character) not in _TURNING
+    return (
+        unicodedata.category(character) not in {"Cc", "Cs"}
+        and unicodedata.bidirectional(character) not in _BIDI_CONTROLS
+    )
 
 
 def _escaped(character: str) -> str:
@@ -220,7 +223,7 @@ def _write_line(line: str, *, flush: bool) -> None:
 def conceal(text: str) -> str:
     """Redact caps, contact cards, invites and recovery words from a text, since an error may quote the user's input."""
     text = without_secrets(text)
-    if _WORDY.search(text):
+    if _MAYBE_RECOVERY_WORDS.search(text):
         from capsa.api.home.recovery_phrase import wordlist
 
         text = wordlist().conceal(text, "(recovery words)")
@@ -229,7 +232,7 @@ def conceal(text: str) -> str:
 
 def escape_unknown_characters() -> None:
     """Make stdout print backslash escapes for characters that its encoding lacks, as stderr does."""
-    if isinstance(sys.stdout, io.TextIOWrapper) and sys.stdout.errors in _FAILING:
+    if isinstance(sys.stdout, io.TextIOWrapper) and sys.stdout.errors in _RAISING_ERROR_HANDLERS:
         sys.stdout.reconfigure(errors="backslashreplace")
 
 

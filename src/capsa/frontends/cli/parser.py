@@ -13,14 +13,14 @@ from collections.abc import Container, Iterable, Sequence
 from typing import Any, Final, NoReturn
 
 from capsa.errors import UsageError
-from capsa.frontends.cli.argument_order import arranged, known_options
+from capsa.frontends.cli.argument_order import known_options, reorder_arguments
 from capsa.frontends.cli.commands import FORMER_NAMES, OPTION_POINTERS, POINTERS, SUMMARIES, USUAL_OPTIONS
 from capsa.frontends.cli.loader import load
 from capsa.frontends.cli.options import add_common
 
 _UNKNOWN_COMMAND: Final = re.compile(r"argument COMMAND: invalid choice: ('[^']*'|\"[^\"]*\")")
 _EXPLICIT: Final = re.compile(r"ignored explicit argument .*", re.DOTALL)
-_LACKING: Final = "The following arguments are required"
+_MISSING_ARGUMENTS: Final = "The following arguments are required"
 _HOME: Final = "--home"
 
 
@@ -39,7 +39,7 @@ class Parser(argparse.ArgumentParser):
         raise UsageError(f"{message[:1].upper()}{message[1:]}.", f"See '{self.prog} --help'.")
 
 
-class _WholeParser(Parser):
+class _TopLevelParser(Parser):
     """The parser of the whole command line, whose help lists the commands by purpose."""
 
     def format_help(self) -> str:
@@ -85,12 +85,12 @@ class _CommandParser(Parser):
 
 def parse(argv: Sequence[str]) -> argparse.Namespace:
     """Parse the command and its options; raise `UsageError`, `VersionAsked`, or `SystemExit` after `--help`."""
-    parser, words = _laid_out(argv)
+    parser, words = _parser_and_arguments(argv)
     try:
         options, rest = parser.parse_known_args(words)
     except UsageError as error:
         name = _command_word(argv)
-        if name in SUMMARIES and error.message.startswith(_LACKING) and (word := _unknown_option(name, argv)):
+        if name in SUMMARIES and error.message.startswith(_MISSING_ARGUMENTS) and (word := _unknown_option(name, argv)):
             raise _not_understood(word, name) from None  # it was meant to be what lacks
         raise
     if rest:
@@ -115,11 +115,11 @@ def _is_unknown(word: str, known: Container[str]) -> bool:
     return word.partition("=")[0] not in known and (word.startswith("--") or word[:2] not in known)
 
 
-def _laid_out(argv: Sequence[str]) -> tuple[Parser, Sequence[str]]:
+def _parser_and_arguments(argv: Sequence[str]) -> tuple[Parser, Sequence[str]]:
     """Return a parser for the command that the arguments name, if any, and the arguments reordered for argparse."""
     for word in dict.fromkeys(word for word in argv if word in SUMMARIES or word in FORMER_NAMES):
         parser = make_parser(word)
-        if (words := arranged(parser, argv)) is not None:
+        if (words := reorder_arguments(parser, argv)) is not None:
             return parser, words
     name = _command_word(argv)
     return make_parser(name if name in SUMMARIES else None), argv
@@ -186,7 +186,7 @@ def command_parser(name: str) -> Parser:
 
 def make_parser(name: str | None = None) -> Parser:
     """Return the top-level parser, with the common options and only the named subcommand, if any."""
-    parser = _WholeParser("capsa", allow_abbrev=False)
+    parser = _TopLevelParser("capsa", allow_abbrev=False)
     add_common(parser, home=None, json=False, quiet=False)
     children = parser.add_subparsers(dest="command", metavar="COMMAND", parser_class=_CommandParser)
     if name is not None:

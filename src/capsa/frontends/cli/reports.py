@@ -225,7 +225,7 @@ class PutReport(Report):
                 size = f"{count_of(result.files, 'file')}, {show_size(result.size)}{', partial' * result.partial}"
                 self._screen.say(f"snapshot{where}: {size}{lacking} ({facts['id']})")
 
-    def sum_up(self) -> None:
+    def print_summary(self) -> None:
         """Print the closing notes about kept and already retained files, and for folders a line with the totals."""
         for what, (first, more) in self._staying.items():
             self._screen.note(

@@ -15,7 +15,7 @@ from capsa.platform.signals import on_stop
 from capsa.platform.sockets import is_harmless
 
 T = TypeVar("T")
-_SCARCE: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM})
+_RESOURCE_ERRORS: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM})
 _AGAIN_SECONDS: Final = 60.0
 
 _log = logging.getLogger(__name__)
@@ -45,7 +45,7 @@ async def _interruptible(work: Coroutine[None, None, T]) -> T:
         interrupted = True
         task.cancel()
 
-    Complaints().heed()
+    LoopErrorHandler().install()
     stop_listening = on_stop(interrupt)
     try:
         return await work
@@ -67,7 +67,7 @@ def _is_for_another_loop(context: dict[str, Any]) -> bool:
     return is_from_queue and isinstance(context.get("exception"), (RuntimeError, BlockingIOError))
 
 
-class Complaints:
+class LoopErrorHandler:
     """An exception handler for the event loop that logs one line instead of a traceback.
 
     The output is kept short because cron mails whatever a command prints. A lack of file descriptors or memory is
@@ -77,7 +77,7 @@ class Complaints:
     def __init__(self) -> None:
         self._said: dict[int, float] = {}
 
-    def heed(self) -> None:
+    def install(self) -> None:
         """Install this object as the exception handler of the running event loop."""
         asyncio.get_running_loop().set_exception_handler(self._take)
 
@@ -85,7 +85,7 @@ class Complaints:
         if is_harmless(context) or _is_for_another_loop(context):
             return
         error = context.get("exception")
-        if not isinstance(error, OSError) or error.errno not in _SCARCE:
+        if not isinstance(error, OSError) or error.errno not in _RESOURCE_ERRORS:
             if os.environ.get("CAPSA_DEBUG"):
                 loop.default_exception_handler(context)
             else:

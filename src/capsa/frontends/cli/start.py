@@ -21,7 +21,7 @@ _READ_ONLY: Final = (
 
 
 @asynccontextmanager
-async def at_home(
+async def connect_command(
     options: Namespace, *, keys: bool = False, members: bool = False, unlocker: CommandUnlocker | None = None
 ) -> AsyncIterator[CommandContext]:
     """Connect to the node of the data directory that the options select, and yield the command's context.
@@ -35,8 +35,8 @@ async def at_home(
         root,
         unlock=(unlocker or CommandUnlocker(options)) if keys else None,
         settle=SETTLE_SECONDS if members else 0.0,
-        on_lost=_tell_of_waiting,
-        on_silent=tell_of_silence,
+        on_lost=_report_waiting,
+        on_silent=report_unresponsive_node,
     ) as context:
         if context.home.root != root:
             remark(f"capsa: {_READ_ONLY}")
@@ -49,11 +49,11 @@ async def at_home(
             yield context
 
 
-def tell_of_silence(silent: HomeInUseError) -> None:
+def report_unresponsive_node(silent: HomeInUseError) -> None:
     """Say on stderr that the command waits for a node that does not answer."""
     remark(f"capsa: {silent.message} {silent.hint} Waiting for it.")
 
 
-def _tell_of_waiting() -> None:
+def _report_waiting() -> None:
     if is_terminal(sys.stderr):
         remark("The node does not answer; waiting for it to come back.")

@@ -15,14 +15,14 @@ if TYPE_CHECKING:
     from capsa.api.targets.tasks import AddedTarget, TargetUpdate
 
 
-def add_service(parser: ArgumentParser) -> None:
+def add_bucket_options(parser: ArgumentParser) -> None:
     """Add the options that say how a target's bucket is reached."""
     parser.add_argument("--endpoint", metavar="URL", help="URL of the S3 service (default: Amazon)")
     parser.add_argument("--region", metavar="NAME", help="region of the bucket, if the service needs one")
     parser.add_argument("--credentials", metavar="FILE", help="file with the bucket's access key")
 
 
-def service_of(options: Namespace) -> BucketArguments:
+def bucket_arguments_of(options: Namespace) -> BucketArguments:
     names = ("endpoint", "region", "credentials")
     return cast("BucketArguments", {name: value for name in names if (value := getattr(options, name))})
 

@@ -21,7 +21,7 @@ from capsa.api.view.gateway_client import GatewayClient
 from capsa.core.access import DeniedError
 from capsa.core.catalog.histories import RetainedError
 from capsa.errors import CapsaError
-from capsa.frontends.dav.call import Call, Share
+from capsa.frontends.dav.call import Call, ServerState
 from capsa.frontends.dav.locks import Locks
 from capsa.frontends.dav.methods import METHODS
 from capsa.frontends.dav.properties import XML, document
@@ -74,7 +74,7 @@ class DavApp:
 
     def __init__(self, gateway: GatewayClient, hosts: Collection[str] = ()) -> None:
         locks = Locks(loop_time, SystemEntropy())
-        self._share = Share(gateway, hosts, int(gateway.clock.now()), locks, Scratch())
+        self._share = ServerState(gateway, hosts, int(gateway.clock.now()), locks, Scratch())
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request = Request(scope, receive)

@@ -16,7 +16,7 @@ from capsa.api.view.tree import Item
 from capsa.core.files.names import SEPARATOR
 from capsa.frontends.dav.if_header import ConditionList, parse_if
 from capsa.frontends.dav.locks import Lock, Locks
-from capsa.frontends.dav.properties import Facts, etag_of
+from capsa.frontends.dav.properties import ResourceInfo, etag_of
 from capsa.frontends.dav.requests import DavError, path_in, path_of
 from capsa.frontends.dav.scratch import Scratch
 from capsa.frontends.http.conditions import Conditions, Validators
@@ -28,7 +28,7 @@ _HARMLESS_METHODS: Final = ("GET", "HEAD", "PROPFIND", "UNLOCK")
 """The methods that cannot change a file, and so may name the file in any Unicode normalisation form."""
 
 
-class Share(Struct, frozen=True):
+class ServerState(Struct, frozen=True):
     """The state of the WebDAV server that all requests share."""
 
     gateway: GatewayClient
@@ -43,19 +43,19 @@ class Share(Struct, frozen=True):
 class Call:
     """One WebDAV request, with the resource that its path refers to. Call `looked_up` before using it."""
 
-    def __init__(self, request: Request, drive: DriveView, share: Share) -> None:
+    def __init__(self, request: Request, drive: DriveView, share: ServerState) -> None:
         self.request = request
         self.drive = drive
         self.share = share
         self.path = path_of(request.scope["raw_path"])
         self._is_from_apple = bool(_APPLE_AGENT.search(request.headers.get("user-agent", "")))
         self.stored_path = ""
-        self.facts: Facts | None = None
+        self.facts: ResourceInfo | None = None
         headers = joined_headers(request)
         self.conditions = Conditions.parse(headers, reads=request.method in ("GET", "HEAD")).with_quotes()
         self._lists = parse_if(headers.get("if", ""))
         self._tokens = {one.token for each in self._lists for one in each.conditions}
-        self._insisted_on = set[str]()
+        self._conditional_paths = set[str]()
         """The stored paths on which the request has preconditions. They must not change before the write commits."""
 
     async def looked_up(self) -> Call:
@@ -83,18 +83,20 @@ class Call:
         """
         return None if self._is_from_apple else path.rpartition(b"/")[2]
 
-    async def look_up(self, path: bytes) -> tuple[str, Facts | None]:
+    async def look_up(self, path: bytes) -> tuple[str, ResourceInfo | None]:
         """Resolve a URL path to its stored path and the resource's metadata, which is None if nothing exists there."""
         stored_path, opened = await self.drive.stored_path_of(path), self.share.opened
         if (data := self.share.scratch.files.get(stored_path)) is not None and self.drive.guard.key.reaches(
             stored_path
         ):
-            return stored_path, Facts(Item(stored_path), False, opened, len(data), etag=etag_of(blake3(data).digest()))
+            return stored_path, ResourceInfo(
+                Item(stored_path), False, opened, len(data), etag=etag_of(blake3(data).digest())
+            )
         item = await self.drive.find(stored_path)
-        return stored_path, None if item is None else Facts.of(item, opened)
+        return stored_path, None if item is None else ResourceInfo.of(item, opened)
 
     @property
-    def existing(self) -> Facts:
+    def existing(self) -> ResourceInfo:
         """Return the metadata of the requested resource; raise a 404 error if it does not exist."""
         if self.facts is None:
             raise DavError(404, "There is no such file or folder.")
@@ -111,7 +113,9 @@ class Call:
 
     async def check_folder_of(self, stored_path: str) -> None:
         """Raise a 409 error unless the parent folder of a stored path exists."""
-        if (folder := await self.drive.find(_folder_of(stored_path))) is None or not Facts.of(folder, 0).is_folder:
+        if (folder := await self.drive.find(_folder_of(stored_path))) is None or not ResourceInfo.of(
+            folder, 0
+        ).is_folder:
             raise DavError(409, "The parent folder does not exist.")
 
     # --- conditions
@@ -133,7 +137,7 @@ class Call:
         current, reads = await self.validators(), self.request.method in ("GET", "HEAD")
         holds = self.conditions.is_expected(current) if reads else self.conditions.allow_change(current)
         if self.conditions:
-            self._insisted_on.add(self.stored_path)
+            self._conditional_paths.add(self.stored_path)
         if not holds or (self._lists and not await self._any_list_holds()):
             raise DavError(412, "The file or its lock is not as this request expects.")
 
@@ -144,7 +148,7 @@ class Call:
             locks = {lock.token for place in (stored_path, _folder_of(stored_path)) for lock in self.own_locks(place)}
             if only_about in (None, stored_path) and one.holds(locks, None if facts is None else facts.etag):
                 if any(condition.etag for condition in one.conditions):
-                    self._insisted_on.add(stored_path)
+                    self._conditional_paths.add(stored_path)
                 return True
         return False
 
@@ -158,15 +162,15 @@ class Call:
         if any(subject == stored_path for subject, _ in subjects) and not await self._any_list_holds(stored_path):
             raise DavError(412, "The destination or its lock is not as this request expects.")
 
-    async def _subject_of(self, one: ConditionList) -> tuple[str, Facts | None]:
+    async def _subject_of(self, one: ConditionList) -> tuple[str, ResourceInfo | None]:
         return (self.stored_path, self.facts) if one.url is None else await self.look_up(path_in(one.url))
 
-    def expected(self, stored_path: str, facts: Facts | None) -> ExpectedVersion | None:
+    def expected(self, stored_path: str, facts: ResourceInfo | None) -> ExpectedVersion | None:
         """Return a check, to run at commit time, that a file is still the version that passed the preconditions.
 
         Returns None for a folder, or if the request has no precondition on the file.
         """
-        if stored_path not in self._insisted_on or (facts is not None and facts.is_folder):
+        if stored_path not in self._conditional_paths or (facts is not None and facts.is_folder):
             return None
         return as_seen(None if facts is None else facts.item)
 

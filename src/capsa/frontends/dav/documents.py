@@ -8,7 +8,7 @@ from msgspec import Struct, field
 from starlette.requests import Request
 
 from capsa.core.xml_reader import WholeElement, XmlError, XmlLimitError, XmlLimits, parse_whole_xml, write_xml
-from capsa.frontends.dav.properties import DAV, Wanted
+from capsa.frontends.dav.properties import DAV, PropertySelection
 from capsa.frontends.dav.requests import DavError, cut_off, parse_time
 from capsa.frontends.http.routes.files import content_of
 
@@ -45,17 +45,17 @@ async def read_body(request: Request) -> bytes:
     return bytes(data) if data.strip() else b""
 
 
-def parse_wanted(body: bytes) -> Wanted:
+def parse_propfind(body: bytes) -> PropertySelection:
     """Return the properties that a `PROPFIND` asks for; without a body, all."""
     if not body:
-        return Wanted()
+        return PropertySelection()
     root = _parse(body, "propfind")
     modes = [name for name in ("allprop", "propname", "prop") if root.find(DAV + name) is not None]
     if len(modes) != 1:
         raise _malformed("it must have one of allprop, propname and prop")
     if modes == ["prop"]:
-        return Wanted([*dict.fromkeys(one.tag for one in root.iterfind(f"{DAV}prop/*"))])
-    return Wanted(only_names=modes == ["propname"])
+        return PropertySelection([*dict.fromkeys(one.tag for one in root.iterfind(f"{DAV}prop/*"))])
+    return PropertySelection(only_names=modes == ["propname"])
 
 
 def parse_patch(body: bytes) -> Patch:

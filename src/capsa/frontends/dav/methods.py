@@ -15,15 +15,15 @@ from starlette.responses import PlainTextResponse, Response, StreamingResponse
 from capsa.api.view.drive import as_seen, properties_of
 from capsa.core.files.names import is_under
 from capsa.errors import ChangedError, NotFoundError, SurpriseError
-from capsa.frontends.dav.call import Call, Share
-from capsa.frontends.dav.documents import parse_lock, parse_patch, parse_wanted, read_body
+from capsa.frontends.dav.call import Call, ServerState
+from capsa.frontends.dav.documents import parse_lock, parse_patch, parse_propfind, read_body
 from capsa.frontends.dav.locks import Lock
 from capsa.frontends.dav.properties import (
     BEGIN,
     END,
     LOCKS,
     XML,
-    Facts,
+    ResourceInfo,
     describe,
     describe_locks,
     describe_patch,
@@ -32,13 +32,13 @@ from capsa.frontends.dav.properties import (
 )
 from capsa.frontends.dav.requests import (
     DavError,
-    Promise,
+    UploadVerifier,
     choice_of,
     cut_off,
     destination_of,
     href_of,
+    lock_timeout_of,
     mtime_of,
-    seconds_of,
 )
 from capsa.frontends.dav.scratch import FILE_SIZE_MAX, is_scratch
 from capsa.frontends.http.routes.files import LARGE_SIZE, content_headers, content_of, send_content
@@ -63,13 +63,13 @@ async def get(call: Call) -> Response:
 async def find_properties(call: Call) -> Response:
     depth = choice_of(call.request, "depth", "infinity", "0", "1")
     call.check_readable(inside=depth == "1")
-    wanted = parse_wanted(await read_body(call.request))
+    wanted = parse_propfind(await read_body(call.request))
     facts, href, locks = call.existing, href_of(call.path), call.share.locks
     if depth == "infinity" and facts.is_folder:
         raise DavError(403, "A folder is listed one level at a time.", condition="propfind-finite-depth")
     await call.check_conditions()
 
-    def told(one: Facts, at: str) -> str:
+    def told(one: ResourceInfo, at: str) -> str:
         held = locks.covering(one.item.path) if wanted.names is None or LOCKS in wanted.names else ()
         return describe(one, at, wanted, describe_locks(held, locks.now()))
 
@@ -81,7 +81,9 @@ async def find_properties(call: Call) -> Response:
         yield BEGIN + told(facts, href).encode()
         children, opened = first, call.share.opened
         while True:
-            yield "".join([told(Facts.of(one, opened), f"{href}/{quote(one.name)}") for one in children.items]).encode()
+            yield "".join(
+                [told(ResourceInfo.of(one, opened), f"{href}/{quote(one.name)}") for one in children.items]
+            ).encode()
             if children.rest is None:
                 break
             await asyncio.sleep(0)  # the node has other things to do
@@ -104,7 +106,7 @@ async def patch_properties(call: Call) -> Response:
 
 
 async def put(call: Call) -> Response:
-    request, promise, mtime_ns = call.request, Promise(call.request), mtime_of(call.request)
+    request, promise, mtime_ns = call.request, UploadVerifier(call.request), mtime_of(call.request)
     await call.drive.check_write(call.stored_path)
     if "content-range" in request.headers:  # RFC 9110, 14.5: else the part would be taken for the whole
         raise DavError(400, "A file cannot be stored in parts.")
@@ -164,13 +166,13 @@ async def delete(call: Call) -> Response:
     await call.check_conditions()
     call.check_unlocked(call.stored_path, changes_name=True)
     if (stored := await call.drive.find(call.stored_path) if call.is_scratch else facts.item) is not None:
-        async with _unless_gone(call):
+        async with _not_found_if_removed(call):
             await call.drive.delete(stored, None if call.is_scratch else call.expected(call.stored_path, facts))
     _forget(call.share, call.stored_path)
     return Response(status_code=204)
 
 
-async def carry(call: Call) -> Response:
+async def copy_or_move(call: Call) -> Response:
     """Handle a WebDAV `COPY` or `MOVE` request."""
     drive, move = call.drive, call.request.method == "MOVE"
     destination = destination_of(call.request, call.share.hosts)
@@ -203,7 +205,7 @@ async def carry(call: Call) -> Response:
         await drive.copy_empty(facts.item, target, there, exact_name=exact_name)
     else:
         expected = call.expected(target, found) if may_overwrite else as_seen(None)
-        async with _unless_gone(call):
+        async with _not_found_if_removed(call):
             await drive.carry(facts.item, target, there, move=move, expected=expected, exact_name=exact_name)
         call.share.scratch.files.pop(target, None)
     call.share.locks.release_inside(target)
@@ -221,14 +223,14 @@ async def lock(call: Call) -> Response:
     is_deep = choice_of(call.request, "depth", "infinity", "0") == "infinity"
     await (_check_storing(call) if call.facts is None else call.check_conditions())
     new = Lock(call.stored_path, call.drive.guard.key.id, is_exclusive, is_deep, is_folder, owner)
-    locks.acquire(new, seconds_of(call.request))
+    locks.acquire(new, lock_timeout_of(call.request))
     if call.facts is None and is_scratch(call.stored_path):
         call.share.scratch.keep(call.stored_path, b"")
     elif call.facts is None:  # RFC 4918, 7.3: the name is reserved by an empty file
         try:
             with suppress(SurpriseError):
                 await call.drive.write(
-                    call.stored_path, _nothing(), expected=as_seen(None), exact_name=call.exact_name(call.path)
+                    call.stored_path, _empty_body(), expected=as_seen(None), exact_name=call.exact_name(call.path)
                 )
         except BaseException:
             locks.release(new)
@@ -240,7 +242,7 @@ async def _refresh(call: Call) -> Response:
     await call.check_conditions()
     if not (held := call.own_locks(call.stored_path)):
         raise DavError(412, "This request names no lock to refresh.", condition="lock-token-matches-request-uri")
-    call.share.locks.refresh(held[-1], seconds_of(call.request))
+    call.share.locks.refresh(held[-1], lock_timeout_of(call.request))
     return _lock_answer(call, held[-1], 200)
 
 
@@ -269,15 +271,15 @@ METHODS: Final[dict[str, Callable[[Call], Awaitable[Response]]]] = {
     "PUT": put,
     "MKCOL": make_folder,
     "DELETE": delete,
-    "COPY": carry,
-    "MOVE": carry,
+    "COPY": copy_or_move,
+    "MOVE": copy_or_move,
     "LOCK": lock,
     "UNLOCK": unlock,
 }
 
 
 @asynccontextmanager
-async def _unless_gone(call: Call) -> AsyncIterator[None]:
+async def _not_found_if_removed(call: Call) -> AsyncIterator[None]:
     """Turn a failure in the block into 404 if a concurrent request has removed the resource.
 
     Otherwise the error is raised unchanged, since it may mean that a block is lost.
@@ -290,12 +292,12 @@ async def _unless_gone(call: Call) -> AsyncIterator[None]:
         raise
 
 
-def _forget(share: Share, path: str) -> None:
+def _forget(share: ServerState, path: str) -> None:
     """Discard the locks and in-memory files at and below a path that was deleted or moved."""
     share.locks.release_under(path)
     for one in [one for one in share.scratch.files if f"{one}/".startswith(f"{path}/")]:
         del share.scratch.files[one]
 
 
-async def _nothing() -> AsyncIterator[bytes]:
+async def _empty_body() -> AsyncIterator[bytes]:
     yield b""

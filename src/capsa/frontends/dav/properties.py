@@ -33,7 +33,7 @@ _LOCKABLE: Final = "".join(
 )
 
 
-class Facts(Struct, frozen=True, gc=False):
+class ResourceInfo(Struct, frozen=True, gc=False):
     """The metadata that WebDAV reports for a file or a folder."""
 
     item: Item
@@ -56,7 +56,7 @@ class Facts(Struct, frozen=True, gc=False):
         return cls(item, False, version.mtime_ns // 10**9, version.size, version.media_type, etag_of(version.digest))
 
 
-class Wanted(Struct, frozen=True):
+class PropertySelection(Struct, frozen=True):
     """The selection of properties that a `PROPFIND` request asks for."""
 
     names: Sequence[str] | None = None
@@ -75,7 +75,7 @@ def document(name: str, content: str) -> bytes:
     return f'{_DECLARATION}<D:{name} xmlns:D="DAV:">{content}</D:{name}>'.encode()
 
 
-def describe(facts: Facts, href: str, wanted: Wanted, locks: str) -> str:
+def describe(facts: ResourceInfo, href: str, wanted: PropertySelection, locks: str) -> str:
     """Return the XML `response` element with a resource's requested properties. `locks` is its `lockdiscovery` XML."""
     known = _properties(facts, locks)
     names = known if wanted.names is None else wanted.names
@@ -85,7 +85,7 @@ def describe(facts: Facts, href: str, wanted: Wanted, locks: str) -> str:
     return _response(facts, href, "".join(parts))
 
 
-def describe_patch(facts: Facts, href: str, names: Sequence[str], refused: Mapping[str, int]) -> str:
+def describe_patch(facts: ResourceInfo, href: str, names: Sequence[str], refused: Mapping[str, int]) -> str:
     """Return the XML `response` element for a `PROPPATCH`. If any property is refused, all others get status 424."""
     parts = (_part(_empty(name), refused.get(name, 424 if refused else 200)) for name in dict.fromkeys(names))
     return _response(facts, href, "".join(parts) or _part("", 200))
@@ -108,11 +108,11 @@ def _active(lock: Lock, now: float) -> str:
     )
 
 
-def _response(facts: Facts, href: str, parts: str) -> str:
+def _response(facts: ResourceInfo, href: str, parts: str) -> str:
     return f"<D:response><D:href>{href}{'/' if facts.is_folder else ''}</D:href>{parts}</D:response>"
 
 
-def _properties(facts: Facts, locks: str) -> Mapping[str, str]:
+def _properties(facts: ResourceInfo, locks: str) -> Mapping[str, str]:
     live = {
         "resourcetype": "<D:collection/>" if facts.is_folder else "",
         "displayname": escape(_NOT_XML.sub("\ufffd", facts.item.name.decode(errors="replace")), quote=False),

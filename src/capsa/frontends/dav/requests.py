@@ -75,7 +75,7 @@ def path_in(url: str) -> bytes:
     return path_of(_ORIGIN.sub("", url, count=1).encode("latin-1"))
 
 
-def seconds_of(request: Request) -> int:
+def lock_timeout_of(request: Request) -> int:
     """Return the lock duration in seconds that the `Timeout` header requests, or 0 if it gives none."""
     return int(found[1]) if (found := _TIMEOUT.match(request.headers.get("timeout", ""))) else 0
 
@@ -106,7 +106,7 @@ def mtime_of(request: Request) -> int | None:
     return mtime_ns
 
 
-class Promise:
+class UploadVerifier:
     """Verifies an upload's content against the length and the checksums that its headers announce."""
 
     def __init__(self, request: Request) -> None:

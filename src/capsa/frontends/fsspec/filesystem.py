@@ -42,9 +42,9 @@ from capsa.platform.status import read_status
 Info: TypeAlias = dict[str, Any]
 """The dictionary with which fsspec describes a file or folder. It has at least `name`, `size` and `type`."""
 
-_FROM_HERE: Final = re.compile(r"\A(?:\.?/)*(?:\.\Z)?")
+_LEADING_DOTS_AND_SLASHES: Final = re.compile(r"\A(?:\.?/)*(?:\.\Z)?")
 _PUT_OPTIONS: Final = frozenset(PutArguments.__annotations__)
-_HINTS: Final = frozenset(
+_IGNORED_OPTIONS: Final = frozenset(
     {
         "asynchronous",
         "loop",
@@ -104,7 +104,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         """
         super().__init__(**options)
         self.at = at
-        self._options = _without_hints(options)
+        self._options = _without_ignored(options)
         self._client = SharedClient(home, passphrase)
 
     @property
@@ -128,7 +128,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
     @classmethod
     def _strip_protocol(cls, path: Any) -> Any:
         stripped = super()._strip_protocol(path)
-        return stripped if isinstance(stripped, list) else _FROM_HERE.sub("", stripped)
+        return stripped if isinstance(stripped, list) else _LEADING_DOTS_AND_SLASHES.sub("", stripped)
 
     # --- listing
 
@@ -157,7 +157,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
             return _folder(path)
         if (file := self._file(path)) is not None:
             return _info(file)
-        with _errors_of_python():
+        with _as_os_errors():
             first = next(self._home.ls(path + SEPARATOR, at=self.at), None)
         if first is None:
             raise FileNotFoundError(f"Nothing is stored under {path}.")
@@ -211,7 +211,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
     def _file(self, path: str) -> File | None:
         """Look up a stored file in the catalog, or return None. Unlike `Client.info`, this does not ask other nodes."""
         forms = spellings(path)
-        with _errors_of_python():
+        with _as_os_errors():
             first = next(self._home.ls(path, at=self.at), None)  # a key comes before all longer ones that begin with it
         return first if first is not None and first.key in forms else None
 
@@ -271,7 +271,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
             if version is None and self.at is None and (file := self._file(path)) is not None:
                 version = file.version  # so that a pickled file goes on in the same one
             cache = {"cache_type": options.get("cache_type") or "none", "cache_options": cache_options}
-            with _errors_of_python():
+            with _as_os_errors():
                 return StoredFile(self, path, self._client, version, block_size, **cache)
         if mode not in {"wb", "xb", "ab"}:
             raise ValueError(f"Files are opened to read, write, append or create them, not with mode {mode!r}.")
@@ -281,10 +281,10 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
             held, also = earlier and earlier.version, options.get("expected") or (lambda _: True)
             options["expected"] = lambda version: version == held and also(version)
         if earlier is not None:
-            options = self._protected_as(earlier.key, options)
+            options = self._inherit_options(earlier.key, options)
 
         def store(content: BinaryIO) -> None:
-            with _errors_of_python(FileExistsError if mode == "xb" else PermissionError):
+            with _as_os_errors(FileExistsError if mode == "xb" else PermissionError):
                 self._home.write(path, content, **options)
 
         new = NewFile(path, store, autocommit=autocommit)
@@ -302,12 +302,12 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         self._check_change(path, given, *_PUT_OPTIONS, "progress", *others)
         if exclusive and self.exists(path):
             raise FileExistsError(f"{path} is stored already.")
-        options = {"new_version": True, **self._options, **_without_hints(given)}
+        options = {"new_version": True, **self._options, **_without_ignored(given)}
         return {**options, "new_version": False} if exclusive else options
 
-    def _protected_as(self, stored_path: str, options: dict[str, Any]) -> dict[str, Any]:
+    def _inherit_options(self, stored_path: str, options: dict[str, Any]) -> dict[str, Any]:
         """Add an existing file's privacy setting and number of copies to the options for storing its content again."""
-        with _errors_of_python():
+        with _as_os_errors():
             details = self._home.details(stored_path)
         return {"private": details.private, "copies": details.copies, **options}
 
@@ -316,7 +316,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         view.
         """
         check_keywords(self._options, _PUT_OPTIONS)
-        check_keywords(_without_hints(options), known)
+        check_keywords(_without_ignored(options), known)
         if self.at is not None:
             raise PermissionError(f"{path} is a view of the past, and cannot be changed. Leave out 'at'.")
 
@@ -359,7 +359,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
                 shutil.copyfileobj(source, target, self.blocksize)
             return
         options = {"progress": callback.relative_update, **self._put_options(path, options, exclusive=exclusive)}
-        with _errors_of_python(FileExistsError if exclusive else PermissionError):
+        with _as_os_errors(FileExistsError if exclusive else PermissionError):
             stored = self._home.put(lpath, path, **options)
         if exclusive and stored.unchanged:  # another program stored the same bytes meanwhile
             raise FileExistsError(f"{path} is stored already.")
@@ -409,7 +409,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         **options: Any,
     ) -> None:
         """Download one file to a local path atomically. This is faster than reading the file through `open`."""
-        check_keywords(_without_hints(options), {"version"})
+        check_keywords(_without_ignored(options), {"version"})
         version, overwrite = options.get("version"), not _is_exclusive(mode)
         if outfile is not None or isfilelike(lpath):
             out = lpath if outfile is None else outfile
@@ -428,7 +428,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         if version is None:
             callback.set_size(info["size"])
         target.parent.mkdir(parents=True, exist_ok=True)
-        with _errors_of_python(PermissionError if overwrite else FileExistsError):
+        with _as_os_errors(PermissionError if overwrite else FileExistsError):
             progress = callback.relative_update
             self._home.get(info["name"], target, version=version, at=self.at, overwrite=overwrite, progress=progress)
 
@@ -440,7 +440,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         folder = target.parent.resolve()
         inside = top is not None and folder.is_relative_to(Path(top).resolve())
         folders = folder.relative_to(Path(top or "").resolve()).parts if inside else ()
-        with _errors_of_python():
+        with _as_os_errors():
             leads_to = self._home.details(stored_path, at=self.at).link_target
             check_link(RestorePath(folders, last_part(stored_path), 0), leads_to, has_drives=HAS_WINDOWS_NAMES)
         target.parent.mkdir(parents=True, exist_ok=True)
@@ -473,14 +473,14 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         self._check_change(path2, options, *_PUT_OPTIONS)
         if on_error not in {None, "raise", "ignore"}:
             raise ValueError(f"on_error is 'raise' or 'ignore', not {on_error!r}.")
-        exclusive, options = _is_exclusive(mode), _without_hints(options)
+        exclusive, options = _is_exclusive(mode), _without_ignored(options)
         pairs = paths.pair_up(self, path1, self, path2, recursive=recursive, maxdepth=maxdepth)
         for one in self._steps(pairs, whole=recursive and maxdepth is None and not options, exclusive=exclusive):
             try:
                 if options:
-                    self._store_anew(one, self._protected_as(one.source, options), exclusive=exclusive)
+                    self._copy_content(one, self._inherit_options(one.source, options), exclusive=exclusive)
                 else:
-                    self._change(partial(self._carry, Client.copy, one, exclusive=exclusive))
+                    self._change(partial(self._copy_or_move, Client.copy, one, exclusive=exclusive))
             except FileNotFoundError:
                 if on_error != "ignore":
                     raise
@@ -509,7 +509,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
             if one.is_folder and paths.normal(one.target).startswith(paths.normal(one.source) + SEPARATOR):
                 raise OSError(errno.EINVAL, f"{one.source} cannot be moved into itself.")
         for one in self._steps(pairs, whole=recursive and maxdepth is None, exclusive=exclusive):
-            self._change(partial(self._carry, Client.move, one, exclusive=exclusive))
+            self._change(partial(self._copy_or_move, Client.move, one, exclusive=exclusive))
 
     def _steps(self, pairs: Sequence[Pair], *, whole: bool, exclusive: bool) -> list[Pair]:
         """Validate the source and destination pairs of a copy or move, and reduce them to the operations to run.
@@ -542,12 +542,12 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
             return False
         return bool(self.info(one)["name"] == self.info(other)["name"])
 
-    def _carry(self, method: Callable[..., object], pair: Pair, *, exclusive: bool) -> None:
+    def _copy_or_move(self, method: Callable[..., object], pair: Pair, *, exclusive: bool) -> None:
         expected = (lambda version: version is None) if exclusive and not pair.is_folder else None
-        with _errors_of_python(FileExistsError if exclusive else PermissionError):
+        with _as_os_errors(FileExistsError if exclusive else PermissionError):
             method(self._home, pair.source, pair.target, new_version=not exclusive, merge=True, expected=expected)
 
-    def _store_anew(self, pair: Pair, options: dict[str, Any], *, exclusive: bool) -> None:
+    def _copy_content(self, pair: Pair, options: dict[str, Any], *, exclusive: bool) -> None:
         # The content goes through a temporary file. If it were streamed, the client's workers would deadlock by reading
         # from the same client.
         with self.open(pair.source) as source, self.open(pair.target, "xb" if exclusive else "wb", **options) as target:
@@ -574,7 +574,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         self._change(partial(self._remove, self._strip_protocol(path), recursive=False))
 
     def _remove(self, stored_path: str, *, recursive: bool) -> None:
-        with _errors_of_python():
+        with _as_os_errors():
             self._home.remove(stored_path, recursive=recursive)
 
     def _check_removal(self, given: Any, *, recursive: bool) -> list[str]:
@@ -627,8 +627,8 @@ def _check_on_windows(one: Pair, top: Path) -> None:
         warnings.warn(f"Windows does not allow the name of {one.source!r}. It becomes {one.target!r}.", stacklevel=3)
 
 
-def _without_hints(options: dict[str, Any]) -> dict[str, Any]:
-    return {name: value for name, value in options.items() if name not in _HINTS}
+def _without_ignored(options: dict[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in options.items() if name not in _IGNORED_OPTIONS}
 
 
 def _info(file: File) -> Info:
@@ -641,7 +641,7 @@ def _folder(path: str) -> Info:
 
 
 @contextmanager
-def _errors_of_python(refused: type[OSError] = PermissionError) -> Iterator[None]:
+def _as_os_errors(refused: type[OSError] = PermissionError) -> Iterator[None]:
     """Translate capsa's errors in the block into Python's file errors, such as `FileNotFoundError`.
 
     `refused` is the class for a `RefusedError`. The original error, with its hint, becomes the cause.

@@ -28,7 +28,7 @@ from capsa.runtime import Clock
 
 _PROTECTED: Final = ("/api/", "/metrics")
 _OPEN: Final = ("/api/v1/openapi.json",)
-_OF_PROXIES: Final = ("forwarded", "via", "x-forwarded-for", "x-forwarded-host", "x-real-ip")
+_PROXY_HEADERS: Final = ("forwarded", "via", "x-forwarded-for", "x-forwarded-host", "x-real-ip")
 _HEADERS: Final = {
     "x-content-type-options": "nosniff",
     "referrer-policy": "no-referrer",
@@ -76,15 +76,19 @@ class Access:
         if not _is_own_name(headers.get("host", ""), self._hosts):
             hint = "Use its IP address, or localhost; http_hosts in capsa.toml allows other names."
             return problem(421, "This node is not known by that name.", hint)
-        if scope["method"] not in SAFE_METHODS and not _is_own_page(headers):
+        if scope["method"] not in SAFE_METHODS and not _is_same_origin(headers):
             return problem(403, "Another web site sent this request.", "Use the node's own web UI.")
-        if scope["path"].startswith(_PROTECTED) and scope["path"] not in _OPEN and not self._knows(scope, headers):
+        if (
+            scope["path"].startswith(_PROTECTED)
+            and scope["path"] not in _OPEN
+            and not self._authenticate(scope, headers)
+        ):
             refusal = problem(401, "Only the owner may do this.", "Run 'capsa web', or send the token.", "locked")
             refusal.headers["www-authenticate"] = "Bearer"
             return refusal
         return None
 
-    def _knows(self, scope: Scope, headers: Headers) -> bool:
+    def _authenticate(self, scope: Scope, headers: Headers) -> bool:
         scheme, _, token = headers.get("authorization", "").partition(" ")
         if scheme.lower() == "bearer" and self._logins.is_token(token.strip()):
             return True
@@ -131,13 +135,13 @@ def _is_own_name(host: str, others: Collection[str]) -> bool:
 
 def _is_direct(scope: Scope, headers: Headers, hosts: Collection[str]) -> bool:
     """Whether a request comes directly from this computer, and not through a reverse proxy."""
-    if urlsplit(f"//{headers['host']}").hostname in hosts or any(name in headers for name in _OF_PROXIES):
+    if urlsplit(f"//{headers['host']}").hostname in hosts or any(name in headers for name in _PROXY_HEADERS):
         return False
     client, server = scope.get("client"), scope.get("server")
     return bool(client and server and (client[0] == server[0] or ipaddress.ip_address(client[0]).is_loopback))
 
 
-def _is_own_page(headers: Headers) -> bool:
+def _is_same_origin(headers: Headers) -> bool:
     """Whether a request is not cross-site: it comes from this node's web UI, or from no web page at all."""
     origin = headers.get("origin")
     if origin is not None and origin.partition("://")[2] != headers.get("host"):

@@ -28,7 +28,7 @@ from capsa.frontends.http.assets import send_asset, send_file
 from capsa.frontends.http.logins import Logins
 from capsa.frontends.http.openapi import describe_api
 from capsa.frontends.http.operations import Call, Operation, as_json, make_routes
-from capsa.frontends.http.problems import of_capsa, of_defect, of_route
+from capsa.frontends.http.problems import handle_capsa_error, handle_routing_error, handle_unexpected_error
 from capsa.frontends.http.routes import (
     albums,
     backups,
@@ -126,7 +126,11 @@ def make_site(
 
     app = Starlette(
         routes=[*make_routes(operations, client), Route("/", send_first), Route("/{name}", send_asset)],
-        exception_handlers={CapsaError: of_capsa, HTTPException: of_route, Exception: of_defect},
+        exception_handlers={
+            CapsaError: handle_capsa_error,
+            HTTPException: handle_routing_error,
+            Exception: handle_unexpected_error,
+        },
     )
     app.router.redirect_slashes = False
     app.state.logins, app.state.cookie, app.state.hosts = logins, cookie, hosts

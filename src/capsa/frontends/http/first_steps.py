@@ -34,8 +34,8 @@ from capsa.frontends.http.logins import Logins
 from capsa.frontends.http.operations import Call, Confidential, Routes, as_json
 from capsa.frontends.http.restorations import web_notes
 from capsa.frontends.http.routes.backups import get_local_folder
-from capsa.frontends.http.routes.login_links import keep_logged_in
 from capsa.frontends.http.routes.login_links import routes as login_routes
+from capsa.frontends.http.routes.login_links import set_session_cookie
 from capsa.frontends.http.routes.targets import TargetPlace, get_disks
 from capsa.frontends.http.serving import answer
 from capsa.platform.desktop import first_name
@@ -45,7 +45,7 @@ HOMES_MAX: Final = 100
 _COPIES_USUAL: Final = 3
 
 
-class Beginning(Struct, frozen=True):
+class SetupDefaults(Struct, frozen=True):
     """The initial state and default values of the web UI's setup form."""
 
     folder: str
@@ -62,26 +62,26 @@ class Beginning(Struct, frozen=True):
     """The suggested disk space to offer to other members, in bytes."""
 
 
-class Invited(Confidential, frozen=True):
+class InviteCheck(Confidential, frozen=True):
     """A request to check a pasted invite, which may be surrounded by other text."""
 
     invite: str
 
 
-class Joining(Confidential, frozen=True):
+class NameCheck(Confidential, frozen=True):
     """A request to check whether a member's name is still free in the network of an invite."""
 
     invite: str
     name: str
 
 
-class Namesake(Struct, frozen=True):
+class NameCheckResult(Struct, frozen=True):
     """The response that says whether an existing member already has the requested name."""
 
     taken: bool
 
 
-class Typed(Confidential, frozen=True):
+class EnteredText(Confidential, frozen=True):
     """A request with text that the user has typed, pasted or scanned, such as recovery words or a contact card."""
 
     text: str
@@ -98,7 +98,7 @@ class ReadWords(Confidential, frozen=True):
     hint: str = ""
 
 
-class Answers(Confidential, frozen=True, kw_only=True):
+class SetupOptions(Confidential, frozen=True, kw_only=True):
     """The settings that the setup form asks for, both for a new owner and for a recovery."""
 
     passphrase: str = ""
@@ -109,7 +109,7 @@ class Answers(Confidential, frozen=True, kw_only=True):
     """Whether to ask the router to forward the node's port."""
 
 
-class OldOwner(Answers, frozen=True):
+class RecoveryRequest(SetupOptions, frozen=True):
     """A request to set up this computer for an existing owner, from the recovery words."""
 
     words: str
@@ -121,7 +121,7 @@ class OldOwner(Answers, frozen=True):
     """The name for this computer."""
 
 
-class NewHome(Answers, frozen=True):
+class NewHome(SetupOptions, frozen=True):
     """A request to create a data directory for a new owner, in a new or an existing network."""
 
     name: str
@@ -131,7 +131,7 @@ class NewHome(Answers, frozen=True):
     """The invite to an existing network; empty to found a new network."""
 
 
-class Made(Struct, frozen=True, omit_defaults=True):
+class SetupResult(Struct, frozen=True, omit_defaults=True):
     """The response after the setup has created a data directory."""
 
     admitted: bool
@@ -156,22 +156,22 @@ class FirstSteps:
         """Return the setup form's default values. If a data directory is being created, wait for that first."""
         async with self._making:
             computer, free = socket.gethostname().partition(".")[0], free_space(self._root)
-            known = Beginning(str(self._root), first_name(), computer, free=free, capacity=suggest_capacity(free))
+            known = SetupDefaults(str(self._root), first_name(), computer, free=free, capacity=suggest_capacity(free))
         return self._logged_in(call, as_json(replace(known, made=True))) if self.made.is_set() else as_json(known)
 
-    async def look(self, call: Call, body: Invited) -> InviteFacts:
+    async def look(self, call: Call, body: InviteCheck) -> InviteFacts:
         """Check an invite, and try to reach its network's members. Nothing is stored."""
         return await try_invite(body.invite)
 
-    async def look_for_name(self, call: Call, body: Joining) -> Namesake:
+    async def look_for_name(self, call: Call, body: NameCheck) -> NameCheckResult:
         """Ask the network whether a member already has the chosen name. This does not use up the invite."""
-        return Namesake(await is_name_taken(read_invite(body.invite), check_name(body.name.strip())))
+        return NameCheckResult(await is_name_taken(read_invite(body.invite), check_name(body.name.strip())))
 
-    async def look_at_card(self, call: Call, body: Typed) -> InviteFacts:
+    async def look_at_card(self, call: Call, body: EnteredText) -> InviteFacts:
         """Check a contact card or an invite for a recovery, and try to reach its network's members."""
         return await try_card(body.text)
 
-    async def read_words(self, call: Call, body: Typed) -> ReadWords:
+    async def read_words(self, call: Call, body: EnteredText) -> ReadWords:
         """Find the recovery words in a text, and check them."""
         words = await asyncio.to_thread(find_phrase, body.text)
         try:
@@ -185,34 +185,34 @@ class FirstSteps:
         if not 1 <= body.homes <= HOMES_MAX:
             raise UsageError(f"A network cannot begin with {body.homes} households.", f"Give 1 to {HOMES_MAX}.")
 
-        def make() -> Made:
+        def make() -> SetupResult:
             name, passphrase = body.name.strip(), body.passphrase or None
             if body.invite:
                 check_is_free(self._root)
                 joining = join_network(self._root, read_invite(body.invite), name=name, passphrase=passphrase)
-                return Made(run_in_thread(joining).admitted)
+                return SetupResult(run_in_thread(joining).admitted)
             copies = min(body.homes - 1, _COPIES_USUAL)
-            return Made(found_network(self._root, name=name, passphrase=passphrase, copies=copies).admitted)
+            return SetupResult(found_network(self._root, name=name, passphrase=passphrase, copies=copies).admitted)
 
         return await self._make(call, make, body)
 
-    async def recover(self, call: Call, body: OldOwner) -> Response:
+    async def recover(self, call: Call, body: RecoveryRequest) -> Response:
         """Create a data directory for an existing owner, from the recovery words."""
         if body.source and not call.is_local:
             raise DeniedError("A target can be read only at the computer itself.", "Open capsa there.")
         source, service = body.source.read() if body.source else (None, None)
 
-        def make() -> Made:
+        def make() -> SetupResult:
             name, passphrase = body.name.strip(), body.passphrase or None
             found = recover(
                 body.words, body.card, self._root, name=name, passphrase=passphrase, source=source, service=service
             )
             note_tried(self._root, SystemClock())
-            return Made(admitted=True, notes=web_notes(found.advice) if source else ())
+            return SetupResult(admitted=True, notes=web_notes(found.advice) if source else ())
 
         return await self._make(call, make, body)
 
-    async def _make(self, call: Call, make: Callable[[], Made], answers: Answers) -> Response:
+    async def _make(self, call: Call, make: Callable[[], SetupResult], answers: SetupOptions) -> Response:
         """Create the data directory atomically, apply the form's settings, and sign the browser in to the new node."""
         async with self._making:
             if self.made.is_set():
@@ -228,11 +228,11 @@ class FirstSteps:
 
     def _logged_in(self, call: Call, response: Response) -> Response:
         """Add the new node's session cookie to a response, since that node serves the browser's next request."""
-        keep_logged_in(call, response, cookie_of(self._root), logins_of(self._root).make_cookie(local=True))
+        set_session_cookie(call, response, cookie_of(self._root), logins_of(self._root).make_cookie(local=True))
         return response
 
 
-async def take_first_steps(root: Path, listener: socket.socket, code: str, end_seconds: int) -> str:
+async def serve_setup(root: Path, listener: socket.socket, code: str, end_seconds: int) -> str:
     """Serve the first-time setup until it has created a data directory, and return the chosen passphrase.
 
     `code` is the one-time sign-in code for the browser. The socket keeps listening afterwards.

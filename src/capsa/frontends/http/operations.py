@@ -150,7 +150,7 @@ class Routes(list[Operation]):
         return register
 
 
-def is_from_page(request: Request) -> bool:
+def is_from_web_ui(request: Request) -> bool:
     """Whether a request comes from the web UI, where hints about commands and their options would not help."""
     return LOCAL in request.scope
 
@@ -170,7 +170,9 @@ def _route(path: str, operations: tuple[Operation, ...], client: AsyncClient) ->
     async def answer(request: Request) -> Response:
         if request.method == "OPTIONS":
             return Response(status_code=204, headers={"allow": ", ".join(sorted(route.methods or ()))})
-        return await _answer(by_method[request.method], client, Request(request.scope, _whole(request)))
+        return await _answer(
+            by_method[request.method], client, Request(request.scope, _length_checked_receive(request))
+        )
 
     route = Route(path, answer, methods=methods)
     route.path_regex = re.compile(route.path_regex.pattern, re.DOTALL)  # else a key with a line break is no path
@@ -188,15 +190,15 @@ async def _answer(operation: Operation, client: AsyncClient, request: Request) -
     changes = request.method not in SAFE_METHODS
     if changes:
         check_head(request, operation.query, operation.headers)
-    given = {"query": _understood(lambda: msgspec.convert(_query_of(request), operation.query, strict=False))}
+    given = {"query": _decode_or_refuse(lambda: msgspec.convert(_query_of(request), operation.query, strict=False))}
     if changes and not operation.sends_file:
         data = await _read(request)
-        given["body"] = _understood(lambda: decode_strictly(data or b"{}", operation.takes))
+        given["body"] = _decode_or_refuse(lambda: decode_strictly(data or b"{}", operation.takes))
     arguments = {name: value for name, value in given.items() if not isinstance(value, Nothing)}
     mark, reads = client.gaps.mark, client.gaps.reads
     result = await operation.handler(call, **arguments)
     if request.method == "HEAD" and isinstance(result, StreamingResponse):
-        result.body_iterator = _nothing()  # the connection takes no other request until the stream has ended
+        result.body_iterator = _empty_body()  # the connection takes no other request until the stream has ended
     response = result if isinstance(result, Response) else as_json(result, operation.status)
     if gaps := client.gaps.since(mark):
         response.headers["capsa-incomplete"] = ", ".join(format_id(gap.device) for gap in gaps)
@@ -205,11 +207,11 @@ async def _answer(operation: Operation, client: AsyncClient, request: Request) -
     return response
 
 
-async def _nothing() -> AsyncIterator[bytes]:
+async def _empty_body() -> AsyncIterator[bytes]:
     yield b""
 
 
-def _whole(request: Request) -> Receive:
+def _length_checked_receive(request: Request) -> Receive:
     """Wrap ASGI's `receive`, so that a body whose length differs from `Content-Length` looks like a disconnect."""
     announced = request.headers.get("content-length")
     arrived = 0
@@ -261,7 +263,7 @@ async def _read(request: Request) -> bytes:
     return bytes(data)
 
 
-def _understood(decode: Callable[[], Any]) -> Any:
+def _decode_or_refuse(decode: Callable[[], Any]) -> Any:
     try:
         return decode()
     except ValueError as error:

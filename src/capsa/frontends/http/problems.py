@@ -13,14 +13,14 @@ from capsa import errors
 from capsa.core.access import DeniedError
 from capsa.errors import CapsaError
 from capsa.frontends.http.buttons import Button, buttons_of
-from capsa.frontends.http.operations import TooLongError, as_json, is_from_page
-from capsa.frontends.http.strictness import PackedError
+from capsa.frontends.http.operations import TooLongError, as_json, is_from_web_ui
+from capsa.frontends.http.strictness import UnsupportedEncodingError
 
 _log = logging.getLogger(__name__)
 
 _STATUSES: Final[tuple[tuple[type[CapsaError], int], ...]] = (
     (TooLongError, 413),
-    (PackedError, 415),
+    (UnsupportedEncodingError, 415),
     (errors.UsageError, 400),
     (errors.NotFoundError, 404),
     (errors.SurpriseError, 412),
@@ -60,10 +60,10 @@ def problem(status: int, title: str, hint: str = "", kind: str = "failed") -> Re
     return as_json(Problem(title, status, hint, kind), status, "application/problem+json")
 
 
-async def of_capsa(request: Request, error: Exception) -> Response:
+async def handle_capsa_error(request: Request, error: Exception) -> Response:
     """Convert a `CapsaError` to an error response. For the web UI, the hint names no command-line options."""
     assert isinstance(error, CapsaError)
-    return refuse(error, plain=is_from_page(request))
+    return refuse(error, plain=is_from_web_ui(request))
 
 
 def refuse(error: CapsaError, *, plain: bool = False) -> Response:
@@ -86,7 +86,7 @@ def problem_of(error: CapsaError, *, plain: bool = False) -> Problem:
     return Problem(error.message, status, error.advice.web, error.kind, error.retryable, buttons=buttons)
 
 
-async def of_route(request: Request, error: Exception) -> Response:
+async def handle_routing_error(request: Request, error: Exception) -> Response:
     """Return the error response for an unknown path or an unsupported method."""
     status = int(getattr(error, "status_code", 404))
     allowed = getattr(error, "headers", None) or {}
@@ -95,7 +95,7 @@ async def of_route(request: Request, error: Exception) -> Response:
     return response
 
 
-async def of_defect(request: Request, error: Exception) -> Response:
+async def handle_unexpected_error(request: Request, error: Exception) -> Response:
     """Log an unexpected exception, and return a 500 response that reveals no details."""
     # The response had already begun, so only the closed connection tells the client about the error.
     if isinstance(error.__cause__, CapsaError):

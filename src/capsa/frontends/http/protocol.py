@@ -38,7 +38,7 @@ class BoundedProtocol(HttpToolsProtocol):
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
         self._connections_max, self.limit_concurrency = self.limit_concurrency, None  # uvicorn says it in plain text
-        self._late: asyncio.TimerHandle | None = None
+        self._header_timeout: asyncio.TimerHandle | None = None
         self._in_head = False
         self._head_size = 0
 
@@ -54,11 +54,11 @@ class BoundedProtocol(HttpToolsProtocol):
         if self._connections_max and len(self.connections) > self._connections_max:  # the node needs descriptors, too
             self._refuse(503, "Too many connections are open.", "Try again in a moment.")
         else:
-            self._expect_head()
+            self._start_header_timeout()
 
     def connection_lost(self, exc: Exception | None) -> None:
         """Cancel the header timeout of the closed connection."""
-        self._expect_nothing()
+        self._cancel_header_timeout()
         super().connection_lost(exc)
 
     def data_received(self, data: bytes) -> None:
@@ -72,7 +72,7 @@ class BoundedProtocol(HttpToolsProtocol):
         if self.transport.is_closing():
             return
         if self._is_idle():
-            self._expect_head()
+            self._start_header_timeout()
         if self._in_head:
             self._head_size = self._head_size + len(data) if was_in_head else 0
             if self._head_size > HEAD_MAX:
@@ -89,7 +89,7 @@ class BoundedProtocol(HttpToolsProtocol):
             raise httptools.HttpParserError
         if not self.parser.should_upgrade():
             self._in_head = False
-            self._expect_nothing()
+            self._cancel_header_timeout()
             super().on_headers_complete()
 
     def on_message_complete(self) -> None:
@@ -119,14 +119,16 @@ class BoundedProtocol(HttpToolsProtocol):
         cycle: RequestResponseCycle | None = self.cycle  # None until there is a request
         return cycle is None or cycle.response_complete
 
-    def _expect_head(self) -> None:
-        if self._late is None:
-            self._late = self.loop.call_later(HEAD_SECONDS, self._refuse, 408, "This request did not come in time.")
+    def _start_header_timeout(self) -> None:
+        if self._header_timeout is None:
+            self._header_timeout = self.loop.call_later(
+                HEAD_SECONDS, self._refuse, 408, "This request did not come in time."
+            )
 
-    def _expect_nothing(self) -> None:
-        if self._late is not None:
-            self._late.cancel()
-            self._late = None
+    def _cancel_header_timeout(self) -> None:
+        if self._header_timeout is not None:
+            self._header_timeout.cancel()
+            self._header_timeout = None
 
     def _refuse(self, status: int, title: str, hint: str = "") -> None:
         """Send an error response and close the connection.

@@ -82,7 +82,7 @@ class Restorations:
         has_failed = path in self.jobs and self.jobs[path].state == "failed"
         if backup.restored and not (device or has_failed or path in self.places):
             return self._add(path, lambda on_wait: self._take_over(backup))
-        return self._add(path, partial(self._bring_back, path, device, wait))
+        return self._add(path, partial(self._restore_backup, path, device, wait))
 
     def restore(self, path: str, at: str | None, into: Path | None, *, wait: bool = False) -> RestoreJob:
         """Queue the restore of a file or folder into a local folder, or to its original location if `into` is None.
@@ -144,7 +144,7 @@ class Restorations:
         resumed = await self._client.resume_backup(backup.key)
         self._note(backup.key, state="done", notes=web_notes(resumed.advice))
 
-    async def _bring_back(self, path: str, device: str, wait: bool, on_wait: OnWait) -> None:
+    async def _restore_backup(self, path: str, device: str, wait: bool, on_wait: OnWait) -> None:
         place = self.places.get(path)
         restored = await self._client.restore_backup(
             path, place, device=device, progress=lambda now: self._note(path, progress=now), wait=wait, on_wait=on_wait

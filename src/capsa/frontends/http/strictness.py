@@ -29,7 +29,7 @@ _TAG: Final = re.compile(r'\*|"[^"]*"')
 _describe: Final[Callable[[Any], inspect.Type]] = cache(inspect.type_info)
 
 
-class PackedError(UsageError):
+class UnsupportedEncodingError(UsageError):
     """A request's body has an unsupported content or transfer encoding, such as gzip."""
 
 
@@ -45,7 +45,9 @@ def check_head(request: Request, query: type[Struct], headers: Collection[str]) 
     for name, plain in (("Content-Encoding", "identity"), ("Transfer-Encoding", "chunked")):
         codings = {coding.strip() for coding in ",".join(request.headers.getlist(name)).lower().split(",")}
         if codings - {plain, ""}:
-            raise PackedError(f"The node does not decode this {name}.", "Send the data unencoded, without that header.")
+            raise UnsupportedEncodingError(
+                f"The node does not decode this {name}.", "Send the data unencoded, without that header."
+            )
 
 
 def joined_headers(request: Request) -> dict[str, str]:

@@ -30,7 +30,7 @@ Expected: TypeAlias = Callable[[str | None], bool]
 _log = logging.getLogger(__name__)
 
 
-class Wanted(Struct, frozen=True):
+class UploadSpec(Struct, frozen=True):
     """The description of a file to upload: its stored path, size, modification time and preconditions."""
 
     path: str
@@ -52,7 +52,7 @@ class OffsetError(ChangedError):
 class Upload:
     """One resumable upload, whose content arrives in one or more requests."""
 
-    def __init__(self, identifier: str, wanted: Wanted, options: PutArguments, expected: Expected | None) -> None:
+    def __init__(self, identifier: str, wanted: UploadSpec, options: PutArguments, expected: Expected | None) -> None:
         self.id = identifier
         self.wanted = wanted
         self.options = options
@@ -184,22 +184,22 @@ class Uploads(TaskOwner):
         """Yield the uploads that have not ended."""
         return (one for one in self._uploads.values() if one.outcome is None)
 
-    def begin(self, wanted: Wanted, options: PutArguments, expected: Expected | None = None) -> Upload:
+    def begin(self, wanted: UploadSpec, options: PutArguments, expected: Expected | None = None) -> Upload:
         """Return the unfinished upload of the same file, or create a new upload.
 
         A file is recognised only if it has a modification time. Otherwise each upload is new, but can continue an
         earlier upload through `take_over`. If there are too many uploads, the longest idle is dropped; `BusyError` is
         raised if none is idle.
         """
-        if wanted.modified is not None and (same := self._alike(wanted, options)):
+        if wanted.modified is not None and (same := self._matching(wanted, options)):
             return same[0]
         if len(list(self)) >= UPLOADS_MAX:
-            self._make_way(unfinished=True)
+            self._evict_idle(unfinished=True)
         if len(self._uploads) >= UPLOADS_MAX + OUTCOMES_MAX:
-            self._make_way(unfinished=False)
+            self._evict_idle(unfinished=False)
         upload = Upload(self._entropy.take(16).hex(), wanted, options, expected)
         self._uploads[upload.id] = upload
-        self._let_wait(upload)
+        self._start_expiry(upload)
         return upload
 
     def offer(self, upload: Upload) -> int:
@@ -208,7 +208,7 @@ class Uploads(TaskOwner):
         The earlier upload may be of a different file. A client that cannot prove otherwise is rejected once, and its
         own upload is then the latest.
         """
-        earlier = [one for one in self._alike(upload.wanted, upload.options) if one.was_sent_to]
+        earlier = [one for one in self._matching(upload.wanted, upload.options) if one.was_sent_to]
         return earlier[-1].offset if earlier and not earlier[-1].requests else upload.offset
 
     def take_over(self, upload: Upload, offset: int, sha256: str) -> Upload:
@@ -219,21 +219,21 @@ class Uploads(TaskOwner):
         """
         if upload.offset or upload.requests or upload.outcome is not None or not offset:
             return upload
-        for earlier in self._alike(upload.wanted, upload.options):
+        for earlier in self._matching(upload.wanted, upload.options):
             if not earlier.requests and earlier.begins_with(offset, sha256):
                 self.forget(upload.id)
-                self._stop_waiting(earlier)
+                self._cancel_expiry(earlier)
                 del self._uploads[earlier.id]
                 earlier.id = upload.id
                 self._uploads[earlier.id] = earlier
-                self._let_wait(earlier)
+                self._start_expiry(earlier)
                 return earlier
         return upload
 
-    def _alike(self, wanted: Wanted, options: PutArguments) -> list[Upload]:
+    def _matching(self, wanted: UploadSpec, options: PutArguments) -> list[Upload]:
         return [one for one in self if (one.wanted, one.options) == (wanted, options)]
 
-    def _make_way(self, *, unfinished: bool) -> None:
+    def _evict_idle(self, *, unfinished: bool) -> None:
         for identifier in self._expiries:
             if (self._uploads[identifier].outcome is None) is unfinished:
                 self.forget(identifier)
@@ -249,7 +249,7 @@ class Uploads(TaskOwner):
 
     def forget(self, identifier: str) -> None:
         """Remove an upload from the registry. An incomplete upload is aborted, and nothing of it is stored."""
-        self._stop_waiting(upload := self.find(identifier))
+        self._cancel_expiry(upload := self.find(identifier))
         del self._uploads[identifier]
         upload.end(ChangedError("The upload was cancelled, and nothing was stored.", "Begin it again."))
 
@@ -264,7 +264,7 @@ class Uploads(TaskOwner):
         upload.was_sent_to = True
         if upload.wanted.size:  # an empty file is stored at once: only when no bytes came for it
             upload.begin(tasks, self._client)
-        self._stop_waiting(upload)
+        self._cancel_expiry(upload)
         upload.requests += 1
         try:
             if upload.outcome is None:
@@ -274,13 +274,13 @@ class Uploads(TaskOwner):
                 await upload.wait()
         finally:
             upload.requests -= 1
-            self._let_wait(upload)
+            self._start_expiry(upload)
 
-    def _stop_waiting(self, upload: Upload) -> None:
+    def _cancel_expiry(self, upload: Upload) -> None:
         if (expiry := self._expiries.pop(upload.id, None)) is not None:
             expiry.cancel()
 
-    def _let_wait(self, upload: Upload) -> None:
+    def _start_expiry(self, upload: Upload) -> None:
         """Start the timer that expires an idle upload unless another request arrives."""
         if upload.id in self._uploads and not upload.requests:
             loop = asyncio.get_running_loop()

@@ -123,26 +123,26 @@ class Operations:
         }
 
     def readlink(self, path: str) -> str:
-        return _there(self._ask(path, self._volume.read_link(path)))
+        return _require(self._run_on_loop(path, self._volume.read_link(path)))
 
     def listxattr(self, path: str) -> list[str]:
         return [name.decode(errors="surrogateescape") for name in self._extended(path)]
 
     def getxattr(self, path: str, name: str, position: int = 0) -> bytes:
-        return _there(self._extended(path).get(name.encode(errors="surrogateescape")), _NO_ATTRIBUTE)[position:]
+        return _require(self._extended(path).get(name.encode(errors="surrogateescape")), _NO_ATTRIBUTE)[position:]
 
     def _extended(self, path: str) -> dict[bytes, bytes]:
-        return self._ask(path, self._volume.extended(path)) if self._status(path).access.is_extended else {}
+        return self._run_on_loop(path, self._volume.extended(path)) if self._status(path).access.is_extended else {}
 
     def _status(self, path: str) -> Stat:
         if (opened := self._versions.opened(path)) is not None:  # fstat(2) asks by the path, too
             return opened[1]
-        return self._volume.known(path) or _there(self._ask(path, self._volume.stat(path)))
+        return self._volume.known(path) or _require(self._run_on_loop(path, self._volume.stat(path)))
 
     # --- folders
 
     def opendir(self, path: str) -> int:
-        _check_room(self._folders)
+        _check_handle_limit(self._folders)
         self._folders[number := next(self._numbers)] = _Folder()
         return number
 
@@ -150,11 +150,11 @@ class Operations:
         folder = self._folders[handle]
         if not offset or offset < folder.first:
             above = path.rpartition("/")[0] or "/"
-            listing = self._volume.listed(path) or _there(self._ask(path, self._volume.listing(path)))
+            listing = self._volume.listed(path) or _require(self._run_on_loop(path, self._volume.listing(path)))
             entries = [(".", self._status(path)), ("..", self._status(above)), *listing.entries]
             folder = self._folders[handle] = _Folder(0, entries, listing.rest)
         while offset >= (end := folder.first + len(folder.entries)) and folder.rest is not None:
-            listing = _there(self._ask(path, self._volume.listing(path, folder.rest)))
+            listing = _require(self._run_on_loop(path, self._volume.listing(path, folder.rest)))
             folder = self._folders[handle] = _Folder(end, listing.entries, listing.rest)
         is_whole = not offset and folder.rest is None  # without offsets, libfuse keeps it, and asks no more
         for place in range(offset - folder.first, len(folder.entries)):
@@ -171,18 +171,18 @@ class Operations:
     # --- files
 
     def open(self, path: str, handle: Any) -> None:
-        found = self._versions.opened(path) or _there(self._ask(path, self._volume.open(path)))
-        _check_room(self._files)
+        found = self._versions.opened(path) or _require(self._run_on_loop(path, self._volume.open(path)))
+        _check_handle_limit(self._files)
         # After ESTALE, the kernel asks for the status again, and then opens it.
         self._files[number := next(self._numbers)] = _File(
-            path, _there(self._versions.hold(path, *found), errno.ESTALE)
+            path, _require(self._versions.hold(path, *found), errno.ESTALE)
         )
         handle.fh, handle.keep_cache = number, not may_change(path)
 
     def read(self, path: str, size: int, offset: int, handle: Any) -> bytes:
         file, spans = self._files[handle.fh].file, self._volume.spans
         found = spans.peek(file, offset, size)
-        return self._ask(path, spans.read(file, offset, size)) if found is None else found
+        return self._run_on_loop(path, spans.read(file, offset, size)) if found is None else found
 
     def release(self, path: str, handle: Any) -> None:
         opened = self._files.pop(handle.fh)
@@ -200,7 +200,7 @@ class Operations:
             self._threads.add(thread)
             ctypes.pythonapi.PyGILState_Ensure()
 
-    def _ask(self, path: str, work: Coroutine[None, None, T]) -> T:
+    def _run_on_loop(self, path: str, work: Coroutine[None, None, T]) -> T:
         answer: Future[T] = Future()
         self._loop.call_soon_threadsafe(self._begin, path, work, answer)
         return answer.result()
@@ -233,12 +233,12 @@ class Operations:
             self._complain(path, CapsaError(f"Something went wrong inside capsa: {error!r}."))
 
 
-def _check_room(handles: Sized) -> None:
+def _check_handle_limit(handles: Sized) -> None:
     if len(handles) >= OPEN_MAX:
         raise OSError(errno.EMFILE, "")
 
 
-def _there(found: T | None, otherwise: int = errno.ENOENT) -> T:
+def _require(found: T | None, otherwise: int = errno.ENOENT) -> T:
     if found is None:
         raise OSError(otherwise, "")
     return found

@@ -24,13 +24,13 @@ def is_unchanged(headers: Mapping[str, str], version: VersionEntry, prefix: str 
     """
     if not (conditions := Conditions.parse(headers, reads=True, prefix=prefix).with_quotes()):
         return False
-    _insist(conditions.is_expected(current := validators_of(version)))
+    _require(conditions.is_expected(current := validators_of(version)))
     return conditions.is_known(current)
 
 
 def check_source(headers: Mapping[str, str], version: VersionEntry) -> None:
     """Raise `PreconditionFailed` unless the source of a copy meets the `x-amz-copy-source-if-*` headers."""
-    _insist(not is_unchanged(headers, version, "x-amz-copy-source-"))
+    _require(not is_unchanged(headers, version, "x-amz-copy-source-"))
 
 
 def write_condition(headers: Mapping[str, str]) -> Condition | None:
@@ -40,7 +40,7 @@ def write_condition(headers: Mapping[str, str]) -> Condition | None:
     def check(version: VersionEntry | None) -> None:
         if version is None and conditions.match is not None:
             raise S3Error("NoSuchKey", "There is no such object.")
-        _insist(conditions.allow_change(None if version is None else validators_of(version)))
+        _require(conditions.allow_change(None if version is None else validators_of(version)))
 
     return check if conditions else None
 
@@ -51,12 +51,14 @@ def delete_condition(etag: str | None, modified: float | None, size: str | None)
 
     def check(version: VersionEntry | None) -> None:
         if version is not None:
-            _insist(Conditions(parse_tags(etag)).with_quotes().is_expected(validators_of(version)))
-            _insist(wanted_size in (None, version.size) and (modified is None or int(modified) == modified_at(version)))
+            _require(Conditions(parse_tags(etag)).with_quotes().is_expected(validators_of(version)))
+            _require(
+                wanted_size in (None, version.size) and (modified is None or int(modified) == modified_at(version))
+            )
 
     return None if (etag, modified, size) == (None, None, None) else check
 
 
-def _insist(holds: bool) -> None:
+def _require(holds: bool) -> None:
     if not holds:
         raise S3Error("PreconditionFailed", "The object is not as this request expects.")

@@ -36,12 +36,12 @@ OBJECT_SIZE_MAX: Final = 1024**4
 _RUNS_MAX: Final = 64
 _UPLOAD_MARK: Final = slice(-8, None)
 _SOURCE_RANGE: Final = re.compile(r"bytes=([0-9]{1,19})-([0-9]{1,19})")
-_PEOPLE: Final = element("Initiator", OWNER) + element("Owner", OWNER) + fields(StorageClass="STANDARD")
+_UPLOAD_OWNER_FIELDS: Final = element("Initiator", OWNER) + element("Owner", OWNER) + fields(StorageClass="STANDARD")
 
 operations = Operations()
 
 
-class _Named(Struct, frozen=True):
+class _ListedPart(Struct, frozen=True):
     """One part as listed in a `CompleteMultipartUpload` request."""
 
     number: int
@@ -114,9 +114,9 @@ async def complete_upload(call: Call) -> Response:
     return await _complete(call, _named_parts(await call.document("CompleteMultipartUpload", sums=False)))
 
 
-def _named_parts(document: Element) -> list[_Named]:
+def _named_parts(document: Element) -> list[_ListedPart]:
     named = [
-        _Named(parse_number(one.get("PartNumber") or "", "PartNumber"), (one.get("ETag") or "").strip(' "'), one)
+        _ListedPart(parse_number(one.get("PartNumber") or "", "PartNumber"), (one.get("ETag") or "").strip(' "'), one)
         for one in document.each("Part")
     ]
     if not 0 < len(named) <= PARTS_MAX:
@@ -126,7 +126,7 @@ def _named_parts(document: Element) -> list[_Named]:
     return named
 
 
-async def _complete(call: Call, named: Sequence[_Named]) -> Response:
+async def _complete(call: Call, named: Sequence[_ListedPart]) -> Response:
     request, view = call.request, call.view
     try:
         upload = await _find(call)
@@ -136,7 +136,7 @@ async def _complete(call: Call, named: Sequence[_Named]) -> Response:
         labels = _labels_of(request, upload, _checked(named, parts))
         version = await call.uploads.complete(view, upload, parts, labels, write_condition(request.headers))
     except NoUploadError:
-        if (made := await _made_before(call, len(named))) is None:
+        if (made := await _already_completed(call, len(named))) is None:
             raise
         version = made
     result = fields(Location=f"/{request.name}", Bucket=request.bucket, Key=request.key, ETag=metadata.etag_of(version))
@@ -145,7 +145,7 @@ async def _complete(call: Call, named: Sequence[_Named]) -> Response:
     return xml_response("CompleteMultipartUploadResult", result, headers=headers)
 
 
-async def _made_before(call: Call, parts: int) -> VersionEntry | None:
+async def _already_completed(call: Call, parts: int) -> VersionEntry | None:
     """Return the version that an already completed multipart upload created, or None, so that a retry can succeed."""
     await call.view.refresh()
     mark = call.request.query["uploadId"][_UPLOAD_MARK].encode()
@@ -153,7 +153,7 @@ async def _made_before(call: Call, parts: int) -> VersionEntry | None:
     return next((one for one in versions if (labels_of(one).upload, labels_of(one).parts) == (mark, parts)), None)
 
 
-def _checked(named: Sequence[_Named], parts: Sequence[PartRecord]) -> Sequence[PartRecord]:
+def _checked(named: Sequence[_ListedPart], parts: Sequence[PartRecord]) -> Sequence[PartRecord]:
     if len(parts) < len(named) or any(one.etag != part.md5.hex() for one, part in zip(named, parts, strict=True)):
         raise S3Error("InvalidPart", "A part has not come, or has another ETag.")
     for one, part in zip(named, parts, strict=True):
@@ -209,7 +209,7 @@ async def list_parts(call: Call) -> Response:
         fields(Bucket=request.bucket, Key=request.key, UploadId=upload.id, PartNumberMarker=after, MaxParts=limit),
         fields(NextPartNumberMarker=parts[-1].number if parts else after, IsTruncated=len(numbers) > limit > 0),
         fields(ChecksumAlgorithm=upload.record.algorithm.upper() or None),
-        _PEOPLE,
+        _UPLOAD_OWNER_FIELDS,
         *(element("Part", fields(PartNumber=part.number, Size=part.size), _facts(part)) for part in parts),
     )
 
@@ -241,7 +241,7 @@ async def list_uploads(call: Call) -> Response:
 
 def _upload(page: Page, upload: Upload) -> str:
     about = fields(UploadId=upload.id, Initiated=show_time(upload.begun))
-    return element("Upload", element("Key", page.named(upload.record.name)), about, _PEOPLE)
+    return element("Upload", element("Key", page.named(upload.record.name)), about, _UPLOAD_OWNER_FIELDS)
 
 
 def _find(call: Call) -> Awaitable[Upload]:

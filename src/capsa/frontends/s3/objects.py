@@ -49,7 +49,7 @@ async def get_object(call: Call) -> Response:
     for name in metadata.STANDARD if request.query else ():
         if (value := request.query.get(f"response-{name}")) is not None:
             headers[name] = metadata.check_header(name, value.encode().decode("latin-1"))
-    wanted = _wanted(request, version, labels, headers)
+    wanted = _requested_range(request, version, labels, headers)
     if wanted is not None:
         headers["content-range"] = f"bytes {wanted.start}-{wanted.stop - 1}/{version.size}"
     elif request.headers.get("x-amz-checksum-mode", "").upper() == "ENABLED":
@@ -66,7 +66,7 @@ async def get_object(call: Call) -> Response:
     return response
 
 
-def _wanted(request: Request, version: VersionEntry, labels: Labels, headers: dict[str, str]) -> range | None:
+def _requested_range(request: Request, version: VersionEntry, labels: Labels, headers: dict[str, str]) -> range | None:
     """Return the byte range that `Range` or `partNumber` requests, or None for the whole object.
 
     For a part, this also adds the number of parts to the response headers.
@@ -157,7 +157,9 @@ async def delete_object(call: Call) -> Response:
     condition = delete_condition(headers.get("if-match"), _time_in(modified), headers.get("x-amz-if-match-size"))
     async with keeping_top_folder(call.view, request.bucket):
         edit = await call.view.delete(request.name, wanted := request.query.get("versionId"), condition)
-        return Response(204, metadata.version_headers(_told(edit, wanted), await call.view.rules(request.bucket)))
+        return Response(
+            204, metadata.version_headers(_reported_layer(edit, wanted), await call.view.rules(request.bucket))
+        )
 
 
 @operations.add("POST", Level.BUCKET, "delete")
@@ -181,7 +183,9 @@ async def _delete_one(call: Call, wanted: Element, condition: Condition | None) 
     key, version = wanted.get("Key"), wanted.get("VersionId") or None
     named = fields(Key=key, VersionId=version)
     try:
-        told = _told(await call.view.delete(read_name(f"{call.request.bucket}/{key}"), version, condition), version)
+        told = _reported_layer(
+            await call.view.delete(read_name(f"{call.request.bucket}/{key}"), version, condition), version
+        )
     except CapsaError as error:
         refusal = as_s3_error(error)
         return "Error", named + fields(Code=refusal.code, Message=refusal.message)
@@ -190,7 +194,7 @@ async def _delete_one(call: Call, wanted: Element, condition: Condition | None) 
     )
 
 
-def _told(edit: Edit, version: str | None) -> Layer | None:
+def _reported_layer(edit: Edit, version: str | None) -> Layer | None:
     """Return the entry that a delete response reports: the deleted version if one was named, else the new delete
     marker.
     """

@@ -18,9 +18,9 @@ from capsa.frontends.s3.errors import S3Error, not_implemented
 from capsa.frontends.s3.messages import Request, Response
 from capsa.frontends.s3.signatures import ChunkSigner
 
-_TELLS_NOTHING: Final = "x-id"
+_OPERATION_NAME_PARAMETER: Final = "x-id"
 """A query parameter with which SDKs name the operation. It is accepted on every request, and ignored."""
-_UNKNOWN_HEADERS: Final = (
+_UNSUPPORTED_HEADERS: Final = (
     "x-amz-copy-source-server-side-encryption",
     "x-amz-grant-",
     "x-amz-mfa",
@@ -95,7 +95,9 @@ class Operations(list[Operation]):
         """Return a decorator that registers a handler for an S3 operation; see the fields of `Operation`."""
 
         def register(handler: Handler) -> Handler:
-            self.append(Operation(method, level, selects, frozenset((selects, _TELLS_NOTHING, *parameters)), handler))
+            self.append(
+                Operation(method, level, selects, frozenset((selects, _OPERATION_NAME_PARAMETER, *parameters)), handler)
+            )
             return handler
 
         return register
@@ -114,7 +116,7 @@ class Table:
         ignored.
         """
         for name, value in request.headers.items():
-            if name.startswith(_UNKNOWN_HEADERS) or value not in _USUAL_VALUES.get(name, (value,)):
+            if name.startswith(_UNSUPPORTED_HEADERS) or value not in _USUAL_VALUES.get(name, (value,)):
                 raise not_implemented(f"this use of the header {name}")
         if len(request.name.encode()) > PATH_SIZE_MAX + 1:
             raise S3Error("KeyTooLongError", f"A bucket and a key can have {PATH_SIZE_MAX:,} bytes together.")

@@ -26,7 +26,7 @@ ALGORITHM: Final = "AWS4-HMAC-SHA256"
 UNSIGNED: Final = "UNSIGNED-PAYLOAD"
 SKEW_SECONDS: Final = 900
 LINK_SECONDS_MAX: Final = 7 * 86400
-_TWICE_SECONDS: Final = 10.0
+_REPLAY_GRACE_SECONDS: Final = 10.0
 """The period in which a repeated signature is not rejected as a replay.
 
 A client that signs the same request twice within one second produces the same signature.
@@ -89,16 +89,16 @@ class Signatures:
         if "authorization" in request.headers:
             return self._check_header(request, now)
         if "X-Amz-Algorithm" in request.query:
-            key = self._check_link(request, now)
+            key = self._check_presigned_v4(request, now)
         elif "AWSAccessKeyId" in request.query:
-            key = self._check_old_link(request, now)
+            key = self._check_presigned_v2(request, now)
         else:
             raise S3Error("AccessDenied", "This request is not signed. 'capsa access add' makes a key.")
         return key, None
 
     def note_done(self, request: Request, came: float) -> None:
         """Remember the signature of a successful write, so that an eavesdropper cannot replay the request."""
-        if (mark := _mark(request)) is not None:
+        if (mark := _replay_id(request)) is not None:
             self._done.setdefault(mark, came)
             while len(self._done) > _REMEMBERED_MAX or (
                 self._done and came - next(iter(self._done.values())) > 2 * SKEW_SECONDS
@@ -119,11 +119,11 @@ class Signatures:
             raise S3Error("RequestTimeTooSkewed", "This request is too old, or the clocks differ by over 15 minutes.")
         found = self._verify(request, given, stamp, payload, request.query)
         request.signature = given["Signature"]
-        if (mark := _mark(request)) is not None and now - self._done.get(mark, now) > _TWICE_SECONDS:
+        if (mark := _replay_id(request)) is not None and now - self._done.get(mark, now) > _REPLAY_GRACE_SECONDS:
             raise S3Error("AccessDenied", "This very request was done before. Sign it again.")
         return found
 
-    def _check_link(self, request: Request, now: float) -> AccessKey:
+    def _check_presigned_v4(self, request: Request, now: float) -> AccessKey:
         given = {name: request.query.get(f"X-Amz-{name}", "") for name in _OF_VERSION_4}
         if given["Algorithm"] != ALGORITHM or not all(given.values()):
             raise S3Error("AuthorizationQueryParametersError", "This link lacks a part of its signature.")
@@ -134,15 +134,15 @@ class Signatures:
         key, _ = self._verify(request, given, given["Date"], query.get("X-Amz-Content-Sha256", UNSIGNED), query)
         for name in _OF_VERSION_4:
             del request.query[f"X-Amz-{name}"]
-        _hoist(request)
+        _move_query_to_headers(request)
         return key
 
-    def _check_old_link(self, request: Request, now: float) -> AccessKey:
+    def _check_presigned_v2(self, request: Request, now: float) -> AccessKey:
         identifier, expires, signature = (request.query.pop(name, "") for name in _OF_VERSION_2)
         key = self._find(identifier)
         if not now <= _whole(expires) <= now + LINK_SECONDS_MAX + SKEW_SECONDS:
             raise _expired()
-        _hoist(request, "content-type", "content-md5")
+        _move_query_to_headers(request, "content-type", "content-md5")
         headers, query = request.headers, request.query
         if any(name not in _SIGNED_BY_VERSION_2 and not name.startswith("response-") for name in query):
             raise S3Error("AccessDenied", f"Such a link cannot sign these parameters. Please use {ALGORITHM}.")
@@ -207,12 +207,12 @@ def _is_signed(key: bytes, text: str, signature: str) -> bool:
     return hmac.compare_digest(hmac.digest(key, text.encode(), "sha256").hex().encode(), signature.encode())
 
 
-def _mark(request: Request) -> int | None:
+def _replay_id(request: Request) -> int | None:
     """Return an id for detecting replays of a request, or None for a read or a presigned URL."""
     return hash(request.signature) if request.signature and request.method not in ("GET", "HEAD") else None
 
 
-def _hoist(request: Request, *others: str) -> None:
+def _move_query_to_headers(request: Request, *others: str) -> None:
     """Move the `x-amz-*` query parameters of a presigned URL, and those named in `others`, into the request's
     headers.
     """

@@ -28,7 +28,7 @@ def service_of(root: Path, options: Sequence[str] = (), *, system: bool = False)
     """Return the definition of a service that runs `capsa up` with these options. The data directory need not exist."""
     # -P: a module in the folder where the service happens to start is not taken for one of ours.
     command = (sys.executable, "-P", "-m", "capsa", "--home", str(root), "up", *options)
-    name = "capsa" if not system and _is_usual(root) else f"capsa-{_digest(root)}"
+    name = "capsa" if not system and _is_default_home(root) else f"capsa-{_digest(root)}"
     return Service(name, root, command, service_user(root) if system else "")
 
 
@@ -85,7 +85,7 @@ async def restart_service(root: Path, manager: Manager, on_silent: Callable[[Hom
     await wait_for_node(root, on_silent)
 
 
-def _is_usual(root: Path) -> bool:
+def _is_default_home(root: Path) -> bool:
     """Whether a path is this user's default data directory."""
     try:
         return root == default_home()

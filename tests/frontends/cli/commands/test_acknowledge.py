@@ -130,7 +130,7 @@ def test_the_damaged_record_of_a_restore_still_protects_its_snapshot_and_its_fil
 def person(monkeypatch):
     """Stands for somebody at the terminal, who answers no unless a test says otherwise."""
     monkeypatch.setattr(prompts, "is_terminal", lambda stream: True)
-    monkeypatch.setattr(prompts, "somebody_is_there", lambda: True)
+    monkeypatch.setattr(prompts, "can_prompt", lambda: True)
     monkeypatch.setattr(acknowledge, "ask_whether", answer := mock.AsyncMock(return_value=False))
     return answer
 

@@ -6,7 +6,7 @@ import os
 
 import pytest
 
-from capsa.frontends.cli.logs.writer import FileOutlet
+from capsa.frontends.cli.logs.writer import LogFileHandler
 from tests.frontends.cli.commands.backing import ann
 
 __all__ = ["ann"]
@@ -21,7 +21,7 @@ def test_the_first_commands_of_root_leave_everything_to_the_owner(ann):
     ann("backup", "docs", "--to", "disk")
     ann.restore("docs", "-o", "out")
     ann("find", "a")
-    FileOutlet(ann.home / "capsa.log").close()
+    LogFileHandler(ann.home / "capsa.log").close()
     assert not [path for path in ann.home.rglob("*") if path.lstat().st_uid != ann.home.stat().st_uid]
 
 

@@ -15,7 +15,7 @@ import pytest
 
 from capsa.frontends.cli import main
 from capsa.frontends.cli.commands import SUMMARIES
-from capsa.frontends.cli.manual.syntax import Takes, arguments_of, takes
+from capsa.frontends.cli.manual.syntax import CompletionKind, arguments_of, completion_kind
 from tests.frontends.cli.commands.completions import EVIL, PATHS, stub_source
 from tests.frontends.cli.inprocess import run, run_well
 from tests.frontends.cli.networks import Network, start
@@ -131,23 +131,23 @@ def test_a_script_names_every_command_and_option(shell: str, capsys: pytest.Capt
 @pytest.mark.parametrize(
     ("command", "value", "kind"),
     [
-        ("put", "PATH", Takes.FILES),
-        ("backup", "FOLDER", Takes.FILES),
-        ("backup", "FILE", Takes.FILES),
-        ("put", "STORED_PATH", Takes.STORED_PATHS),
-        ("put", "N", Takes.NOTHING),
-        ("get", "STORED_PATH|CAP", Takes.STORED_PATHS),
-        ("get", "FILE", Takes.FILES),
-        ("wait", "STORED_PATH", Takes.STORED_PATHS),
-        ("ls", "PREFIX", Takes.STORED_PATHS),
-        ("ls", "DIR", Takes.FOLDERS),
-        ("up", "URL", Takes.WORDS),
-        ("help", "COMMAND", Takes.WORDS),
-        ("unlock", "TIME", Takes.NOTHING),
+        ("put", "PATH", CompletionKind.FILES),
+        ("backup", "FOLDER", CompletionKind.FILES),
+        ("backup", "FILE", CompletionKind.FILES),
+        ("put", "STORED_PATH", CompletionKind.STORED_PATHS),
+        ("put", "N", CompletionKind.NOTHING),
+        ("get", "STORED_PATH|CAP", CompletionKind.STORED_PATHS),
+        ("get", "FILE", CompletionKind.FILES),
+        ("wait", "STORED_PATH", CompletionKind.STORED_PATHS),
+        ("ls", "PREFIX", CompletionKind.STORED_PATHS),
+        ("ls", "DIR", CompletionKind.FOLDERS),
+        ("up", "URL", CompletionKind.WORDS),
+        ("help", "COMMAND", CompletionKind.WORDS),
+        ("unlock", "TIME", CompletionKind.NOTHING),
     ],
 )
-def test_what_completes_a_value(command: str, value: str, kind: Takes) -> None:
-    assert takes(next(argument for argument in arguments_of(command) if argument.value == value)) is kind
+def test_what_completes_a_value(command: str, value: str, kind: CompletionKind) -> None:
+    assert completion_kind(next(argument for argument in arguments_of(command) if argument.value == value)) is kind
 
 
 def paths_for(home: Path, typed: str) -> list[str]:

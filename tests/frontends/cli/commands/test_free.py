@@ -39,7 +39,7 @@ class Terminal:
 
         with self._monkeypatch.context() as patched:
             for module in (prompts, bin_command, free_command):
-                patched.setattr(module, "somebody_is_there", lambda: True)
+                patched.setattr(module, "can_prompt", lambda: True)
             for module in (prompts, bin_command):
                 patched.setattr(module, "ask_whether", ask)
             ended = main(["--home", str(self.home), *map(str, words)])

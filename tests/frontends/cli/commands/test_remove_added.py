@@ -36,14 +36,14 @@ def test_added_files_are_counted_and_removed_only_after_confirmation(lake, monke
     counted = run_well(home, "bin", "restore", "--at", good)
     assert counted.documents == [{"added": 2}] and "2 files were added since. None was removed" in counted.stderr
     words, questions, answers = ("bin", "restore", "--at", good, "lake/", "--remove-added"), [], ["n", "y"]
-    monkeypatch.setattr("capsa.frontends.cli.keys.prompts.somebody_is_there", lambda: False)
+    monkeypatch.setattr("capsa.frontends.cli.keys.prompts.can_prompt", lambda: False)
     assert run(home, *words).code == 7
 
     async def answer(prompt, workers, instead, default):
         questions.append(prompt)
         return answers.pop(0)
 
-    monkeypatch.setattr("capsa.frontends.cli.keys.prompts.somebody_is_there", lambda: True)
+    monkeypatch.setattr("capsa.frontends.cli.keys.prompts.can_prompt", lambda: True)
     monkeypatch.setattr("capsa.frontends.cli.keys.prompts.ask_shown", answer)
     assert (run(home, *words).code, listed(home)) == (7, ["lake/new", "lake/table/old"])
     assert run_well(home, *words).documents == [{"added": 1}, {"key": "lake/new", "binned": 1}]

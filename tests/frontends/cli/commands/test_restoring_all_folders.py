@@ -57,7 +57,7 @@ def typed(ann, monkeypatch, capsys):
 
         with monkeypatch.context() as patch:
             patch.setattr("capsa.frontends.cli.keys.prompts.ask_shown", ask)
-            for name in ("is_terminal", "somebody_is_there"):
+            for name in ("is_terminal", "can_prompt"):
                 patch.setattr(recover, name, lambda *_: True)
             patch.setattr(target, "is_interactive", lambda screen: True)
             for module in (recover, resume):

@@ -10,7 +10,7 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots import forget
 from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.errors import UnreachableError
-from capsa.frontends.cli.commands.snapshots import tell_apart
+from capsa.frontends.cli.commands.snapshots import disambiguate_names
 from tests.frontends.cli.inprocess import run, run_well
 from tests.frontends.cli.networks import Network
 
@@ -151,5 +151,5 @@ def test_a_file_is_removed_although_a_snapshot_cannot_be_read(
 
 
 def test_computers_of_one_name_are_told_apart() -> None:
-    told = tell_apart({"a" * 52: "Ann", "b" * 52: "Ann", "c" * 52: "Ben"})
+    told = disambiguate_names({"a" * 52: "Ann", "b" * 52: "Ann", "c" * 52: "Ben"})
     assert list(told.values()) == [f"Ann {'a' * 10}", f"Ann {'b' * 10}", "Ben"]

@@ -240,7 +240,7 @@ def test_a_full_disk_of_this_computer_is_not_blamed_on_the_target(ann, monkeypat
 
 def test_a_person_who_keeps_the_bin_learns_how_to_go_on(ann, monkeypatch, capsys):
     ann.remove_large()
-    monkeypatch.setattr(prompts, "somebody_is_there", lambda: True)
+    monkeypatch.setattr(prompts, "can_prompt", lambda: True)
     monkeypatch.setattr(prompts, "ask_whether", mock.AsyncMock(return_value=False))
     assert main(["--home", str(ann.home), *EMPTY]) == Exit.REFUSED
     said = capsys.readouterr().err

@@ -128,7 +128,7 @@ def test_without_a_yes_the_loss_is_named_and_nothing_is_written(ann, monkeypatch
         return len(questions) > 1
 
     for module in (bin_command, prompts):
-        monkeypatch.setattr(module, "somebody_is_there", lambda: True)
+        monkeypatch.setattr(module, "can_prompt", lambda: True)
     monkeypatch.setattr(prompts, "ask_whether", answer)
     ann(*EMPTY, code=Exit.REFUSED)
     assert "docs/large" in questions[0] and "6.0 MB" in questions[0]

@@ -4,16 +4,16 @@ from pathlib import Path
 
 import pytest
 
-from capsa.frontends.cli.demo.sample_file import is_found_in, make_film, pieces_of
+from capsa.frontends.cli.demo.sample_file import is_found_in, plaintext_samples, write_sample_file
 
 
 @pytest.mark.parametrize("size", [4096, 3 * 2**20 + 17])
 def test_a_film_is_found_where_it_lies_in_the_clear(tmp_path: Path, size: int) -> None:
     film = tmp_path / "film" / "somebody.mkv"
     film.parent.mkdir()
-    make_film(film, size)
+    write_sample_file(film, size)
     assert film.stat().st_size == size
-    pieces = pieces_of(film)
+    pieces = plaintext_samples(film)
     disk = tmp_path / "disk"
     (disk / "deep").mkdir(parents=True)
     (disk / "deep" / "sealed").write_bytes(bytes(size))
@@ -28,10 +28,10 @@ def test_a_name_in_the_clear_is_found_across_the_edge_of_two_reads(tmp_path: Pat
     disk = tmp_path / "disk"
     disk.mkdir()
     (disk / "log").write_bytes(b"-" * (2**20 - 4) + b"holiday.mkv")
-    assert is_found_in(pieces_of(source), disk)
+    assert is_found_in(plaintext_samples(source), disk)
 
 
 def test_pieces_that_prove_nothing_are_not_taken(tmp_path: Path) -> None:
     source = tmp_path / "a"
     source.write_bytes(bytes(5000))
-    assert not pieces_of(source)
+    assert not plaintext_samples(source)

@@ -6,7 +6,7 @@ import logging
 
 import pytest
 
-from capsa.frontends.cli.logs.writer import WINDOW_SECONDS, Repeats
+from capsa.frontends.cli.logs.writer import WINDOW_SECONDS, RepeatLimiter
 
 
 def record(text: str, *args: object, level: int = logging.WARNING) -> logging.LogRecord:
@@ -14,7 +14,7 @@ def record(text: str, *args: object, level: int = logging.WARNING) -> logging.Lo
 
 
 def test_the_same_message_is_told_once_a_minute_with_a_count() -> None:
-    repeats = Repeats()
+    repeats = RepeatLimiter()
     told = [repeats.is_new(record("ended a session with %s", "ben"), at / 20) for at in range(1000)]
     assert told == [True] + [False] * 999
     assert repeats.ended(WINDOW_SECONDS - 1) == []
@@ -25,7 +25,7 @@ def test_the_same_message_is_told_once_a_minute_with_a_count() -> None:
 
 
 def test_messages_that_differ_only_in_a_name_are_told_a_few_times() -> None:
-    repeats = Repeats()
+    repeats = RepeatLimiter()
     assert sum(repeats.is_new(record("ended a session with %s", number), 0.0) for number in range(10_000)) == 20
     assert repeats.is_new(record("the disk is full"), 0.0)
     assert repeats.is_new(record("ended a session with %s", "ben", level=logging.ERROR), 0.0)
@@ -35,5 +35,5 @@ def test_messages_that_differ_only_in_a_name_are_told_a_few_times() -> None:
 
 @pytest.mark.gate
 def test_texts_that_are_never_the_same_take_no_more_and_more_memory() -> None:
-    repeats = Repeats()
+    repeats = RepeatLimiter()
     assert sum(repeats.is_new(record(f"made up: {number}"), 0.0) for number in range(100_000)) < 2000

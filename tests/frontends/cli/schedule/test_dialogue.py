@@ -51,7 +51,7 @@ class Ann:
         self._capsys.readouterr()
         with self._monkeypatch.context() as patch:
             patch.setattr(unattended, "ask_whether", ask)
-            for name in ("somebody_is_there", "is_interactive"):
+            for name in ("can_prompt", "is_interactive"):
                 patch.setattr(dialogue, name, lambda *_: True)
             patch.setenv("CAPSA_PASSPHRASE", SECRET)
             code = main(["--home", str(self.root), *(words or self.schedule)])

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncGenerator
 
-from capsa.frontends.http.routes.health import BEAT_SECONDS, with_beats
+from capsa.frontends.http.routes.health import KEEPALIVE_SECONDS, with_keepalives
 from capsa.testing.world.loop import run
 
 
@@ -16,7 +16,7 @@ def test_silence_is_broken_by_comments_and_events_end_with_the_client() -> None:
         nonlocal ended
         try:
             yield b"one"
-            await asyncio.sleep(2.5 * BEAT_SECONDS)
+            await asyncio.sleep(2.5 * KEEPALIVE_SECONDS)
             yield b"two"
             await asyncio.Event().wait()
         finally:
@@ -24,7 +24,7 @@ def test_silence_is_broken_by_comments_and_events_end_with_the_client() -> None:
 
     async def follow() -> list[bytes]:
         told = []
-        following = with_beats(events())
+        following = with_keepalives(events())
         async for line in following:
             told.append(line)
             if len(told) == 6:

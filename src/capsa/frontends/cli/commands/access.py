@@ -28,7 +28,7 @@ from capsa.core.text.times import show_deadline
 from capsa.frontends.cli.homes import home_root
 from capsa.frontends.cli.options import add_common
 from capsa.frontends.cli.output import Json, Screen
-from capsa.frontends.cli.start import tell_of_silence
+from capsa.frontends.cli.start import report_unresponsive_node
 from capsa.frontends.http.server import S3, WEBDAV
 from capsa.frontends.s3.setup import BUCKET_RULE, is_bucket_name, lines_to_paste
 
@@ -102,7 +102,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     if options.action == "add":
         rights, limits = parse_rights(options.can), {"expires": options.expires, "longest_lock": options.longest_lock}
         key = new_access_key(options.name, options.folder, rights, **limits, now=now, entropy=SystemEntropy())
-        async with connect_home(home.root, on_silent=tell_of_silence) as connection:
+        async with connect_home(home.root, on_silent=report_unresponsive_node) as connection:
             warnings = await add_access_key(connection, key)
             stays_unlocked = await can_open_unattended(connection)
         _show_new(home, key, screen)

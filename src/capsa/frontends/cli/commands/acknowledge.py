@@ -30,9 +30,9 @@ from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join
 from capsa.errors import RefusedError, UsageError
 from capsa.frontends.cli.keys.prompts import ask_whether, is_interactive
-from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Screen, one_line
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "If at least half of your files, and more than twenty, are removed or changed within a day or two, 'capsa status' "
@@ -72,7 +72,7 @@ def add_options(parser: ArgumentParser) -> None:
     instead("--unreadable-records", action="store_true", help="discard the records of warnings that cannot be read")
     instead("--bad-sectors", action="store_true", help="keep using targets on which parity has corrected bad sectors")
     parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
@@ -107,7 +107,7 @@ async def _discard_records(options: Namespace, screen: Screen) -> None:
     if options.prefix:
         hint = at_terminal("Give --unreadable-records without FOLDER.")
         raise UsageError("It is not known which folder an unreadable record is about.", hint)
-    async with at_home(options, keys=True, members=True) as connection:
+    async with connect_command(options, keys=True, members=True) as connection:
         files = (await _acknowledge(connection, options, screen, Topic.UNREADABLE_RECORDS)).unreadable_records
     screen.document({"unreadable_records": files})
     if files:
@@ -121,7 +121,7 @@ async def _accept_bad_sectors(options: Namespace, screen: Screen) -> None:
     if options.prefix:
         hint = at_terminal("Give --bad-sectors without FOLDER.")
         raise UsageError("The bad sectors of all targets are acknowledged together.", hint)
-    async with at_home(options, keys=True) as connection:
+    async with connect_command(options, keys=True) as connection:
         names = (await _acknowledge(connection, options, screen, Topic.BAD_SECTORS)).bad_sectors
     screen.document({"bad_sectors": names})
     if names:
@@ -133,7 +133,7 @@ async def _accept_bad_sectors(options: Namespace, screen: Screen) -> None:
 async def _accept_lost_catalogs(options: Namespace, screen: Screen) -> None:
     if options.prefix:
         raise UsageError("A catalog belongs to a computer, not to a folder.", "Give --lost-catalogs without FOLDER.")
-    async with at_home(options, keys=True, members=True) as connection:
+    async with connect_command(options, keys=True, members=True) as connection:
         computers = (await _acknowledge(connection, options, screen, Topic.LOST_CATALOGS)).lost_catalogs
         has_targets = bool(await ask_targets(connection))
     screen.document({"lost_catalogs": computers})
@@ -148,7 +148,7 @@ async def _accept_lost_catalogs(options: Namespace, screen: Screen) -> None:
 
 
 async def _accept_changes(options: Namespace, screen: Screen) -> None:
-    async with at_home(options, keys=True, members=True) as connection:
+    async with connect_command(options, keys=True, members=True) as connection:
         outcome = await _acknowledge(connection, options, screen, Topic.CHANGES, Topic.CONFLICTS)
         left, conflicts = outcome.left, outcome.conflicts
         pinned = [one for one in await list_snapshots(connection) if one.pinned]

@@ -15,7 +15,7 @@ from capsa.core.text.quantities import count_of
 from capsa.core.text.times import show_return_day
 from capsa.errors import UsageError
 from capsa.frontends.cli.output import Screen
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "When a computer has been offline for 12 hours, the other nodes normally replace the copies that it holds. After "
@@ -39,7 +39,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     """Announce, cancel or show the period in which this computer will be offline."""
     if options.until is not None and (options.back or not options.until.strip()):
         raise UsageError("Give either a day or --back.", "Write it like --until 2027-08-15.")
-    async with at_home(options, members=True) as context:
+    async with connect_command(options, members=True) as context:
         absence = await announce_absence(context, options.until or "", back=options.back)
     screen.document(absence)
     until = absence.until

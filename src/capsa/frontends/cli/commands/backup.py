@@ -88,13 +88,13 @@ from capsa.frontends.cli.commands.snapshots import snapshot_as_json
 from capsa.frontends.cli.drawing.progress import Progress
 from capsa.frontends.cli.exits import Exit
 from capsa.frontends.cli.inputs import whole_number
-from capsa.frontends.cli.options import TakesCommand, add_keys
+from capsa.frontends.cli.options import TakesCommand, add_passphrase_options
 from capsa.frontends.cli.output import Screen, and_more, describe, path_as_text, safe_line
 from capsa.frontends.cli.point_in_time import name_snapshot
 from capsa.frontends.cli.reports import PutReport, warn_if_lowered
 from capsa.frontends.cli.schedule.dialogue import ScheduleDialogue, scheduling
 from capsa.frontends.cli.space import show_shortages, show_space_of_backup
-from capsa.frontends.cli.targets import add_service, show_added, show_updates
+from capsa.frontends.cli.targets import add_bucket_options, show_added, show_updates
 from capsa.frontends.cli.versions import show_copies
 from capsa.platform.limits import share_one_heap
 from capsa.platform.processes import shell_command
@@ -189,12 +189,12 @@ def add_options(parser: ArgumentParser) -> None:
     add("--before", metavar="CMD", help="run this command before the backup, such as a database dump")
     add("--after", metavar="CMD", help="run this command after the backup, even if it failed")
     add_rules(parser)
-    add_service(parser)
+    add_bucket_options(parser)
     instead = parser.add_mutually_exclusive_group().add_argument
     instead("--list", action="store_true", help="list the scheduled backups instead of backing up")
     instead("--stop", action="store_true", help="stop the scheduled backup of a folder")
     instead("--resume", action="store_true", help="resume a stopped or paused schedule")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> Exit | None:
@@ -207,7 +207,7 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
             await _list(connection, screen)
             return None
         if options.stop or options.resume:
-            await _switch(dialogue, options, screen)
+            await _stop_or_resume(dialogue, options, screen)
             return None
         jobs = read_schedules(connection.home.root)
         folders = [(path, options.key) for path in options.paths]
@@ -493,7 +493,7 @@ async def _list(connection: CommandContext, screen: Screen) -> None:
         screen.note("No folder has a schedule. 'capsa backup FOLDER --daily 03:00' makes one.")
 
 
-async def _switch(dialogue: ScheduleDialogue, options: Namespace, screen: Screen) -> None:
+async def _stop_or_resume(dialogue: ScheduleDialogue, options: Namespace, screen: Screen) -> None:
     connection = dialogue.connection
     for path in options.paths:
         if options.stop:

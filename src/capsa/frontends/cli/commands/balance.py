@@ -23,7 +23,7 @@ from capsa.api.results import Balance, OwnerBalance
 from capsa.core.text.quantities import show_size
 from capsa.frontends.cli.drawing.cells import cells, left
 from capsa.frontends.cli.output import Screen, show_name
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "Each computer reports how much it stores for each owner: the encrypted, deduplicated data from all of that "
@@ -43,7 +43,7 @@ _ESTIMATED: Final = (
 
 async def main(options: Namespace, screen: Screen) -> None:
     """Print how much this computer stores for each other member, and how much that member stores in return."""
-    async with at_home(options, members=True) as context:
+    async with connect_command(options, members=True) as context:
         balance = await ask_balance(context)
     screen.document(balance)
     screen.result("\n".join(balance_lines(balance)))

@@ -74,13 +74,13 @@ from capsa.errors import RefusedError, UsageError
 from capsa.frontends.cli.commands.snapshots import snapshot_as_json
 from capsa.frontends.cli.drawing.progress import Progress
 from capsa.frontends.cli.exits import Exit
-from capsa.frontends.cli.keys.prompts import ask_whether, confirm, somebody_is_there
-from capsa.frontends.cli.line_buffer import gathering
+from capsa.frontends.cli.keys.prompts import ask_whether, can_prompt, confirm
+from capsa.frontends.cli.line_buffer import buffered_output
 from capsa.frontends.cli.losses import loss_as_json, paragraphs, warnings_of
-from capsa.frontends.cli.options import add_common, add_keys
+from capsa.frontends.cli.options import add_common, add_passphrase_options
 from capsa.frontends.cli.output import Json, Screen, one_line, safe_line
 from capsa.frontends.cli.reports import PutReport
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 from capsa.frontends.cli.versions import ID_SHOWN
 
 _UNKNOWN: Final = "-"
@@ -150,7 +150,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 def _add_list(parser: ArgumentParser) -> None:
     parser.add_argument("prefix", nargs="?", default="", metavar="PREFIX", help="list only paths with this prefix")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 def _add_restore(parser: ArgumentParser) -> None:
@@ -165,13 +165,13 @@ def _add_restore(parser: ArgumentParser) -> None:
         "--as", dest="key", metavar="NEW_PATH", help="restore one file under this path; with -r, under this prefix"
     )
     parser.add_argument("--recursive", "-r", action="store_true", help="restore everything under a prefix")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 def _add_empty(parser: ArgumentParser) -> None:
     parser.add_argument("--target", metavar="NAME", help="empty the bin of this target instead of this computer's bin")
     parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> Exit | None:
@@ -184,18 +184,18 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
         case "list":
             await _list(options, screen)
         case _ if options.target is not None:
-            async with at_home(options, keys=True, members=True) as connection:
+            async with connect_command(options, keys=True, members=True) as connection:
                 return await empty_target(connection, options.target, screen, yes=options.yes)
         case _:
-            async with at_home(options, keys=bool(options.passphrase_file), members=True) as connection:
-                await empty_here(connection, screen, yes=options.yes)
+            async with connect_command(options, keys=bool(options.passphrase_file), members=True) as connection:
+                await empty_local_bin(connection, screen, yes=options.yes)
     return None
 
 
 async def _list(options: Namespace, screen: Screen) -> None:
     asked = prefix_spellings(options.prefix)
     silent, found = set[str](), False
-    async with at_home(options, keys=True, members=True) as connection, gathering(screen):
+    async with connect_command(options, keys=True, members=True) as connection, buffered_output(screen):
         async for entry in list_bin(connection, asked, on_silent=silent.update):
             screen.document(_as_json(entry))
             screen.result(_as_text(entry))
@@ -241,7 +241,7 @@ def _time_left(entry: BinDetails) -> str:
 async def _restore(options: Namespace, screen: Screen) -> Exit:
     to = None if options.key is None else typed_new_path(options.key, folder=options.recursive)
     asked, skipped, restored = _paths_to_restore(options), 0, list[str]()
-    async with at_home(options, keys=True, members=True) as connection, gathering(screen):
+    async with connect_command(options, keys=True, members=True) as connection, buffered_output(screen):
         with Progress(screen, "restore") as progress:
             report = PutReport(screen, await ask_outlook(connection), many=options.recursive)
             async with progress.watching(connection):
@@ -267,7 +267,7 @@ async def _restore(options: Namespace, screen: Screen) -> Exit:
                     report.add(written)
                 else:
                     screen.note(f"Restored to {one_line(str(written))}")
-            report.sum_up()
+            report.print_summary()
     if skipped:
         screen.note(
             f"{count_of(skipped, 'removed file')} not restored, because no node that answers has the data: "
@@ -300,7 +300,7 @@ async def _restore_at(options: Namespace, screen: Screen) -> Exit:
         )
 
     confirm_removal = (without_asking if options.yes else ask) if options.remove_added else None
-    async with at_home(options, keys=True, members=True) as connection, gathering(screen):
+    async with connect_command(options, keys=True, members=True) as connection, buffered_output(screen):
         with Progress(screen, "restore") as progress:
             report = PutReport(screen, await ask_outlook(connection), many=True)
             async for one in restore_at(
@@ -322,7 +322,7 @@ async def _restore_at(options: Namespace, screen: Screen) -> Exit:
                 else:
                     versions += not isinstance(one, FailedFile)
                     report.add(one)
-            report.sum_up()
+            report.print_summary()
         folder = Selection.of(next(iter(options.keys), ".")).path
         backups = [one for one in (await BackupFolders.find(connection)).paths if not folder or overlap(one, folder)]
     screen.note(f"Restored {count_of(versions, 'version')} and {count_of(snapshots, 'snapshot')}.")
@@ -364,7 +364,7 @@ async def empty_target(connection: CommandContext, target: str, screen: Screen, 
     if not yes:
         planned = await empty_target_bin(connection, target, preview=True)
         losses, name = paragraphs(_target_losses(planned)), safe_line(planned.name)
-        if not somebody_is_there():
+        if not can_prompt():
             screen.note(losses)
         refusal = RefusedError(f"The bin of {name} was not emptied.", "Answer y at a terminal, or give --yes.")
         question = f"{losses}\nIt cannot be undone. Empty the bin of {name}?"
@@ -424,10 +424,10 @@ def _name_some(paths: Sequence[str], count: int) -> str:
     return join([*map(safe_line, paths), *["others"] * (count > len(paths))])
 
 
-async def empty_here(connection: CommandContext, screen: Screen, *, yes: bool) -> None:
+async def empty_local_bin(connection: CommandContext, screen: Screen, *, yes: bool) -> None:
     """Empty this computer's bin. At a terminal, first say what that deletes and ask, unless `yes` is given."""
     targets = [line.name for line in await ask_targets(connection) if line.updated]
-    if ask := not yes and somebody_is_there():
+    if ask := not yes and can_prompt():
         question = paragraphs([*_losses(await empty_bin(connection, preview=True), targets), *_QUESTION])
         if not await ask_whether(f"{question} ", connection.workers, instead="Give --yes."):
             raise RefusedError("The bin was not emptied.", "Answer y to empty it, or give --yes.")

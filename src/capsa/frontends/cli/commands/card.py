@@ -12,7 +12,7 @@ from capsa.advice import advise
 from capsa.api.members.network import make_contact_card
 from capsa.core.members.cards import format_card
 from capsa.frontends.cli.output import Screen
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "The contact card contains members' addresses and the network secret, which a new computer needs to find the "
@@ -27,7 +27,7 @@ EXAMPLES: Final = (
 
 async def main(options: Namespace, screen: Screen) -> None:
     """Print the network's contact card."""
-    async with at_home(options) as context:
+    async with connect_command(options) as context:
         card = await make_contact_card(context)
     if not card.members:
         hint = advise("This card contains no address yet. Start the node with `capsa up`, and then make a new card.")

@@ -46,7 +46,7 @@ from capsa.frontends.cli.homes import command_line
 from capsa.frontends.cli.keys.prompts import confirm
 from capsa.frontends.cli.options import expanded
 from capsa.frontends.cli.output import Screen, safe_line
-from capsa.frontends.cli.start import tell_of_silence
+from capsa.frontends.cli.start import report_unresponsive_node
 
 EXPLANATION: Final = (
     "A local cluster is for trying capsa, and for developing programs that use it. Its nodes are background processes "
@@ -89,7 +89,7 @@ def add_options(parser: ArgumentParser) -> None:
 async def main(options: Namespace, screen: Screen) -> None:
     """Start, stop, show or remove the cluster."""
     _check_options(options)
-    cluster = Cluster(_folder(options), tell_of_silence)
+    cluster = Cluster(_folder(options), report_unresponsive_node)
     actions = {"start": _start, "stop": _stop, "status": _status, "remove": _remove}
     await actions[options.action](cluster, options, screen)
 

@@ -23,9 +23,9 @@ from capsa.api.copies.compaction import Compaction, compact, preview_compaction
 from capsa.api.copies.reconciliation import INVALID_CAP
 from capsa.core.text.quantities import count_of, show_size
 from capsa.frontends.cli.drawing.progress import Progress
-from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Screen
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "Small files and chunks of large files are stored together in packs, and a pack is kept as long as any part of it "
@@ -40,7 +40,7 @@ EXAMPLES: Final = (
     ("capsa compact", "repack now"),
     ("capsa compact --all", "also repack files that 'capsa put' stored, which invalidates their caps"),
 )
-_PINNED_SHARE: Final = 20
+_PINNED_REPORT_DIVISOR: Final = 20
 """Unused bytes that cannot be freed are reported if they exceed the total size of the packs divided by this number."""
 
 
@@ -49,14 +49,14 @@ def add_options(parser: ArgumentParser) -> None:
         "--all", action="store_true", help="also repack files that 'capsa put' stored, which invalidates their caps"
     )
     parser.add_argument("--dry-run", action="store_true", help="show what would be freed, without changing anything")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
     """Rewrite the packs that are mostly unused."""
     if options.all:
         screen.note("Repacked files get new caps. Their old caps become invalid, unless they came from 'capsa share'.")
-    async with at_home(options, keys=True, members=True) as context:
+    async with connect_command(options, keys=True, members=True) as context:
         if options.dry_run:
             done = await preview_compaction(context, puts=options.all)
         else:
@@ -66,7 +66,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     screen.result(_describe(done, dry_run=options.dry_run))
     for path in done.invalid_caps:
         screen.note(INVALID_CAP % path)
-    if _PINNED_SHARE * done.pinned > done.size:
+    if _PINNED_REPORT_DIVISOR * done.pinned > done.size:
         puts = "" if options.all else ", stored by 'put' (see --all)"
         screen.note(
             f"{show_size(done.pinned)} are unused, but share packs with files that cannot be repacked: those files "

@@ -21,7 +21,7 @@ from capsa.frontends.cli.output import Screen
 from capsa.frontends.cli.runner import run
 
 _PATHS_MAX: Final = 1000
-_PATIENCE_SECONDS: Final = 2.0
+_TIMEOUT_SECONDS: Final = 2.0
 """The timeout for completing a stored path. It is short, because the user has pressed Tab and is waiting."""
 
 EXPLANATION: Final = (
@@ -61,7 +61,7 @@ async def _stored_paths(options: Namespace, screen: Screen) -> None:
     prefix = check_prefix(options.keys)
     # No passphrase is asked for in the middle of a line.
     unlock = CommandUnlocker(Namespace(**{**vars(options), "passphrase_file": None, "no_passphrase": True}))
-    async with asyncio.timeout(_PATIENCE_SECONDS):
+    async with asyncio.timeout(_TIMEOUT_SECONDS):
         async for name in complete_path(home_root(options), prefix, unlock, _PATHS_MAX):
             if not name.startswith("-"):  # it would be taken for an option
                 screen.document({"key": name})

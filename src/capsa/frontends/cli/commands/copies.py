@@ -14,9 +14,9 @@ from typing import Final
 from capsa.api.members.choices import ask_copy_policy, set_copies
 from capsa.core.text.quantities import count_of
 from capsa.frontends.cli.inputs import whole_number
-from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Screen
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "The number applies on all your computers, and also to stored files and snapshots, except to files stored with "
@@ -32,13 +32,13 @@ EXAMPLES: Final = (
 
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("number", nargs="?", metavar="N", help="copies on other computers, 1 to 64")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
     """Show or change the number of remote copies that the owner's files should have."""
     number = None if options.number is None else whole_number(options.number, "N")
-    async with at_home(options, keys=number is not None, members=True) as connection:
+    async with connect_command(options, keys=number is not None, members=True) as connection:
         policy = await (ask_copy_policy(connection) if number is None else set_copies(connection, number))
     screen.document(policy)
     offers = count_of(policy.holders, "offers", "offer")

@@ -19,11 +19,11 @@ from capsa.core.files.names import SEPARATOR, as_stored_path
 from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import IntegrityError, NotFoundError, RefusedError, UsageError
 from capsa.frontends.cli.exits import Exit
-from capsa.frontends.cli.line_buffer import gathering
-from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.line_buffer import buffered_output
+from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Screen, one_line
 from capsa.frontends.cli.reports import Report
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 from capsa.frontends.cli.versions import show_copies
 
 TARGETS: Final = (
@@ -52,7 +52,7 @@ def add_options(parser: ArgumentParser) -> None:
     )
     parser.add_argument("--merge", action="store_true", help="merge a folder into an existing folder")
     parser.add_argument("--new-version", action="store_true", help="merge, and add a version where content differs")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> Exit:
@@ -68,7 +68,7 @@ async def copy_or_move_all(options: Namespace, screen: Screen, *, move: bool) ->
         raise UsageError("With several sources, the destination must be a folder.", "End the last path with a slash.")
     if len(sources) > 1 and version is not None:
         raise UsageError("--version is for one file.", "Copy versions one file at a time.")
-    async with at_home(options, keys=True, members=True) as connection, gathering(screen):
+    async with connect_command(options, keys=True, members=True) as connection, buffered_output(screen):
         report = _MoveReport(screen, "moved" if move else "copied", await ask_outlook(connection))
         for source in sources:
             try:
@@ -84,7 +84,7 @@ async def copy_or_move_all(options: Namespace, screen: Screen, *, move: bool) ->
                     report.add(file)
             except (IntegrityError, NotFoundError, RefusedError) as error:
                 report.fail(source, error)
-    report.sum_up()
+    report.print_summary()
     return report.exit
 
 
@@ -117,7 +117,7 @@ class _MoveReport(Report):
         copies = f", {show_copies(file.copies, file.away)}" if self._outlook.others else ""
         self._screen.say(f"{one_line(file.source)}: {what} {one_line(file.key)}{versions}{copies}")
 
-    def sum_up(self) -> None:
+    def print_summary(self) -> None:
         """Print the totals if there were several files, and a note if remote copies are missing."""
         if self._files[self._done] > 1:
             self._screen.say(f"{count_of(self._files[self._done], 'file')} {self._done}; {show_size(self._size)}")

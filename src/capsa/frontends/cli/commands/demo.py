@@ -32,7 +32,13 @@ from capsa.core.text.quantities import parse_size, show_size
 from capsa.errors import IntegrityError, NoSpaceError, NotFoundError, UsageError
 from capsa.frontends.cli.demo.monitor import Monitor
 from capsa.frontends.cli.demo.processes import run_well
-from capsa.frontends.cli.demo.sample_file import bytes_of_store, digest_of, is_found_in, make_film, pieces_of
+from capsa.frontends.cli.demo.sample_file import (
+    bytes_of_store,
+    digest_of,
+    is_found_in,
+    plaintext_samples,
+    write_sample_file,
+)
 from capsa.frontends.cli.drawing.terminal import Terminal
 from capsa.frontends.cli.exits import InterruptError
 from capsa.frontends.cli.homes import command_line
@@ -51,7 +57,7 @@ _DISK_FACTOR: Final = 8
 
 This covers the file, four copies of its blocks, the fetched file, and some reserve.
 """
-_BESIDES_BLOCKS: Final = 256 * 1024 * 1024
+_OVERHEAD_BYTES: Final = 256 * 1024 * 1024
 _FILE_SIZE_MIN: Final = 4096
 _COLUMNS: Final = 79
 _FILM: Final = "film.mkv"
@@ -76,7 +82,7 @@ def main(options: Namespace, screen: Screen) -> None:
             with monitor.drawn():
                 source = Path(options.file).absolute() if options.file else steps.make(folder / _FILM, size)
                 steps.run(source)
-            steps.sum_up(source, keep=options.keep)
+            steps.print_summary(source, keep=options.keep)
     except KeyboardInterrupt:
         raise InterruptError("Interrupted.", "The demo stopped its nodes and deleted its files.") from None
 
@@ -136,7 +142,7 @@ class _Steps:
 
     def make(self, path: Path, size: int) -> Path:
         """Generate the sample file that the demo stores, and return its path."""
-        make_film(path, max(size, _FILE_SIZE_MIN))
+        write_sample_file(path, max(size, _FILE_SIZE_MIN))
         self._done("make", f"a file of {show_size(size)} is created, {path.name}", bytes=size)
         return path
 
@@ -162,7 +168,7 @@ class _Steps:
         write_settings(self._home(name), HomeSettings(capacity=capacity))
 
     def _found(self, size: int) -> None:
-        capacity = 2 * size + _BESIDES_BLOCKS
+        capacity = 2 * size + _OVERHEAD_BYTES
         first = _NAMES[0]
         create_home(self._home(first), name=first.title())
         self._configure(first, capacity)
@@ -215,7 +221,7 @@ class _Steps:
         return [name for name in _NAMES[1:] if held[name]]
 
     def _search(self, source: Path) -> None:
-        pieces = pieces_of(source)
+        pieces = plaintext_samples(source)
         for name in _NAMES[1:]:
             if is_found_in(pieces, self._home(name)):
                 raise IntegrityError(
@@ -259,7 +265,7 @@ class _Steps:
             "compare", f"her copy is identical to the file that Ann stored (BLAKE3 {digest[:16]}…)", blake3=digest
         )
 
-    def sum_up(self, source: Path, *, keep: bool) -> None:
+    def print_summary(self, source: Path, *, keep: bool) -> None:
         """Print the demo's duration and speeds. If the network is left running, also explain how to use it."""
         seconds = round(time.monotonic() - self._began, 1)
         speeds = {step["step"]: step["bytes_per_second"] for step in self._steps if "bytes_per_second" in step}
@@ -313,9 +319,9 @@ def _size_of(path: Path) -> int:
 
 def _check_space(folder: Path, size: int) -> None:
     free = available_space(folder).free
-    if free < _DISK_FACTOR * size + len(_NAMES) * _BESIDES_BLOCKS:
+    if free < _DISK_FACTOR * size + len(_NAMES) * _OVERHEAD_BYTES:
         raise NoSpaceError(
-            f"The demo needs {show_size(_DISK_FACTOR * size + len(_NAMES) * _BESIDES_BLOCKS)} in {folder.parent}, but "
+            f"The demo needs {show_size(_DISK_FACTOR * size + len(_NAMES) * _OVERHEAD_BYTES)} in {folder.parent}, but "
             f"only {show_size(free)} are free.",
             "Choose a smaller --size, or another folder with TMPDIR.",
         )

@@ -13,11 +13,11 @@ from typing import Final
 from capsa.api.snapshots.point_in_time import Change, list_changes
 from capsa.core.files.names import prefix_spellings
 from capsa.core.text.quantities import show_size
-from capsa.frontends.cli.line_buffer import gathering
-from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.line_buffer import buffered_output
+from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Screen, one_line
 from capsa.frontends.cli.point_in_time import view_at
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 _SIGNS: Final = {"added": "+", "removed": "-", "changed": "~"}
 
@@ -38,7 +38,7 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("before", metavar="WHEN", help="the earlier time")
     parser.add_argument("after", metavar="WHEN", help="the later time, or 'now'")
     parser.add_argument("prefix", nargs="?", default="", metavar="PREFIX", help="compare only paths with this prefix")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
@@ -46,9 +46,9 @@ async def main(options: Namespace, screen: Screen) -> None:
     asked = prefix_spellings(options.prefix)
     counts = Counter[str]()
     size = 0
-    async with at_home(options, keys=True) as context:
+    async with connect_command(options, keys=True) as context:
         before, after = [await view_at(when, context, asked, screen) for when in (options.before, options.after)]
-        async with gathering(screen):
+        async with buffered_output(screen):
             async for change in list_changes(before, after, options.prefix):
                 counts[change.what] += 1
                 size += (change.after.size if change.after else 0) - (change.before.size if change.before else 0)

@@ -54,11 +54,11 @@ from capsa.core.text.quantities import count_of, join, show_size
 from capsa.frontends.cli.drawing.progress import Progress
 from capsa.frontends.cli.exits import Exit
 from capsa.frontends.cli.inputs import read_text
-from capsa.frontends.cli.keys.prompts import ask_words, somebody_is_there
-from capsa.frontends.cli.options import add_keys, expanded
+from capsa.frontends.cli.keys.prompts import ask_words, can_prompt
+from capsa.frontends.cli.options import add_passphrase_options, expanded
 from capsa.frontends.cli.output import Screen, is_terminal, one_line
 from capsa.frontends.cli.runner import run
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 from capsa.frontends.cli.targets import without_empty
 
 EXPLANATION: Final = (
@@ -86,7 +86,7 @@ _TARGET_REASONS: Final = {
     Outcome.UNREACHABLE: "could not be read from {}",
     Outcome.WAITING: "not on {} yet",
 }
-_TARGET_ENDS: Final = {
+_TARGET_CONCLUSIONS: Final = {
     Outcome.WAITING: "No connected target is up to date. Run 'capsa target sync', then repeat the drill.",
     Outcome.UNREACHABLE: "The drill is inconclusive. Check that the target is connected, and repeat the drill.",
     Outcome.LOST: (
@@ -94,7 +94,7 @@ _TARGET_ENDS: Final = {
         "finds lost."
     ),
 }
-_ENDS: Final = {
+_CONCLUSIONS: Final = {
     Outcome.ABSENT: (Exit.UNREACHABLE, "The drill is inconclusive. Connect a target, and repeat the drill."),
     Outcome.PASSED: (Exit.DONE, "The drill passed."),
     Outcome.EMPTY: (Exit.DONE, "Nothing is stored yet, so there is nothing to test."),
@@ -118,13 +118,13 @@ def add_options(parser: ArgumentParser) -> None:
         metavar="FILE",
         help="check the 24 recovery words in this file ('-' for stdin) instead of asking",
     )
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 def main(options: Namespace, screen: Screen) -> Exit:
     """Run a test restore, and print each file that could not be recovered and a summary."""
     words = None if options.phrase_file is None else read_text(options.phrase_file)
-    if words is None and not options.json and is_terminal(sys.stdin) and somebody_is_there():
+    if words is None and not options.json and is_terminal(sys.stdin) and can_prompt():
         words = ask_words("Type the 24 recovery words from your paper, or press Enter to skip: ").strip() or None
     done = run(_drill(options, screen, words))
     summary = asdict(replace(done, missed=()))
@@ -147,9 +147,9 @@ def main(options: Namespace, screen: Screen) -> Exit:
         screen.note(f"No answer from {one_line(', '.join(done.silent))}.")
     if done.kit in _KITS and done.outcome not in (Outcome.ALONE, Outcome.ABSENT):
         screen.note(_KITS[done.kit])
-    code, sentence = _ENDS[done.outcome]
+    code, sentence = _CONCLUSIONS[done.outcome]
     if any(miss.target for miss in done.missed):
-        sentence = _TARGET_ENDS.get(done.outcome, sentence)
+        sentence = _TARGET_CONCLUSIONS.get(done.outcome, sentence)
     for warning in warn_of_lost_catalogs(done.lost_catalogs):
         sentence = f"The drill failed. {one_line(warning)}"
     (screen.note if code else screen.say)(sentence)
@@ -165,5 +165,5 @@ async def _drill(options: Namespace, screen: Screen, words: str | None) -> Drill
             where = f" in the snapshot {miss.snapshot}" if miss.snapshot else ""
             screen.say(one_line(f"{miss.key or 'the catalog'}{where}: {reason}"))
 
-        async with at_home(options, keys=True, members=True) as context:
+        async with connect_command(options, keys=True, members=True) as context:
             return await drill(context, everything=options.all, words=words, on_miss=show, progress=progress)

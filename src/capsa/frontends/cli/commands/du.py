@@ -35,10 +35,10 @@ from msgspec.structs import asdict
 from capsa.api.search.usage import DiskUsage, measure
 from capsa.api.space.report import rank_space
 from capsa.core.text.quantities import parse_count, show_size
-from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Screen, safe_line
 from capsa.frontends.cli.space import ranking_as_json, ranking_as_lines
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "The command lists the folders in PREFIX, largest first. For each folder it shows the number of files, their "
@@ -59,12 +59,12 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument(
         "--depth", type=parse_count, default=1, metavar="N", help="levels of subfolders to show (default: 1)"
     )
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
     """Print the size of each stored folder, the local and remote disk space used, and what could be freed."""
-    async with at_home(options, keys=True, members=not options.prefix) as context:
+    async with connect_command(options, keys=True, members=not options.prefix) as context:
         usage = await measure(context, options.prefix, options.depth)
         rankings = [] if usage.total.key else await rank_space(context)
     costs = {

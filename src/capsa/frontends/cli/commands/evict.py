@@ -17,7 +17,7 @@ from capsa.api.results import EvictedOwner
 from capsa.core.text.quantities import show_size
 from capsa.errors import UsageError
 from capsa.frontends.cli.output import Screen, show_name
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "This computer stops storing data for an evicted owner. The owner's files are not lost: the node first checks "
@@ -42,7 +42,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     """Stop storing the named members' data (or resume it, with `--undo`), and list all evicted members."""
     if options.undo and not options.names:
         raise UsageError("--undo needs the names of the evicted owners.", "'capsa evict' lists who is evicted.")
-    async with at_home(options, members=True) as context:
+    async with connect_command(options, members=True) as context:
         evicted = await evict(context, options.names, undo=options.undo)
     screen.document({"owners": evicted})
     screen.result("\n".join(map(_line, evicted)) or "No owner is evicted.")

@@ -22,10 +22,10 @@ from typing import Final
 from capsa.api.search.find import FindArguments, FoundFile, find_files
 from capsa.core.text.quantities import show_size
 from capsa.core.text.times import MOMENT_WIDTH, show_day, show_moment
-from capsa.frontends.cli.line_buffer import gathering
-from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.line_buffer import buffered_output
+from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Json, Screen
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "PATTERN is a word in the file name, or a quoted pattern as in .gitignore: '*.jpg' matches names, and "
@@ -64,7 +64,7 @@ def add_options(parser: ArgumentParser) -> None:
     which.add_argument("--deleted", action="store_true", help="only removed files")
     which.add_argument("--all", action="store_true", help="list all versions, not only the newest of each file")
     which.add_argument("--at", default="", metavar="WHEN", help="search a snapshot, given by its name, a day or a time")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
@@ -76,7 +76,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         if (given := getattr(options, name)) is not None:
             asked[name] = given
     any_found = False
-    async with at_home(options, keys=True) as context, gathering(screen):
+    async with connect_command(options, keys=True) as context, buffered_output(screen):
         async for found in find_files(context, options.pattern, asked, details=screen.json, of_gone=True):
             any_found = True
             if screen.json:

@@ -18,9 +18,9 @@ from capsa.core.snapshots.rules import KeepRules, parse_keep_count, parse_keep_w
 from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import UsageError
 from capsa.frontends.cli.commands.snapshots import names_of_devices, snapshot_as_json, snapshot_as_text
-from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Screen
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 _PERIODS: Final = {"hourly": "hours", "daily": "days", "weekly": "weeks", "monthly": "months", "yearly": "years"}
 
@@ -56,7 +56,7 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument(
         "--dry-run", action="store_true", help="show what would be forgotten, without forgetting anything"
     )
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 def add_rules(parser: ArgumentParser) -> None:
@@ -74,7 +74,7 @@ def add_rules(parser: ArgumentParser) -> None:
 async def main(options: Namespace, screen: Screen) -> None:
     """Forget the snapshots that are named, or that no rule keeps."""
     rules, dry_run = _rules_of(options), options.dry_run
-    async with at_home(options, keys=True, members=True) as context:
+    async with connect_command(options, keys=True, members=True) as context:
         choice = SnapshotChoice(names=options.snapshots, folder=_folder_of(options.prefix))
         result = await forget_snapshots(context, choice, rules or None, preview=dry_run, measure=dry_run)
         names = {} if screen.json else await names_of_devices(context)

@@ -23,13 +23,13 @@ from capsa.api.targets.listing import ask_targets, named_target
 from capsa.core.health.space import SEE_USAGE, Use
 from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import CapsaError, NoSpaceError, RefusedError, UsageError
-from capsa.frontends.cli.commands.bin import empty_here, empty_target
+from capsa.frontends.cli.commands.bin import empty_local_bin, empty_target
 from capsa.frontends.cli.drawing.progress import Progress
 from capsa.frontends.cli.exits import Exit
-from capsa.frontends.cli.keys.prompts import confirm, somebody_is_there
-from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.keys.prompts import can_prompt, confirm
+from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Screen, safe_line
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "'capsa du' lists what takes space, and this command frees one of those things. It shows what it would delete, and "
@@ -62,7 +62,7 @@ def add_options(parser: ArgumentParser) -> None:
     bins("--keep-bin", action="store_true", help="only move the data to the bin, and do not empty it")
     parser.add_argument("--dry-run", action="store_true", help="list what would be deleted, without deleting anything")
     parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> Exit | None:
@@ -70,7 +70,7 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
     use = Use(options.what)
     if use is Use.LOCAL_COPY and options.target is not None:
         raise UsageError("The local copy is not on a target.", at_terminal("Leave out --target."))
-    async with at_home(options, keys=True, members=True) as connection:
+    async with connect_command(options, keys=True, members=True) as connection:
         if use is Use.LOCAL_COPY:
             return await _free_local_copy(connection, options.prefix, options, screen)
         if options.target is not None:
@@ -104,11 +104,11 @@ async def _free_files(connection: CommandContext, plan: Reclamation, options: Na
             f"{stay}, because no newer backup has as many intact copies yet. Connect all targets or switch on the "
             "other computers, and back up. If that backup does not fit, exclude its new files for now."
         )
-    code = await _return_space(connection, options, screen) if removed else None
+    code = await _reclaim_disk_space(connection, options, screen) if removed else None
     return Exit.FAILED if staying else code
 
 
-async def _return_space(connection: CommandContext, options: Namespace, screen: Screen) -> Exit | None:
+async def _reclaim_disk_space(connection: CommandContext, options: Namespace, screen: Screen) -> Exit | None:
     """Reclaim the disk space of the files just removed, by emptying this computer's bin or the bin of `--target`.
 
     Packs are compacted only before the local bin is emptied, because a full target or holder has no space for the new
@@ -123,7 +123,7 @@ async def _return_space(connection: CommandContext, options: Namespace, screen: 
             await compact(connection, progress=progress)
     except CapsaError as error:  # emptying the bin may make the room that compaction needs
         screen.note(safe_line(f"The packs were not compacted: {error.message}"))
-    await empty_here(connection, screen, yes=options.yes)
+    await empty_local_bin(connection, screen, yes=options.yes)
     return None
 
 
@@ -177,7 +177,7 @@ async def _free_local_copy(connection: CommandContext, typed: str, options: Name
 
 
 async def _confirm(connection: CommandContext, effect: str, question: str, options: Namespace, screen: Screen) -> None:
-    if options.yes or not somebody_is_there():
+    if options.yes or not can_prompt():
         screen.note(effect)
     if not options.yes:
         refusal = RefusedError("Nothing was deleted.", at_terminal("Answer y at a terminal, or give --yes."))

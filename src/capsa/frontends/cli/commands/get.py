@@ -40,12 +40,12 @@ from capsa.frontends.cli.drawing.progress import Progress
 from capsa.frontends.cli.exits import Exit
 from capsa.frontends.cli.inputs import STDIN, read_text
 from capsa.frontends.cli.keys.prompts import read_or_paste
-from capsa.frontends.cli.options import add_keys, expanded
+from capsa.frontends.cli.options import add_passphrase_options, expanded
 from capsa.frontends.cli.outlets import Outlet, is_stdout, open_outlet, open_stdout
 from capsa.frontends.cli.output import Screen, and_more, one_line, path_as_text
 from capsa.frontends.cli.point_in_time import add_at, pointing_to_imports, view_at
 from capsa.frontends.cli.reports import Report
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "Existing files are overwritten only with --force. A file gets its final name only when it is complete and "
@@ -85,7 +85,7 @@ def add_options(parser: ArgumentParser) -> None:
     add_at(parser)
     parser.add_argument("--force", action="store_true", help="overwrite existing files")
     add_attribute_options(parser)
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 def add_attribute_options(parser: ArgumentParser) -> None:
@@ -164,10 +164,10 @@ def _folder_of(options: Namespace) -> Spellings | Cap:
 async def _get_file(options: Namespace, asked: Spellings | Cap, byte_range: ByteRange | None, screen: Screen) -> None:
     began = time.monotonic()
     async with (
-        at_home(options, keys=not isinstance(asked, Cap), members=True) as connection,
+        connect_command(options, keys=not isinstance(asked, Cap), members=True) as connection,
         pointing_to_imports(options.at, connection, asked),
     ):
-        shown = await _look_back(options, connection, asked, screen)
+        shown = await _context_for_reading(options, connection, asked, screen)
         file = await find_file(shown, asked, options.version)
         if file.path is not None and options.version is None:
             await report_conflicts(screen, shown, (file.path,))
@@ -210,7 +210,7 @@ def _outlet(output: str | None) -> Outlet | None:
     return open_stdout() if is_stdout(output) else open_outlet(output)
 
 
-async def _look_back(
+async def _context_for_reading(
     options: Namespace, connection: CommandContext, asked: Spellings | Cap, screen: Screen
 ) -> CommandContext:
     """Return the context from which to read the requested path.
@@ -224,10 +224,10 @@ async def _look_back(
 async def _get_folder(options: Namespace, asked: Spellings | Cap, screen: Screen) -> Exit:
     began, target = time.monotonic(), Path(options.output or ".")
     async with (
-        at_home(options, keys=not isinstance(asked, Cap), members=True) as connection,
+        connect_command(options, keys=not isinstance(asked, Cap), members=True) as connection,
         pointing_to_imports(options.at, connection, asked),
     ):
-        shown = await _look_back(options, connection, asked, screen)
+        shown = await _context_for_reading(options, connection, asked, screen)
         with Progress(screen, "get") as progress:
             report = FolderReport(screen)
             results = get_folder(
@@ -247,7 +247,7 @@ async def _get_folder(options: Namespace, asked: Spellings | Cap, screen: Screen
                     report.add(result)
         if not isinstance(asked, Cap):
             await report_conflicts(screen, shown, asked)
-    report.sum_up(target, time.monotonic() - began)
+    report.print_summary(target, time.monotonic() - began)
     return report.exit
 
 
@@ -295,7 +295,7 @@ class FolderReport(Report):
             size = show_size(file.size) if file.kind == "file" else file.kind
             self._screen.say(f"{one_line(path_as_text(file.place))}: {size}")
 
-    def name_lacking(self) -> None:
+    def warn_of_unrestored(self) -> None:
         """Warn about file attributes that could not be restored, and about files that had to be renamed."""
         for what, (first, more) in self._lacking.items():
             others = " With --json, each is named." * bool(more and not self._each and not self._screen.json)
@@ -303,10 +303,10 @@ class FolderReport(Report):
         if self._renamed:
             self._screen.warn(f"{describe_renamed(self._renamed)} The first is {self._first_renamed}.")
 
-    def sum_up(self, target: Path, seconds: float) -> None:
+    def print_summary(self, target: Path, seconds: float) -> None:
         """Print the warnings about attributes, and a summary line with the numbers of files, their size and the
         time.
         """
-        self.name_lacking()
+        self.warn_of_unrestored()
         counts = ", ".join(f"{count:,} {what}" for what, count in self._files.items())
         self._screen.say(f"{target}: {counts}; {show_size(self._size)} in {seconds:.1f} s")

@@ -17,7 +17,7 @@ from capsa.core.text.times import MOMENT_WIDTH
 from capsa.frontends.cli.commands.snapshots import names_of_devices
 from capsa.frontends.cli.options import add_stored_path
 from capsa.frontends.cli.output import Json, Screen, one_line
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 from capsa.frontends.cli.versions import ID_SHOWN, show_mtime, show_retention, show_version_copies
 
 EXPLANATION: Final = (
@@ -37,7 +37,7 @@ def add_options(parser: ArgumentParser) -> None:
 async def main(options: Namespace, screen: Screen) -> None:
     """List the versions of a stored file, newest first."""
     path = spellings(options.key)
-    async with at_home(options, keys=True, members=True) as context:
+    async with connect_command(options, keys=True, members=True) as context:
         versions = await list_versions(context, path)
         makers = [format_id(copies.version.dot.device) for _, copies in versions]
         names = {} if screen.json or {*makers} == {format_id(context.home.node)} else await names_of_devices(context)

@@ -28,7 +28,7 @@ from capsa.frontends.cli.conflicts import warn_of_conflicts
 from capsa.frontends.cli.options import add_stored_path
 from capsa.frontends.cli.output import Screen, one_line
 from capsa.frontends.cli.point_in_time import add_at, view_at
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 from capsa.frontends.cli.versions import (
     file_as_json,
     show_mtime,
@@ -57,7 +57,7 @@ def add_options(parser: ArgumentParser) -> None:
 async def main(options: Namespace, screen: Screen) -> None:
     """Print a stored file's metadata, and how many of its blocks each node holds."""
     path = spellings(options.key)
-    async with at_home(options, keys=True, members=True) as context:
+    async with connect_command(options, keys=True, members=True) as context:
         proof = await prove_file(await view_at(options.at, context, path, screen), path)
         copies, version = proof.copies, proof.copies.version
         target = await show_target(context, version)

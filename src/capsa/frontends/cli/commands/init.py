@@ -22,13 +22,13 @@ from capsa.core.members.statements import check_name
 from capsa.frontends.cli.homes import home_root
 from capsa.frontends.cli.inputs import whole_number
 from capsa.frontends.cli.keys.passphrases import new_passphrase
-from capsa.frontends.cli.keys.prompts import somebody_is_there
-from capsa.frontends.cli.options import PASSPHRASE, add_keys
+from capsa.frontends.cli.keys.prompts import can_prompt
+from capsa.frontends.cli.options import PASSPHRASE, add_passphrase_options
 from capsa.frontends.cli.output import Screen, is_terminal
 from capsa.platform.terminal import is_null_device, may_be_started_by_hand
 
 _WORDS_A_LINE: Final = 6
-_COPIES_IF_TYPED: Final = 1
+_COPIES_IF_INTERACTIVE: Final = 1
 """The default number of remote copies in interactive use: the first friend who joins then makes backups complete."""
 _COPIES_IN_SCRIPTS: Final = 3
 
@@ -47,17 +47,17 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("--name", default="", metavar="NAME", help="your name in the network (default: user name)")
     parser.add_argument("--copies", metavar="N", help="copies on other computers (default: 1, but 3 in a script)")
     parser.add_argument("--verbose", action="store_true", help="also print the ids of the owner, network and node")
-    add_keys(parser, making=True)
+    add_passphrase_options(parser, making=True)
 
 
 def main(options: Namespace, screen: Screen) -> None:
     """Create a data directory and a new network, and print the recovery words."""
-    root = free_place(options)
+    root = new_home_root(options)
     copies = None if options.copies is None else whole_number(options.copies, "--copies")
     name = check_name(options.name)  # before the passphrase is asked for
     passphrase = new_passphrase(options, screen)
     if copies is None:
-        copies = _COPIES_IF_TYPED if _was_typed(screen) else _COPIES_IN_SCRIPTS
+        copies = _COPIES_IF_INTERACTIVE if _is_run_interactively(screen) else _COPIES_IN_SCRIPTS
     show_new_home(
         found_network(root, name=name, passphrase=passphrase, copies=copies), screen, with_ids=options.verbose
     )
@@ -67,13 +67,13 @@ def main(options: Namespace, screen: Screen) -> None:
     screen.say("To back up with friends, see 'capsa help invite'.")
 
 
-def _was_typed(screen: Screen) -> bool:
+def _is_run_interactively(screen: Screen) -> bool:
     """Whether a person typed this command at a terminal."""
     is_plain = not (screen.json or screen.quiet) and is_terminal(sys.stdin) and is_terminal(sys.stdout)
-    return is_plain and may_be_started_by_hand() and somebody_is_there()
+    return is_plain and may_be_started_by_hand() and can_prompt()
 
 
-def note_printed(root: Path) -> None:
+def record_words_printed(root: Path) -> None:
     """Remember that the recovery words were printed on stdout, unless that is the null device."""
     with suppress(OSError, ValueError):  # a program may have replaced stdout with an object that is no file
         if is_null_device(sys.stdout):
@@ -81,7 +81,7 @@ def note_printed(root: Path) -> None:
     note_words_shown(root)
 
 
-def free_place(options: Namespace) -> Path:
+def new_home_root(options: Namespace) -> Path:
     """Return the path for the new data directory; raise `RefusedError` if a data directory already exists there."""
     root = home_root(options)
     check_is_free(root)
@@ -99,7 +99,7 @@ def show_new_home(home: NewHome, screen: Screen, *, with_ids: bool = True, **mor
     words = home.phrase.split()
     for start in range(0, len(words), _WORDS_A_LINE):
         screen.result("  " + " ".join(words[start : start + _WORDS_A_LINE]))
-    note_printed(Path(home.home))
+    record_words_printed(Path(home.home))
 
 
 def ids_of(home: NewHome | RecoveredHome) -> dict[str, str]:

@@ -18,9 +18,9 @@ from capsa.api.home.router import ask_router
 from capsa.api.members.network import make_invite
 from capsa.api.members.reach import Reach
 from capsa.core.text.quantities import parse_duration, show_seconds
-from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Screen
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 from capsa.frontends.service.homes import installed_service
 
 EXPLANATION: Final = (
@@ -39,13 +39,13 @@ EXAMPLES: Final = (
 
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("--expires", default="48h", metavar="TIME", help="how long the invite is valid (default 48h)")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
     """Print an invite for one person."""
     seconds = parse_duration(options.expires)
-    async with at_home(options, keys=True) as context:
+    async with connect_command(options, keys=True) as context:
         made, reach = await make_invite(context, seconds)
         warning = join_advice(made.warning, await _advise_on_reach(context, reach)).text if made.warning else ""
         copies = context.facts.copies

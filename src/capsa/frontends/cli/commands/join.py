@@ -28,14 +28,14 @@ from capsa.api.runtime import ThreadWorkers
 from capsa.core.members.cards import Invite
 from capsa.core.members.statements import check_name
 from capsa.errors import NotFoundError, RefusedError, UsageError
-from capsa.frontends.cli.commands.init import free_place, show_new_home
+from capsa.frontends.cli.commands.init import new_home_root, show_new_home
 from capsa.frontends.cli.inputs import STDIN, read_pasted
 from capsa.frontends.cli.keys.passphrases import new_passphrase
-from capsa.frontends.cli.keys.prompts import ask_whether, read_or_paste, somebody_is_there
-from capsa.frontends.cli.options import add_keys, expanded
+from capsa.frontends.cli.keys.prompts import ask_whether, can_prompt, read_or_paste
+from capsa.frontends.cli.options import add_passphrase_options, expanded
 from capsa.frontends.cli.output import Screen
 from capsa.frontends.cli.runner import run
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "You get your own encryption keys, so no other member can read your files. If no member is reachable now, run "
@@ -61,7 +61,7 @@ def add_options(parser: ArgumentParser) -> None:
     who = parser.add_mutually_exclusive_group()
     who.add_argument("--name", default="", metavar="NAME", help="your name in the network (default: user name)")
     who.add_argument("--again", action="store_true", help="join the same network again, with your keys and data")
-    add_keys(parser, making=True)
+    add_passphrase_options(parser, making=True)
 
 
 def main(options: Namespace, screen: Screen) -> None:
@@ -69,7 +69,7 @@ def main(options: Namespace, screen: Screen) -> None:
     if options.again:
         run(_join_again(options, _invite_text(options), screen))
         return
-    root = free_place(options)
+    root = new_home_root(options)
     invite = read_invite(_invite_text(options))
     name = check_name(options.name)  # before the passphrase is asked for
     run(_check_is_new(invite, name, screen))
@@ -88,7 +88,7 @@ def main(options: Namespace, screen: Screen) -> None:
 
 
 async def _join_again(options: Namespace, invite: str, screen: Screen) -> None:
-    async with at_home(options, keys=True) as connection:
+    async with connect_command(options, keys=True) as connection:
         await join_again(connection, invite)
     screen.document({"admitted": True})
     screen.say("You are a member, and this computer has kept all its data. If the node is not running, run 'capsa up'.")
@@ -103,7 +103,7 @@ async def _check_is_new(invite: Invite, name: str, screen: Screen) -> None:
         return
     screen.note(f"A member is called {name} already. Joining makes a new member, without that member's files.")
     hint = "To get your files on this computer, give the invite to 'capsa recover', with your 24 words."
-    if not somebody_is_there():
+    if not can_prompt():
         screen.note(f"If that is you, choose another folder with --home. {hint}")
         return
     with closing(ThreadWorkers()) as workers:

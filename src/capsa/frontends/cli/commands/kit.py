@@ -20,13 +20,13 @@ from capsa.api.keystore.kit import make_kit
 from capsa.core.ids import format_id
 from capsa.core.keystore.kit import Kit, format_kit
 from capsa.core.members.cards import format_card
-from capsa.frontends.cli.commands.init import note_printed
+from capsa.frontends.cli.commands.init import record_words_printed
 from capsa.frontends.cli.drawing.codes import code_rows
 from capsa.frontends.cli.keys.passphrases import CommandUnlocker
-from capsa.frontends.cli.options import add_keys, expanded
+from capsa.frontends.cli.options import add_passphrase_options, expanded
 from capsa.frontends.cli.outlets import is_stdout
 from capsa.frontends.cli.output import Screen, is_terminal
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 from capsa.frontends.kit_page import draw_kit, text_code
 
 _TEXT: Final = "text"
@@ -55,7 +55,7 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument(
         "--format", choices=("text", "html"), help="plain text or printable HTML (default: by the extension of PATH)"
     )
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
@@ -65,7 +65,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     if path is not None:
         check_new(path)
     unlocker = CommandUnlocker(options)
-    async with at_home(options) as context:
+    async with connect_command(options) as context:
         made = await make_kit(context, unlocker)
     if not made.card.members:
         screen.note(
@@ -74,7 +74,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         )
     if path is None:
         _show(made, form, screen)
-        note_printed(context.home.root)
+        record_words_printed(context.home.root)
         return
     write_new_file(path, _rendered(made, form).encode())
     note_words_shown(context.home.root)

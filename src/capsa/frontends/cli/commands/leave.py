@@ -28,11 +28,11 @@ from capsa.core.health.targets import name_with_times
 from capsa.core.text.quantities import count_of, show_size
 from capsa.core.text.times import moment
 from capsa.errors import RefusedError, UsageError
-from capsa.frontends.cli.keys.prompts import confirm, somebody_is_there
+from capsa.frontends.cli.keys.prompts import can_prompt, confirm
 from capsa.frontends.cli.losses import loss_as_json, paragraphs, warnings_of
-from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Screen, is_terminal, safe_line
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "The node stops accepting data and makes sure that other nodes have all the copies that it holds for others. Then "
@@ -45,7 +45,7 @@ EXAMPLES: Final = (
     ("capsa leave --undo", "cancel leaving, if it has not finished yet"),
     ("capsa leave --now --yes", "leave immediately, without asking for confirmation"),
 )
-_LAST: Final = (
+_LAST_COMPUTER_WARNING: Final = (
     "This is your last computer in this network. Your files stay on the other members' computers, and you can recover "
     "them with the recovery words and any member's contact card. To delete them, first run 'capsa rm -r .'."
 )
@@ -57,25 +57,25 @@ def add_options(parser: ArgumentParser) -> None:
     )
     parser.add_argument("--undo", action="store_true", help="cancel leaving, and stay in the network")
     parser.add_argument("--yes", "-y", action="store_true", help="do not ask for confirmation")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
     """Remove this computer from the network and print the progress, or cancel that with `--undo`."""
     if options.undo and options.now:
         raise UsageError("Give either --now or --undo.")
-    async with at_home(options, keys=not options.undo, members=True) as context:
+    async with connect_command(options, keys=not options.undo, members=True) as context:
         if options.undo:
             screen.document(await undo_leaving(context))
             screen.say("This computer stays in the network.")
             return
         targets = await find_recovery_targets(context)
         if not options.yes:
-            sentences = [_LAST] if await is_last_device(context) else []
+            sentences = [_LAST_COMPUTER_WARNING] if await is_last_device(context) else []
             if targets:
                 where = safe_line(name_with_times(targets, moment(context.clock.now()).astimezone()))
                 sentences = [f"No other computer is in this network. Your backups stay on {where}."]
-            if options.now and somebody_is_there():
+            if options.now and can_prompt():
                 sentences += warnings_of(await try_predict_loss(context, {context.home.node}))
             await confirm(
                 paragraphs([*sentences, "Leave the network?"]),

@@ -17,7 +17,7 @@ from capsa.api.keystore.unlock import lock_node_keys
 from capsa.core.keystore.key_file import OpenKeystore
 from capsa.frontends.cli.keys.passphrases import NO_PASSPHRASE
 from capsa.frontends.cli.output import Screen
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXAMPLES: Final = (
     ("capsa lock", "make the node forget your unlocked keys now"),
@@ -32,7 +32,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 async def main(options: Namespace, screen: Screen) -> None:
     """Make the running node forget the unlocked keys, and optionally turn off unattended unlocking."""
-    async with at_home(options) as context:
+    async with connect_command(options) as context:
         await lock_node_keys(context.link)
         if options.keychain:
             await asyncio.to_thread(forget_keys, context.home)

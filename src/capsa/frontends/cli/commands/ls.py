@@ -24,11 +24,11 @@ from capsa.core.text.times import MOMENT_WIDTH
 from capsa.errors import UsageError
 from capsa.frontends.cli.conflicts import warn_of_conflicts
 from capsa.frontends.cli.inputs import read_text
-from capsa.frontends.cli.line_buffer import gathering
-from capsa.frontends.cli.options import add_keys, expanded
+from capsa.frontends.cli.line_buffer import buffered_output
+from capsa.frontends.cli.options import add_passphrase_options, expanded
 from capsa.frontends.cli.output import Screen, one_line
 from capsa.frontends.cli.point_in_time import add_at, view_at
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 from capsa.frontends.cli.versions import (
     file_as_json,
     show_absent_holders,
@@ -57,7 +57,7 @@ def add_options(parser: ArgumentParser) -> None:
         "--cap-file", type=expanded, metavar="FILE", help="read the cap of a shared folder from this file"
     )
     add_at(parser)
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
@@ -70,7 +70,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     asked = ("",) if cap is not None else prefix_spellings(options.prefix)
     lacking, away, found = 0, dict[bytes, AwayLine](), False
     conflicts, first_conflict = 0, ""
-    async with at_home(options, keys=True) as context:
+    async with connect_command(options, keys=True) as context:
         if cap is not None:
             from capsa.api.files.shares import view_shared  # here and below, since most list their own files
 
@@ -79,7 +79,7 @@ async def main(options: Namespace, screen: Screen) -> None:
             return
         else:
             view = await view_at(options.at, context, asked, screen)
-        async with gathering(screen):
+        async with buffered_output(screen):
             async for copies in list_files(view, asked):
                 version, found = copies.version, True
                 lacking += copies.lacks_copies
@@ -95,7 +95,7 @@ async def main(options: Namespace, screen: Screen) -> None:
                     f"{show_size_of(version):>9}  {show_mtime(version):>{MOMENT_WIDTH}}  {version.key}{target}"
                 )
         if not found:
-            await _explain_nothing(view, asked, screen, is_current=cap is None and options.at is None)
+            await _explain_empty_listing(view, asked, screen, is_current=cap is None and options.at is None)
         advice = await _advise_on_copies(context) if lacking else ""
     warn_of_conflicts(screen, first_conflict, conflicts)
     if lacking:
@@ -111,7 +111,7 @@ async def _advise_on_copies(context: CommandContext) -> str:
     return (await ask_outlook(context)).advise_without_members().text
 
 
-async def _explain_nothing(view: CommandContext, asked: Spellings, screen: Screen, *, is_current: bool) -> None:
+async def _explain_empty_listing(view: CommandContext, asked: Spellings, screen: Screen, *, is_current: bool) -> None:
     """Say why a listing is empty. `is_current` is false for the listing of a snapshot or a cap."""
     from capsa.api.snapshots.point_in_time import advise_on_imports
 

@@ -21,7 +21,7 @@ from capsa.frontends.cli.commands.peers import show_seen
 from capsa.frontends.cli.drawing.cells import cells, left
 from capsa.frontends.cli.drawing.terminal import columns_of
 from capsa.frontends.cli.output import Json, Screen, safe_line
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "Each member is listed, with their devices, below the member who invited them. 'Last seen' is the last time that "
@@ -40,7 +40,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 async def main(options: Namespace, screen: Screen) -> None:
     """List the members, each below its inviter."""
-    async with at_home(options, members=True) as context:
+    async with connect_command(options, members=True) as context:
         members = await ask_members(context, revoked=options.all)
         now, here = context.clock.now(), format_id(context.home.node)
     screen.document({"members": [member_as_json(one) for one in members], "as_of": rfc3339(now)})

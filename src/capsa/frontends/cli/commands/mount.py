@@ -22,9 +22,9 @@ from capsa.api.mount.mount_point import mount_point
 from capsa.api.mount.volume import NOW, SNAPSHOTS, open_volume
 from capsa.errors import CapsaError, UsageError
 from capsa.frontends.cli.homes import home_root
-from capsa.frontends.cli.options import add_keys, expanded
+from capsa.frontends.cli.options import add_passphrase_options, expanded
 from capsa.frontends.cli.output import Screen, path_as_text
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 from capsa.frontends.mount.session import serve
 from capsa.platform.fuse import load_fuse, unmount_command
 
@@ -42,12 +42,12 @@ EXAMPLES: Final = (
     ("capsa mount --json ~/capsa", "mount from a script, which waits for the first line of output"),
 )
 
-_REMEMBERED: Final = 16
+_RECENT_ERRORS_MAX: Final = 16
 
 
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("folder", metavar="DIR", help="an empty folder, or a new folder in an existing one")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
@@ -55,7 +55,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     if not options.folder:
         raise UsageError("The name of the folder is empty.", "Name one, such as ~/capsa.")
     home, fuse = DataDirectory.open(home_root(options)), load_fuse()
-    said: deque[tuple[str, str]] = deque(maxlen=_REMEMBERED)
+    said: deque[tuple[str, str]] = deque(maxlen=_RECENT_ERRORS_MAX)
 
     def complain(path: str, error: CapsaError) -> None:
         if (path, error.message) not in said:
@@ -74,6 +74,6 @@ async def main(options: Namespace, screen: Screen) -> None:
             )
 
     with mount_point(Path(expanded(options.folder)), home.root) as folder:
-        async with at_home(options, keys=True, members=True) as connection, open_volume(connection) as volume:
+        async with connect_command(options, keys=True, members=True) as connection, open_volume(connection) as volume:
             with suppress(asyncio.CancelledError):
                 await serve(fuse, volume, folder, ready, complain)

@@ -22,10 +22,10 @@ from capsa.api.results import FailedFile, OffloadedFile
 from capsa.core.text.quantities import count_of, show_size
 from capsa.frontends.cli.drawing.progress import Progress
 from capsa.frontends.cli.exits import Exit
-from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Screen, one_line
 from capsa.frontends.cli.reports import Report
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "The command deletes the local copy of stored files to free space on this computer. First, one more node receives "
@@ -52,14 +52,14 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("--recursive", "-r", action="store_true", help="offload everything under a prefix")
     parser.add_argument("--undo", action="store_true", help="fetch the files, and keep local copies again")
     parser.add_argument("--dry-run", action="store_true", help="show what would be done, without changing anything")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> Exit:
     """Drop the local copies of files, or with `--undo` fetch them again. A failed file does not stop the others."""
     with Progress(screen, "fetch" if options.undo else "offload") as progress:
         report = _OffloadReport(screen, undo=options.undo, dry_run=options.dry_run)
-        async with at_home(options, keys=True, members=True) as context:
+        async with connect_command(options, keys=True, members=True) as context:
             async for outcome in offload(
                 context,
                 options.keys,
@@ -70,7 +70,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
             ):
                 report.add(outcome)
     if options.recursive or len(options.keys) > 1:
-        report.sum_up()
+        report.print_summary()
     return report.exit
 
 
@@ -96,7 +96,7 @@ class _OffloadReport(Report):
             what = _STAYS.get(outcome.stays, self._already)
         self._screen.say(f"{one_line(outcome.key)}: {what}")
 
-    def sum_up(self) -> None:
+    def print_summary(self) -> None:
         """Print a summary line with the numbers of files and their total size."""
         names = {"already": self._already, "stays": "left", "failed": "failed"}
         rest = "".join(f", {self._files[what]:,} {name}" for what, name in names.items() if self._files[what])

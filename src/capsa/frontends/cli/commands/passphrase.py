@@ -25,13 +25,13 @@ from capsa.core.keystore.key_file import check_new_passphrase
 from capsa.errors import UsageError
 from capsa.frontends.cli.homes import home_root
 from capsa.frontends.cli.inputs import read_text
-from capsa.frontends.cli.keys.passphrases import NO_PASSPHRASE, CommandUnlocker, ask_new
-from capsa.frontends.cli.keys.prompts import ask_words, somebody_is_there
-from capsa.frontends.cli.options import add_keys, expanded
+from capsa.frontends.cli.keys.passphrases import NO_PASSPHRASE, CommandUnlocker, ask_new_passphrase
+from capsa.frontends.cli.keys.prompts import ask_words, can_prompt
+from capsa.frontends.cli.options import add_passphrase_options, expanded
 from capsa.frontends.cli.output import Screen
 from capsa.frontends.cli.runner import run
 
-_WAYS: Final = "Give --new-passphrase-file, or --remove to store the keys unencrypted."
+_NO_TERMINAL_HINT: Final = "Give --new-passphrase-file, or --remove to store the keys unencrypted."
 
 EXPLANATION: Final = (
     "The passphrase encrypts your keys on this computer. Changing it does not change the keys or the stored files. "
@@ -61,7 +61,7 @@ def add_options(parser: ArgumentParser) -> None:
     words = parser.add_mutually_exclusive_group().add_argument
     words("--phrase-file", type=expanded, metavar="FILE", help="read the recovery words from this file ('-' for stdin)")
     words("--kit", type=expanded, metavar="FILE", help="read the recovery words from this recovery kit")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 def main(options: Namespace, screen: Screen) -> None:
@@ -83,7 +83,7 @@ def main(options: Namespace, screen: Screen) -> None:
 
 
 def _ask_for_words() -> str:
-    if not somebody_is_there():
+    if not can_prompt():
         raise UsageError(
             "No recovery words were given, and there is no terminal to ask for them.",
             at_terminal("Give --phrase-file or --kit."),
@@ -99,7 +99,7 @@ async def _change(home: DataDirectory, entropy: bytes | None, options: Namespace
     before = home.intact_keystore()
     entropy = entropy or await CommandUnlocker(options).reveal(home)
     with closing(ThreadWorkers()) as workers:
-        new = None if options.remove else await _new(options, screen, workers)
+        new = None if options.remove else await _read_new_passphrase(options, screen, workers)
     warning = await set_passphrase(home, before, entropy, new)
     screen.document({"passphrase": not options.remove})
     screen.say(
@@ -111,9 +111,9 @@ async def _change(home: DataDirectory, entropy: bytes | None, options: Namespace
         screen.warn(warning.text)
 
 
-async def _new(options: Namespace, screen: Screen, workers: ThreadWorkers) -> str:
+async def _read_new_passphrase(options: Namespace, screen: Screen, workers: ThreadWorkers) -> str:
     if options.new_passphrase_file is None:
-        return await ask_new(screen, workers, _WAYS)
+        return await ask_new_passphrase(screen, workers, _NO_TERMINAL_HINT)
     from capsa.frontends.cli.keys.secretfiles import read_passphrases
 
     return check_new_passphrase((await read_passphrases(options.new_passphrase_file, screen, workers))[0])

@@ -24,7 +24,7 @@ from capsa.errors import CapsaError
 from capsa.frontends.cli.drawing.cells import cells, cut, left
 from capsa.frontends.cli.drawing.terminal import columns_of
 from capsa.frontends.cli.output import Screen, and_more, safe_line
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "A node that stops answering is shown as 'suspect', and after 15 seconds as 'gone'. Such a node often comes back, "
@@ -38,7 +38,7 @@ EXAMPLES: Final = (
 
 async def main(options: Namespace, screen: Screen) -> None:
     """List all known nodes. The local node comes first if it is listening for connections."""
-    async with at_home(options, members=True) as context:
+    async with connect_command(options, members=True) as context:
         now, serving = context.clock.now(), context.facts.serving
         peers = await ask_peers(context)
     screen.document({"nodes": peers, "as_of": rfc3339(now)})

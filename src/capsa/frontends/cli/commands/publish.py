@@ -19,10 +19,10 @@ from capsa.api.thumbnails.update import update_thumbnails
 from capsa.core.files.names import SEPARATOR
 from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError, RefusedError
-from capsa.frontends.cli.keys.prompts import ask_whether, somebody_is_there
-from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.keys.prompts import ask_whether, can_prompt
+from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Screen, one_line
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "All members can list, search and fetch the files in a published folder, including files that you add later, even "
@@ -45,16 +45,16 @@ def add_options(parser: ArgumentParser) -> None:
         "--name", default="", metavar="NAME", help="the name that others see (default: the folder's name)"
     )
     parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
     """Publish a folder, or list the published ones."""
-    async with at_home(options, keys=True, members=True) as context:
+    async with connect_command(options, keys=True, members=True) as context:
         published = await list_published(context)
         if options.prefix is not None:
             if not published:
-                await _make_sure(context, options, screen)
+                await _confirm_publishing(context, options, screen)
             published = [await publish(context, options.prefix, options.name)]
         for folder in published:
             screen.document(folder)
@@ -77,14 +77,14 @@ async def _make_thumbnails(context: CommandContext, path: str, screen: Screen) -
         screen.note(f"Some photos have no thumbnail yet: {error.message}")
 
 
-async def _make_sure(context: CommandContext, options: Namespace, screen: Screen) -> None:
+async def _confirm_publishing(context: CommandContext, options: Namespace, screen: Screen) -> None:
     """Warn that all members can read a published folder; raise `RefusedError` if the user declines at a terminal."""
     people = count_of(len(await ask_members(context)), "person", "people")
     readers = (
         f"All members of this network ({people} now, and all who join later) can then "
         f"read all files in {one_line(options.prefix)}. What they have read cannot be taken back."
     )
-    if options.yes or not somebody_is_there():
+    if options.yes or not can_prompt():
         screen.note(readers)
     elif not await ask_whether(f"{readers}\nPublish it? [y/N] ", context.workers, instead="Give --yes."):
         raise RefusedError("Nothing was published.", "To let one person read a file, use 'capsa share'.")

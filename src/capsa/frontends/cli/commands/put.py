@@ -45,13 +45,13 @@ from capsa.core.text.quantities import means_minutes
 from capsa.errors import CapsaError, UsageError
 from capsa.frontends.cli.drawing.progress import Progress
 from capsa.frontends.cli.exits import Exit
-from capsa.frontends.cli.homes import home_root, usual_home
+from capsa.frontends.cli.homes import home_from_environment, home_root
 from capsa.frontends.cli.inputs import STDIN, whole_number
-from capsa.frontends.cli.line_buffer import gathering
-from capsa.frontends.cli.options import TakesCommand, add_keys
+from capsa.frontends.cli.line_buffer import buffered_output
+from capsa.frontends.cli.options import TakesCommand, add_passphrase_options
 from capsa.frontends.cli.output import Screen, one_line
 from capsa.frontends.cli.reports import PutReport, warn_if_lowered
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 from capsa.platform.machine.paths import in_disk_case
 
 EXPLANATION: Final = (
@@ -141,7 +141,7 @@ def add_options(parser: ArgumentParser) -> None:
         "--watch", action="store_true", help="keep storing changes in the folders until you press Ctrl-C"
     )
     parser.add_argument("--retain", metavar="TIME", help="prevent removal for this long, or until this day")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 def main(options: Namespace, screen: Screen) -> Coroutine[None, None, Exit]:
@@ -208,7 +208,7 @@ def _sources(options: Namespace) -> PutSources:
     return make_sources(
         [in_disk_case(path) for path in paths if path != STDIN],
         None if stored_path is None else typed_new_path(stored_path, folder=options.recursive),
-        homes=[home_root(options), usual_home()],
+        homes=[home_root(options), home_from_environment()],
         exclude=options.exclude or (),
         one_file_system=options.one_file_system,
         streams=[*streams, Stdin] if STDIN in paths else streams,
@@ -219,7 +219,7 @@ def _sources(options: Namespace) -> PutSources:
 async def _put(
     options: Namespace, sources: PutSources, how: PutOptions, mirror: MirrorLimit | None, screen: Screen
 ) -> Exit:
-    async with at_home(options, keys=True, members=True) as connection, gathering(screen):
+    async with connect_command(options, keys=True, members=True) as connection, buffered_output(screen):
         await _note_folders(connection, options, sources, screen)
         report = await _put_once(connection, options, sources, how, screen)
         try:
@@ -228,7 +228,7 @@ async def _put(
             ):
                 report.add_afterwards(result)
         finally:
-            report.sum_up()
+            report.print_summary()
         for warning in sources.exclusions.warnings:
             screen.warn(warning)
         for pattern in sources.exclusions.idle:
@@ -314,7 +314,7 @@ async def _watch(options: Namespace, sources: PutSources, how: PutOptions, scree
         for folder in there:
             note(folder, problem="")
         if report.has_news:
-            report.sum_up()
+            report.print_summary()
             screen.flush()
         return bool(settled.busy)
 
@@ -325,7 +325,7 @@ async def _watch(options: Namespace, sources: PutSources, how: PutOptions, scree
         for path in sources.paths
     ]
     with suppress(asyncio.CancelledError):
-        async with at_home(options, keys=True, members=True) as connection:
+        async with connect_command(options, keys=True, members=True) as connection:
             # Keys that are unlocked in the node are requested again for each run, so that 'capsa lock' takes effect.
             lent = (
                 must_borrow_keys(connection.home, options.passphrase_file)

@@ -50,16 +50,16 @@ from capsa.frontends.cli.keys.prompts import (
     ask_shown,
     ask_whether,
     ask_words,
+    can_prompt,
     is_interactive,
     read_or_paste,
-    somebody_is_there,
 )
 from capsa.frontends.cli.losses import warnings_of
-from capsa.frontends.cli.options import add_keys, expanded
+from capsa.frontends.cli.options import add_passphrase_options, expanded
 from capsa.frontends.cli.output import Screen, is_terminal, safe_line, show_name
 from capsa.frontends.cli.runner import run
-from capsa.frontends.cli.start import at_home
-from capsa.frontends.cli.targets import add_service, service_of
+from capsa.frontends.cli.start import connect_command
+from capsa.frontends.cli.targets import add_bucket_options, bucket_arguments_of
 
 EXPLANATION: Final = (
     "This computer becomes another of your devices: it can list and fetch all your files, and files that you store "
@@ -92,7 +92,7 @@ EXAMPLES: Final = (
     ),
     ("capsa recover --replaces laptop", "on a computer that is already set up: replace a lost computer"),
 )
-_WHICH: Final = (
+_REPLACE_QUESTION: Final = (
     "\nDoes this computer replace a lost one? The lost computer is revoked permanently, and this one takes over its "
     "backups.\nYou can restore your folders either way, and replace the computer later.\n"
 )
@@ -102,7 +102,7 @@ _INCOMPLETE: Final = advise(
 _MAYBE_INCOMPLETE: Final = advise(
     "The recovery is incomplete, so your newest files may be missing. You can restore the files that `capsa ls` lists."
 )
-_NUMBER: Final = "Type its number, or press Enter for none: "
+_NUMBER_PROMPT: Final = "Type its number, or press Enter for none: "
 
 
 def add_options(parser: ArgumentParser) -> None:
@@ -127,12 +127,12 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument(
         "--from", dest="source", metavar="PLACE", help=f"recover from the target or data directory in {FORMS}"
     )
-    add_service(parser)
+    add_bucket_options(parser)
     parser.add_argument("--name", default="", metavar="NAME", help="a name for this computer (default: host name)")
     parser.add_argument("--replaces", metavar="NAME", help="revoke this lost computer, and take over its folders")
     parser.add_argument("--yes", action="store_true", help="with --replaces: do not ask for confirmation")
     parser.add_argument("--verbose", action="store_true", help="also print ids and notes that concern only networks")
-    add_keys(parser, making=True)
+    add_passphrase_options(parser, making=True)
 
 
 def main(options: Namespace, screen: Screen) -> Exit:
@@ -146,14 +146,14 @@ def main(options: Namespace, screen: Screen) -> Exit:
         and not (options.card or options.kit or options.phrase_file or options.source)
         and DataDirectory.exists(root)
     ):
-        run(_replace_at_home(options, screen))
+        run(_replace_without_recovery(options, screen))
         return Exit.DONE
     source = None
     if options.source is None:
-        entropy, card = _given(options, screen)
+        entropy, card = _read_words_and_card(options, screen)
     else:
-        entropy, offered = _given_with_source(options, screen)
-        source, card = run(find_source(options.source, service_of(options), entropy, offered))
+        entropy, offered = _read_words_and_optional_card(options, screen)
+        source, card = run(find_source(options.source, bucket_arguments_of(options), entropy, offered))
     known = is_home_of(root, OwnerKeys.from_entropy(entropy), card)
     if known:
         run(recover_keystore(root, entropy, options, screen))
@@ -184,7 +184,7 @@ async def _recover(
             (screen.note if home.complete else screen.warn)(warning)
         replaced, backups = None, Backups()
         try:
-            name = await _ask_which(connection, screen) if replaces is None else replaces
+            name = await _ask_which_to_replace(connection, screen) if replaces is None else replaces
             replaced = await _replace(connection, name, screen, verbose=verbose) if name else None
             backups = await _name_backups(connection, screen)
         finally:  # the home is recovered all the same
@@ -215,8 +215,8 @@ def _show_next_step(backups: Backups, screen: Screen, *, has_replaced: bool) -> 
     screen.say(step.text)
 
 
-async def _replace_at_home(options: Namespace, screen: Screen) -> None:
-    async with at_home(options, keys=True, members=True) as connection:
+async def _replace_without_recovery(options: Namespace, screen: Screen) -> None:
+    async with connect_command(options, keys=True, members=True) as connection:
         name = options.replaces
         if is_interactive(screen) and not options.yes:  # many messages suggest this command
             name = await _confirm_revoking(connection, name)
@@ -262,12 +262,12 @@ async def _replace(connection: CommandContext, name: str, screen: Screen, *, ver
     return done.node
 
 
-async def _ask_which(connection: CommandContext, screen: Screen) -> str:
+async def _ask_which_to_replace(connection: CommandContext, screen: Screen) -> str:
     """Ask the user which of the owner's offline computers this computer replaces, and return its id.
 
     Returns an empty string if the user chooses none, or if there is no terminal.
     """
-    if screen.json or not (is_terminal(sys.stdin) and somebody_is_there()):
+    if screen.json or not (is_terminal(sys.stdin) and can_prompt()):
         return ""
     silent = [one for one in await list_replaceable(connection) if not one.answers]
     choices, now = {str(number): one for number, one in enumerate(silent, 1)}, connection.clock.now()
@@ -276,12 +276,12 @@ async def _ask_which(connection: CommandContext, screen: Screen) -> str:
         f"{'revoked' if one.revoked else show_seen(one.seen, now)}\n"
         for number, one in choices.items()
     )
-    question = f"{_WHICH}{lines}{_NUMBER}"
+    question = f"{_REPLACE_QUESTION}{lines}{_NUMBER_PROMPT}"
     screen.flush()
     while choices and (answer := await ask_shown(question, connection.workers, instead="Give --replaces.")):
         if answer in choices:
             return choices[answer].node if await _is_confirmed(connection, choices[answer].node) else ""
-        question = _NUMBER
+        question = _NUMBER_PROMPT
     return ""
 
 
@@ -292,7 +292,7 @@ async def _is_confirmed(connection: CommandContext, node: str) -> bool:
     return not warnings or await ask_whether(question, connection.workers, instead="Give --replaces.")
 
 
-def _given(options: Namespace, screen: Screen) -> tuple[bytes, ContactCard]:
+def _read_words_and_card(options: Namespace, screen: Screen) -> tuple[bytes, ContactCard]:
     """Read the recovery words and the contact card, and return the decoded master secret and the card.
 
     A card that is given separately overrides the recovery kit's card, which may be outdated or missing. Raises
@@ -326,7 +326,7 @@ def _given(options: Namespace, screen: Screen) -> tuple[bytes, ContactCard]:
         raise UsageError(problem, hint) from None
 
 
-def _given_with_source(options: Namespace, screen: Screen) -> tuple[bytes, ContactCard | None]:
+def _read_words_and_optional_card(options: Namespace, screen: Screen) -> tuple[bytes, ContactCard | None]:
     """Read the inputs of `recover --from`, and return the master secret of the recovery words and the contact card.
 
     The card is None if none was given: recovery from a target does not need it.
@@ -381,7 +381,7 @@ def _phrase_text(path: str | None, screen: Screen) -> str:
     """Read the recovery words from a file, or ask for them at the terminal without echo."""
     if path is not None:
         return read_text(path)
-    if not somebody_is_there():
+    if not can_prompt():
         raise UsageError(
             "No recovery words were given, and there is no terminal to ask for them.", "Give --phrase-file."
         )

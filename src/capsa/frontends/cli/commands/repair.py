@@ -13,7 +13,7 @@ from typing import Final
 from capsa.core.text.quantities import count_of
 from capsa.frontends.cli.commands.verify import check, finish
 from capsa.frontends.cli.exits import Exit
-from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Screen
 
 EXPLANATION: Final = (
@@ -40,7 +40,7 @@ def add_options(parser: ArgumentParser) -> None:
         help="release data of unknown origin now, including that of revoked computers",
     )
     parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> Exit:

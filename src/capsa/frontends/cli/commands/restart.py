@@ -14,7 +14,7 @@ from capsa.api.home.running_node import restart_node
 from capsa.api.home.settings import read_settings
 from capsa.frontends.cli.homes import home_root
 from capsa.frontends.cli.output import Screen
-from capsa.frontends.cli.start import tell_of_silence
+from capsa.frontends.cli.start import report_unresponsive_node
 from capsa.frontends.service.homes import installed_service, may_change, restart_service
 
 EXPLANATION: Final = (
@@ -34,8 +34,8 @@ async def main(options: Namespace, screen: Screen) -> None:
     read_settings(root)  # a node that could not start again is left running
     service = installed_service(root)
     if service is not None and may_change(service):
-        await restart_service(root, service, tell_of_silence)
+        await restart_service(root, service, report_unresponsive_node)
     else:
-        await restart_node(root, tell_of_silence)
+        await restart_node(root, report_unresponsive_node)
     screen.document({"restarted": True})
     screen.say("The node has restarted.")

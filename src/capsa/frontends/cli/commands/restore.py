@@ -78,12 +78,12 @@ from capsa.frontends.cli.commands.get import FolderReport, add_attribute_options
 from capsa.frontends.cli.commands.snapshots import names_of_devices, snapshot_as_json
 from capsa.frontends.cli.drawing.progress import Progress
 from capsa.frontends.cli.exits import Exit
-from capsa.frontends.cli.keys.prompts import ask_whether, somebody_is_there
-from capsa.frontends.cli.options import add_keys, expanded
+from capsa.frontends.cli.keys.prompts import ask_whether, can_prompt
+from capsa.frontends.cli.options import add_passphrase_options, expanded
 from capsa.frontends.cli.outlets import DASH, open_stdout
 from capsa.frontends.cli.output import Screen, and_more, is_terminal, path_as_text, safe_line
 from capsa.frontends.cli.point_in_time import add_at, name_snapshot, note_covered
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "The command restores the newest snapshot, or the one that --at selects, with links, times, permissions, owners "
@@ -136,7 +136,7 @@ def add_options(parser: ArgumentParser) -> None:
     add("--no-backup", action="store_true", help="do not store files before overwriting or deleting them")
     add("--dismiss", action="store_true", help="abandon an unfinished restore instead of restoring")
     add_attribute_options(parser)
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> Exit:
@@ -164,12 +164,12 @@ async def main(options: Namespace, screen: Screen) -> Exit:
         numeric_ids=options.numeric_ids,
     )
     began = time.monotonic()
-    async with at_home(options, keys=True, members=True) as connection:
+    async with connect_command(options, keys=True, members=True) as connection:
         with Progress(screen, "restore") as progress:
             files = FolderReport(screen, each=False)
 
             async def confirm(plan: RestoreSummary) -> None:
-                _show(plan, await _name_maker(connection, plan), options, screen)
+                _show(plan, await _describe_origin(connection, plan), options, screen)
                 await _ask(connection, plan, options)
                 progress.begin(plan.key)
                 progress.set(0, plan.size, 0)
@@ -178,7 +178,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
                 progress.end()
                 files.add(file)
 
-            visits = VisitReport(connection, screen)
+            visits = OfflineHolderReport(connection, screen)
             done = await restore_folder(
                 connection,
                 options.stored,
@@ -202,7 +202,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
     if options.dry_run:
         screen.say(safe_line(f"{path_as_text(done.path)}: {_describe_prediction(done, deletes=options.delete)}"))
     else:
-        files.name_lacking()
+        files.warn_of_unrestored()
         counts = {
             "restored": done.restored,
             "unchanged": done.unchanged,
@@ -225,7 +225,7 @@ def _describe_prediction(plan: RestoreSummary, *, deletes: bool) -> str:
 async def _dismiss(options: Namespace, screen: Screen) -> Exit:
     if options.dry_run:
         raise UsageError("--dismiss has no dry run.", "'capsa status' names the unfinished restores.")
-    async with at_home(options, keys=True) as connection:
+    async with connect_command(options, keys=True) as connection:
         for path in map(path_as_text, await dismiss_restore(connection, options.stored)):
             screen.document({"path": path, "dismissed": True})
             screen.say(
@@ -239,18 +239,18 @@ async def _write_tar(what: ArchiveArguments, options: Namespace, screen: Screen)
         raise UsageError(f"--{name.replace('_', '-')} cannot be combined with a tar stream.", "Leave it out.")
     if is_terminal(sys.stdout):
         raise UsageError("A tar stream is not written to a terminal.", "Redirect it to a file, or use a pipe.")
-    async with at_home(options, keys=True, members=True) as connection:
+    async with connect_command(options, keys=True, members=True) as connection:
         with Progress(screen, "restore") as progress, closing(open_stdout()) as out:
             files = FolderReport(screen, each=False)
 
             async def begin(plan: RestoreSummary) -> None:
-                _show(plan, await _name_maker(connection, plan), options, screen)
+                _show(plan, await _describe_origin(connection, plan), options, screen)
                 progress.set(0, plan.size, 0)
 
             done = await restore_as_tar(
                 connection, options.stored, out, what, begin=begin, report=files.add, progress=progress
             )
-    files.name_lacking()
+    files.warn_of_unrestored()
     return _conclude(done, screen)
 
 
@@ -262,7 +262,7 @@ def _conclude(done: RestoreSummary, screen: Screen) -> Exit:
     return Exit.DONE if done.complete else Exit.FAILED
 
 
-class VisitReport:
+class OfflineHolderReport:
     """Prints notices while a restore prefetches blocks or waits, because computers with needed data are offline."""
 
     def __init__(self, connection: CommandContext, screen: Screen) -> None:
@@ -290,7 +290,7 @@ class VisitReport:
             self._screen.note(safe_line(f"Waiting for {join(names)}. Ctrl-C stops, and keeps the progress."))
 
 
-async def _name_maker(connection: CommandContext, plan: RestoreSummary) -> str:
+async def _describe_origin(connection: CommandContext, plan: RestoreSummary) -> str:
     """Return a phrase that names the computer which made the snapshot; empty if this computer made it.
 
     The name matters because both computers may have a folder at the same path.
@@ -343,12 +343,12 @@ def _show(plan: RestoreSummary, maker: str, options: Namespace, screen: Screen) 
     for path in map(path_as_text, plan.more_open[:most]):
         screen.warn(f"The existing folder {path} keeps its permissions, which admit more users than the backup's.")
     if options.overwrite:  # else each is reported when it fails
-        _name(plan.different, "to overwrite", most, screen.note)
+        _list_files(plan.different, "to overwrite", most, screen.note)
     what, say = ("to delete", screen.note) if options.delete else ("extra (--delete removes)", screen.warn)
-    _name([*map(path_as_text, plan.extra)], what, most, say)
+    _list_files([*map(path_as_text, plan.extra)], what, most, say)
 
 
-def _name(names: Sequence[str], what: str, most: int | None, say: Callable[[str], None]) -> None:
+def _list_files(names: Sequence[str], what: str, most: int | None, say: Callable[[str], None]) -> None:
     if names:
         say(f"{count_of(len(names), 'file')} {what}:")
         for place, name in enumerate(named := names[:most], start=1):
@@ -362,5 +362,5 @@ async def _ask(connection: CommandContext, plan: RestoreSummary, options: Namesp
     fate = "They are lost then" if options.no_backup else "They are backed up first"
     doubt = ", although a pattern matches nothing" if deleted and plan.unmatched else ""
     question = f"Overwrite {count_of(replaced, 'file')} and delete {deleted:,}{doubt}? {fate}. [y/N] "
-    if not somebody_is_there() or not await ask_whether(question, connection.workers, instead="Give --yes."):
+    if not can_prompt() or not await ask_whether(question, connection.workers, instead="Give --yes."):
         raise RefusedError("Nothing was restored, overwritten or deleted.", "Answer y at a terminal, or give --yes.")

@@ -49,11 +49,11 @@ from capsa.core.backup.records import advise_restore, describe_pinned
 from capsa.core.text.quantities import count_of, show_size
 from capsa.core.text.times import show_moment
 from capsa.errors import CapsaError, LostConnectionError, RefusedError, UsageError
-from capsa.frontends.cli.commands.restore import VisitReport
+from capsa.frontends.cli.commands.restore import OfflineHolderReport
 from capsa.frontends.cli.drawing.progress import Progress
 from capsa.frontends.cli.exits import Exit, exit_of
 from capsa.frontends.cli.keys.prompts import ask_whether, is_interactive
-from capsa.frontends.cli.options import add_keys, expanded
+from capsa.frontends.cli.options import add_passphrase_options, expanded
 from capsa.frontends.cli.output import Json, Screen, about, describe, safe_line
 from capsa.frontends.cli.schedule.dialogue import ScheduleDialogue, scheduling
 
@@ -89,7 +89,7 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("--anyway", action="store_true", help="resume even if files are missing from the folder")
     parser.add_argument("--dismiss", action="store_true", help="do not resume the backup, and stop listing it")
     parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> Exit:
@@ -129,7 +129,7 @@ async def _resume_named(dialogue: ScheduleDialogue, options: Namespace, screen: 
             raise refusal
         await _confirm_places(connection, [backup], options, screen)
     await _prepare_schedules(dialogue, [backup], options)
-    status = await _take(connection, backup, options, screen, restores=options.restore)
+    status = await _restore_and_resume(connection, backup, options, screen, restores=options.restore)
     _show_unreplaced([backup], screen)
     return status
 
@@ -149,13 +149,15 @@ async def _restore_all(dialogue: ScheduleDialogue, options: Namespace, screen: S
     statuses, errors = list[Exit](), dict[str, CapsaError]()
     for backup in plan.chosen:
         try:
-            statuses.append(await _take(connection, backup, options, screen, restores=not backup.shown.restored))
+            statuses.append(
+                await _restore_and_resume(connection, backup, options, screen, restores=not backup.shown.restored)
+            )
         except LostConnectionError:
             raise
         except CapsaError as error:
             errors[backup.shown.key] = error
     _show_unreplaced(plan.chosen, screen)
-    await _show_the_rest(connection, plan, screen)
+    await _show_not_restored(connection, plan, screen)
     for path, failure in (errors | plan.refused).items():  # last, so that they are not overlooked
         screen.complain(failure, f"{path} is not restored:" if path in plan.refused else about(path, failure))
         screen.document({"key": path, "error": describe(failure)})
@@ -202,7 +204,7 @@ async def _prepare_schedules(dialogue: ScheduleDialogue, backups: Sequence[Found
         await dialogue.offer_service(may_ask=not options.yes)
 
 
-async def _take(
+async def _restore_and_resume(
     connection: CommandContext, backup: FoundBackup, options: Namespace, screen: Screen, *, restores: bool
 ) -> Exit:
     """Optionally restore one folder of a lost computer, and then resume the folder's backup if it is paused."""
@@ -229,7 +231,7 @@ def _show_unreplaced(backups: Sequence[FoundBackup], screen: Screen) -> None:
         screen.warn(advice.text)
 
 
-async def _show_the_rest(connection: CommandContext, plan: FolderPlan, screen: Screen) -> None:
+async def _show_not_restored(connection: CommandContext, plan: FolderPlan, screen: Screen) -> None:
     """Name the stored folders and files that a restore of all folders leaves out."""
     for other in (one.shown for one in plan.others):
         reason = f"{other.key} is not restored, because {other.computer} does not seem to be lost."
@@ -258,7 +260,7 @@ async def _restore(connection: CommandContext, backup: Backup, options: Namespac
 
         progress.begin(backup.key)
         async with progress.watching(connection):
-            report = VisitReport(connection, screen)
+            report = OfflineHolderReport(connection, screen)
             done = await restore_backup(
                 connection,
                 backup.key,

@@ -40,11 +40,11 @@ from capsa.errors import RefusedError, UsageError
 from capsa.frontends.cli.commands.members import member_as_json
 from capsa.frontends.cli.commands.rotate import show_nodes
 from capsa.frontends.cli.drawing.progress import Progress
-from capsa.frontends.cli.keys.prompts import confirm, somebody_is_there
+from capsa.frontends.cli.keys.prompts import can_prompt, confirm
 from capsa.frontends.cli.losses import loss_as_json, paragraphs, warnings_of
-from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Json, Screen, and_more, safe_line, show_name
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "A revoked device can no longer connect to any member. Revoking a member revokes all of that member's devices. "
@@ -91,7 +91,7 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("--now", action="store_true", help="do not look for last copies or fetch them first")
     parser.add_argument("--if-safe", action="store_true", help="refuse if any of your files might be lost")
     parser.add_argument("--yes", "-y", action="store_true", help="do not ask for confirmation")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
@@ -101,14 +101,14 @@ async def main(options: Namespace, screen: Screen) -> None:
             "--if-safe cannot be combined with --now or --stolen, which skip the check for last copies.",
             "Leave out one of them.",
         )
-    async with at_home(options, keys=True, members=True) as context:
+    async with connect_command(options, keys=True, members=True) as context:
         now, lose = options.now or options.stolen, 0 if options.if_safe else None
         revoking = partial(revoke, context, with_invitees=options.with_invitees)
         found = await revoking(options.name, preview=True, now=True)
         if options.stolen and not found.device:
             raise UsageError("--stolen is for a device.", "Name the stolen one: 'capsa members' lists yours.")
         if found.changed and not options.yes:
-            if not now and somebody_is_there():
+            if not now and can_prompt():
                 screen.note("Looking for last copies; --now skips this.")
                 found = await revoking(found.subject, preview=True)
             await confirm(
@@ -126,7 +126,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         with Progress(screen, "fetch last copies") as progress:
             async with progress.watching(context):
                 done = await revoking(found.subject, shown=shown, now=now, lose=lose, progress=progress)
-        _tell(done, screen)
+        _show_result(done, screen)
         # This is a separate step, so that the revocation is reported even if the secret cannot be changed.
         if options.stolen:
             after = await revoking(found.subject, stolen=True)
@@ -137,10 +137,10 @@ async def main(options: Namespace, screen: Screen) -> None:
         screen.note("Your files could not be checked. Run 'capsa verify'.")
     screen.document(_as_json(done) | ({"secret": _rotation_as_json(done.secret)} if options.stolen else {}))
     if options.stolen:
-        _advise(screen, done.secret)
+        _advise_after_theft(screen, done.secret)
 
 
-def _tell(done: Revocation, screen: Screen) -> None:
+def _show_result(done: Revocation, screen: Screen) -> None:
     if not done.changed:
         screen.say(f"Nothing changes: {_who(done)} was revoked before.")
         return
@@ -154,7 +154,8 @@ def _tell(done: Revocation, screen: Screen) -> None:
 
 def explain(found: Revocation, *, now: bool = False) -> str:
     """Describe for the confirmation prompt who is affected by a revocation, and which files may be lost."""
-    sentences, loss = _of_device(found) if found.device else _of_owner(found), found.loss
+    sentences = _device_consequences(found) if found.device else _member_consequences(found)
+    loss = found.loss
     sentences += warnings_of(loss)
     if loss is None and found.devices:
         sentences.append(f"Your files {'are not' if now else 'could not be'} checked first: last copies may be lost.")
@@ -169,19 +170,19 @@ def explain(found: Revocation, *, now: bool = False) -> str:
     return paragraphs(sentences)
 
 
-def _of_device(found: Revocation) -> list[str]:
+def _device_consequences(found: Revocation) -> list[str]:
     [device] = found.devices or (None,)
     seen = f", last seen {show_moment(device.seen.timestamp())}" if device is not None and device.seen else ""
     return [
-        f"Your computer {_called(found)} ({found.subject[:ID_SHOWN]}{seen}) can no longer connect to any member. You "
+        f"Your computer {_name_of(found)} ({found.subject[:ID_SHOWN]}{seen}) can no longer connect to any member. You "
         "remain a member, and files that you stored from it stay yours.",
-        *_stored(found),
+        *_lost_copies_warning(found),
         "This cannot be undone. To use that computer again, delete its data directory, then run 'capsa recover' on it.",
     ]
 
 
-def _of_owner(found: Revocation) -> list[str]:
-    name, sentences = _called(found), list[str]()
+def _member_consequences(found: Revocation) -> list[str]:
+    name, sentences = _name_of(found), list[str]()
     if found.leaving:
         leaving = _list([one.name or one.owner[:ID_SHOWN] for one in found.leaving])
         sentences.append(f"No longer {'a member' if len(found.leaving) == 1 else 'members'}: {leaving}.")
@@ -193,7 +194,7 @@ def _of_owner(found: Revocation) -> list[str]:
     if found.staying:
         stay = "stays" if found.staying == 1 else "stay"
         sentences.append(f"{count_of(found.staying, 'member')} whom {name} invited {stay}.")
-    sentences += _stored(found)
+    sentences += _lost_copies_warning(found)
     if found.kept_by:
         sentences.append(f"They keep about {show_size(found.kept_by)} for you.")
     if found.leaving:
@@ -207,7 +208,7 @@ def _of_owner(found: Revocation) -> list[str]:
     return [*sentences, back, "What they have already read or copied stays with them."]
 
 
-def _stored(found: Revocation) -> list[str]:
+def _lost_copies_warning(found: Revocation) -> list[str]:
     """Return a warning that the copies on the revoked computers are lost, or an empty list if they store none.
 
     The warning gives no size, because the estimate is far too high if a disk is smaller than its node's capacity.
@@ -216,10 +217,10 @@ def _stored(found: Revocation) -> list[str]:
 
 
 def _who(found: Revocation) -> str:
-    return f"{'your computer' if found.device else 'the person'} {_called(found)}"
+    return f"{'your computer' if found.device else 'the person'} {_name_of(found)}"
 
 
-def _called(found: Revocation) -> str:
+def _name_of(found: Revocation) -> str:
     return show_name(found.name, found.subject)
 
 
@@ -245,7 +246,7 @@ def _as_json(done: Revocation) -> dict[str, object]:
     }
 
 
-def _advise(screen: Screen, changed: Rotation | None) -> None:
+def _advise_after_theft(screen: Screen, changed: Rotation | None) -> None:
     """Print advice after revoking a stolen device: the state of the network secret, and what the thief can still do."""
     if changed is None:
         screen.say("The network's secret was changed before.")

@@ -19,11 +19,11 @@ from capsa.core.text.quantities import count_of, show_size
 from capsa.core.text.times import show_moment
 from capsa.errors import CapsaError
 from capsa.frontends.cli.exits import Exit
-from capsa.frontends.cli.line_buffer import gathering
-from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.line_buffer import buffered_output
+from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Screen, one_line
 from capsa.frontends.cli.reports import Report
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "Removed files are moved to the bin. They no longer appear in 'capsa ls' and cannot be fetched, but 'capsa bin "
@@ -53,7 +53,7 @@ def add_options(parser: ArgumentParser) -> None:
     )
     parser.add_argument("--hidden", action="store_true", help="with -r: remove only files that programs have deleted")
     parser.add_argument("--dry-run", action="store_true", help="show what would be removed, without removing anything")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> Exit:
@@ -71,11 +71,11 @@ async def main(options: Namespace, screen: Screen) -> Exit:
     def note_unreadable(error: CapsaError) -> None:
         screen.note(f"Snapshots may still show it, but one cannot be read: {error.message}")
 
-    async with at_home(options, keys=True, members=True) as connection, gathering(screen):
+    async with connect_command(options, keys=True, members=True) as connection, buffered_output(screen):
         async for result in removal.run(connection, on_unreadable=note_unreadable):
             report.add(result)
     if options.recursive:
-        report.sum_up()
+        report.print_summary()
     if removal.withheld:
         screen.note("No other member has the new catalog yet. The copies are deleted only after one has it.")
     _note_snapshots(screen, options, removal.shown, done=report.exit is Exit.DONE)
@@ -123,7 +123,7 @@ class _RemovalReport(Report):
         versions = "" if file.versions == 1 else f", {count_of(file.versions, 'version')}"
         self._screen.say(f"{one_line(file.key)}: {self._what}{versions}, {show_size(file.size)}")
 
-    def sum_up(self) -> None:
+    def print_summary(self) -> None:
         """Print a summary line with the number of removed files and their total size."""
         kept = f", {self._files['failed']:,} not" if self._files["failed"] else ""
         self._screen.say(f"{count_of(self._files['removed'], 'file')} {self._what}{kept}; {show_size(self._size)}")

@@ -15,9 +15,9 @@ from capsa.api.results import NamedNode
 from capsa.core.text.quantities import count_of
 from capsa.errors import RefusedError
 from capsa.frontends.cli.keys.prompts import confirm
-from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Screen, show_name
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "The network secret hides the network from strangers. It is part of every invite, contact card and recovery kit. "
@@ -36,14 +36,14 @@ EXAMPLES: Final = (
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("--finish", action="store_true", help="stop accepting old secrets")
     parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
     """Change the network's secret, or finish an earlier change."""
-    async with at_home(options, keys=True, members=True) as context:
+    async with connect_command(options, keys=True, members=True) as context:
         if options.finish and not options.yes:
-            await _make_sure(context)
+            await _confirm_lockout(context)
         done = await rotate(context, finish=options.finish)
     screen.document(done)
     if done.finished:
@@ -62,7 +62,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         )
 
 
-async def _make_sure(context: CommandContext) -> None:
+async def _confirm_lockout(context: CommandContext) -> None:
     """Ask for confirmation if rejecting old network secrets would lock out nodes; raise `RefusedError` unless given."""
     outdated = await find_outdated(context)
     if not outdated:

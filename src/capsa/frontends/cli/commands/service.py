@@ -28,7 +28,7 @@ from capsa.frontends.cli.homes import home_root
 from capsa.frontends.cli.output import Screen
 from capsa.frontends.cli.parser import parse
 from capsa.frontends.cli.schedule.service import install_service
-from capsa.frontends.cli.start import tell_of_silence
+from capsa.frontends.cli.start import report_unresponsive_node
 from capsa.frontends.service.homes import installed_service, restart_service, service_of, stop_service
 from capsa.platform.services.managers import Manager, check_may_change, manager_of
 from capsa.shell import platform_wording
@@ -134,7 +134,7 @@ async def _start(root: Path, options: Namespace, screen: Screen) -> None:
         raise RefusedError("No service is installed for this data directory.", "Run 'capsa service install'.")
     is_running = manager.state().running
     if not is_running:
-        await restart_service(root, manager, tell_of_silence)
+        await restart_service(root, manager, report_unresponsive_node)
     screen.document({"started": not is_running})
     screen.say("The service is already running." if is_running else "The service has started.")
 
@@ -142,9 +142,9 @@ async def _start(root: Path, options: Namespace, screen: Screen) -> None:
 async def _stop(root: Path, options: Namespace, screen: Screen) -> None:
     """Stop the service, and also a node that was started in another way: an installer needs both to be gone."""
     manager = _changeable_service(root, options)
-    stopped = manager is not None and await stop_service(root, manager, tell_of_silence)
+    stopped = manager is not None and await stop_service(root, manager, report_unresponsive_node)
     if DataDirectory.exists(root):
-        stopped |= await stop_node(root, tell_of_silence)
+        stopped |= await stop_node(root, report_unresponsive_node)
     screen.document({"stopped": stopped})
     screen.say("The node has stopped." if stopped else "The node is not running.")
 
@@ -160,7 +160,7 @@ async def _remove(root: Path, options: Namespace, screen: Screen) -> None:
     manager = _changeable_service(root, options)
     if manager is not None:
         if not manager.controls_node:
-            await stop_service(root, manager, tell_of_silence)
+            await stop_service(root, manager, report_unresponsive_node)
         remark = manager.remove()
         if remark:
             screen.note(remark)

@@ -13,7 +13,7 @@ from capsa.core.files.restore_paths import Selection
 from capsa.frontends.cli.options import add_stored_path
 from capsa.frontends.cli.output import Screen
 from capsa.frontends.cli.point_in_time import add_at, view_at
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "A cap (read capability) is a share token. Any member of this network who has the cap can read this version of "
@@ -41,7 +41,7 @@ def add_options(parser: ArgumentParser) -> None:
 async def main(options: Namespace, screen: Screen) -> None:
     """Print the cap (share token) of a file or folder. Nothing else goes to stdout, so that the cap can be piped."""
     asked = Selection.spellings(options.key)
-    async with at_home(options, keys=True) as context:
+    async with connect_command(options, keys=True) as context:
         view = await view_at("now" if options.at is None else options.at, context, asked, screen)
         shared = await share(view, asked, folders=True, at=options.at)
     screen.document({"key": shared.path, "cap": shared.cap})

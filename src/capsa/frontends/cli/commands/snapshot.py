@@ -23,9 +23,9 @@ from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, show_size
 from capsa.frontends.cli.commands.snapshots import snapshot_as_json
 from capsa.frontends.cli.exits import Exit
-from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Screen
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "A snapshot records the current version of each stored file. These versions are kept until you forget the "
@@ -40,12 +40,12 @@ EXAMPLES: Final = (
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("prefix", nargs="?", default="", metavar="PREFIX", help="a stored folder (default: everything)")
     parser.add_argument("--name", metavar="NAME", default="", help="a name for the snapshot")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> Exit | None:
     """Make a snapshot of a folder, or of everything."""
-    async with at_home(options, keys=True, members=True) as context:
+    async with connect_command(options, keys=True, members=True) as context:
         made = await make_snapshot(context, options.prefix, options.name)
         advice = (await ask_outlook(context)).advise_without_members()
     screen.document(snapshot_as_json(made))

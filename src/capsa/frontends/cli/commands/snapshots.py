@@ -28,9 +28,9 @@ from capsa.core.ids import NodeId, format_id
 from capsa.core.snapshots import selector
 from capsa.core.text.quantities import count_of, join, show_size
 from capsa.core.text.times import MOMENT_WIDTH, show_moment
-from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Json, Screen, one_line
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 from capsa.frontends.cli.versions import ID_SHOWN
 
 EXPLANATION: Final = (
@@ -49,13 +49,13 @@ EXAMPLES: Final = (
 
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("prefix", nargs="?", metavar="PREFIX", help="list only snapshots of this folder")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
     """List the snapshots that all of the owner's devices made, the oldest first."""
     folder = () if options.prefix is None else spellings(options.prefix.rstrip("/"))
-    async with at_home(options, keys=True) as context:
+    async with connect_command(options, keys=True) as context:
         shown = await list_snapshots(context, folder)
         there_are_some = shown or (folder and await list_snapshots(context))
         names = {} if screen.json else await names_of_devices(context)
@@ -84,10 +84,10 @@ async def names_of_devices(context: CommandContext) -> dict[str, str]:
     names = {node: roster.device_name(node) for node in roster.revoked_devices(owner)}
     names |= {node: roster.device_name(node) for node, of in roster.nodes.items() if of == owner}
     names |= {NodeId(line.node): line.name for line in await ask_peers(context.link) if line.owner == owner}
-    return tell_apart({format_id(node): name for node, name in names.items()})
+    return disambiguate_names({format_id(node): name for node, name in names.items()})
 
 
-def tell_apart(names: Mapping[str, str]) -> dict[str, str]:
+def disambiguate_names(names: Mapping[str, str]) -> dict[str, str]:
     """Make node names unique, by appending the start of the node id to each name that several nodes share."""
     counts = Counter(names.values())
     return {node: name if counts[name] == 1 else f"{name} {node[:ID_SHOWN]}" for node, name in names.items()}

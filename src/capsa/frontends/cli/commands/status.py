@@ -68,7 +68,7 @@ from capsa.core.text.times import moment, rfc3339, tell_time
 from capsa.frontends.cli.commands.peers import note_stopped_node
 from capsa.frontends.cli.drawing.terminal import columns_of
 from capsa.frontends.cli.output import Json, Screen, and_more, safe_line, show_name
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 from capsa.frontends.cli.versions import away_as_json, show_away
 
 _NODES_SHOWN: Final = 3
@@ -93,7 +93,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 async def main(options: Namespace, screen: Screen) -> None:
     """Print the health status and the statistics of the local node."""
-    async with at_home(options, members=True) as context:
+    async with connect_command(options, members=True) as context:
         report = await read_report(context)
     screen.document(_as_json(report, context.clock.now()))
     with_network = options.verbose or not report.is_standalone
@@ -139,13 +139,13 @@ def status_lines(report: StatusReport, width: int, *, with_network: bool = True)
         ("paused", f"sends no copies until {tell_time(now, status.paused_until)}" if status.paused_until else ""),
         ("repair", _repair(status.repair)),
         ("bin", _bin(report.care)),
-        ("recovery", _way_back(status.shortest_bin_days)),
+        ("recovery", _bin_period(status.shortest_bin_days)),
         ("checked", _scrub(report.care, now) if with_network or report.care.scrub_since else ""),
         ("peers", f"{peers.alive} alive, {peers.suspect} suspect, {peers.gone} gone"),
         ("reachable", _reachable(status)),
         ("router", _router(status.router)),
         ("keys", _keys(report.keys, partial(tell_time, now))),
-        *(("keeps", _kept(folder, now)) for folder in status.kept),
+        *(("keeps", _scheduled_backup(folder, now)) for folder in status.kept),
         *(("backup", safe_line(backup.sentence)) for backup in status.backups),
         *(("watches", _watched(folder)) for folder in status.watched),
         ("drill", f"passed {tell_time(now, status.drilled)}" if status.drilled else ""),
@@ -158,7 +158,7 @@ def status_lines(report: StatusReport, width: int, *, with_network: bool = True)
         ("WebDAV", safe_line(status.dav or "")),
         ("distrusts", _nodes(status.distrusted)),
         ("no space", _nodes(status.refusing, ": no more space there for your files")),
-        ("slowed", _slowed(status.slowed)),
+        ("slowed", _throttled_members(status.slowed)),
         (
             "waits for",
             _nodes(status.waits_for, " to connect with a current capsa; until then, older formats are used"),
@@ -205,7 +205,7 @@ def _router(router: Router | None) -> str:
     return safe_line(f"{finding.message} {finding.remedy}")
 
 
-def _kept(folder: KeptFolder, now: datetime) -> str:
+def _scheduled_backup(folder: KeptFolder, now: datetime) -> str:
     """Describe a scheduled backup: when it last ran, and any failure or reason for delay."""
     last = f"stored {tell_time(now, folder.last)}" if folder.last else "not stored yet"
     failed = f", but {count_of(folder.failed, 'file')} could not be" if folder.failed else ""
@@ -228,7 +228,7 @@ def _nodes(nodes: Sequence[NamedNode], remark: str = "") -> str:
     return f"{', '.join(shown)}{and_more(len(nodes) - len(shown))}{remark}" if nodes else ""
 
 
-def _slowed(members: Sequence[SlowedMember]) -> str:
+def _throttled_members(members: Sequence[SlowedMember]) -> str:
     """Name the members whom this node rate-limits for sending too many requests; empty if there are none."""
     shown = [show_name(one.name, one.owner) for one in members[:_NODES_SHOWN]]
     names = f"{', '.join(shown)}{and_more(len(members) - len(shown))}"
@@ -265,7 +265,7 @@ def _bin(care: NodeCare) -> str:
     return f"{show_size(care.binned_size)}{held}"
 
 
-def _way_back(days: int | None) -> str:
+def _bin_period(days: int | None) -> str:
     return f"removed files can be restored for {count_of(days, 'day')}" if days else ""
 
 

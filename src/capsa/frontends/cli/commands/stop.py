@@ -11,7 +11,7 @@ from typing import Final
 from capsa.api.home.running_node import stop_node
 from capsa.frontends.cli.homes import home_root
 from capsa.frontends.cli.output import Screen
-from capsa.frontends.cli.start import tell_of_silence
+from capsa.frontends.cli.start import report_unresponsive_node
 from capsa.frontends.service.homes import installed_service
 
 EXPLANATION: Final = (
@@ -30,7 +30,7 @@ EXAMPLES: Final = (
 async def main(options: Namespace, screen: Screen) -> None:
     """Stop the local node, and wait until it has exited."""
     root = home_root(options)
-    stopped = await stop_node(root, tell_of_silence)
+    stopped = await stop_node(root, report_unresponsive_node)
     screen.document({"stopped": stopped})
     screen.say("The node has stopped." if stopped else "The node is not running.")
     if installed_service(root) is not None:

@@ -18,9 +18,9 @@ from capsa.api.members.succession import Successors, ask_successors, name_succes
 from capsa.core.ids import format_id
 from capsa.errors import RefusedError, UsageError
 from capsa.frontends.cli.keys.prompts import confirm
-from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Json, Screen, safe_line, show_name
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "The founder is the network's leader. Only the leader can revoke any member, or invite people if inviting is "
@@ -43,7 +43,7 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("--withdraw", action="store_true", help="withdraw the permission to take over")
     parser.add_argument("--take-over", action="store_true", help="become the network's leader")
     parser.add_argument("--yes", "-y", action="store_true", help="take over without asking for confirmation")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
@@ -51,7 +51,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     if (options.name is not None) + options.withdraw + options.take_over > 1:
         raise UsageError("Give a member, --withdraw or --take-over, not several of them.")
     changes = options.name is not None or options.withdraw or options.take_over
-    async with at_home(options, keys=changes, members=changes) as context:
+    async with connect_command(options, keys=changes, members=changes) as context:
         me = format_id(context.home.owner)
         state = await ask_successors(context)
         if options.take_over:

@@ -45,11 +45,11 @@ from capsa.frontends.cli.exits import Exit
 from capsa.frontends.cli.inputs import whole_number
 from capsa.frontends.cli.keys.passphrases import CommandUnlocker
 from capsa.frontends.cli.keys.prompts import ask_whether, is_interactive
-from capsa.frontends.cli.options import add_common, add_keys
+from capsa.frontends.cli.options import add_common, add_passphrase_options
 from capsa.frontends.cli.output import Screen, safe_line
 from capsa.frontends.cli.space import show_shortages
-from capsa.frontends.cli.start import at_home
-from capsa.frontends.cli.targets import add_service, service_of, show_added, show_updates
+from capsa.frontends.cli.start import connect_command
+from capsa.frontends.cli.targets import add_bucket_options, bucket_arguments_of, show_added, show_updates
 
 EXPLANATION: Final = (
     "A target holds a complete, encrypted copy of this computer's files and snapshots. It can be in a folder, in an S3 "
@@ -99,7 +99,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 def _add_place(parser: ArgumentParser) -> None:
     parser.add_argument("place", metavar="PLACE", help=f"the location of the target: {FORMS}")
-    add_service(parser)
+    add_bucket_options(parser)
 
 
 def _add_add(parser: ArgumentParser) -> None:
@@ -114,7 +114,7 @@ def _add_add(parser: ArgumentParser) -> None:
         help="whether a folder gets parity against bad sectors (default: on, or your last choice)",
     )
     parser.add_argument("--yes", action="store_true", help="do not ask before using the target of a lost computer")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 def _add_sync(parser: ArgumentParser) -> None:
@@ -125,7 +125,7 @@ def _add_sync(parser: ArgumentParser) -> None:
         action="store_true",
         help="let a full target give up its copies of the files that you have removed, or renamed and changed",
     )
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 def _add_remove(parser: ArgumentParser) -> None:
@@ -133,7 +133,7 @@ def _add_remove(parser: ArgumentParser) -> None:
     parser.add_argument(
         "--force", action="store_true", help="remove the target even if data that only it holds cannot be fetched"
     )
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> Exit | None:
@@ -141,25 +141,25 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
     needs_keys = options.action == "add" or (
         options.action == "sync" and bool(options.drop_removed or options.passphrase_file)
     )
-    async with at_home(options, keys=needs_keys, members=options.action in ("add", "sync")) as connection:
+    async with connect_command(options, keys=needs_keys, members=options.action in ("add", "sync")) as connection:
         if options.action == "add":
             days = None if options.bin_days is None else whole_number(options.bin_days, "--bin-days")
             parity = None if options.parity is None else options.parity == "on"
             await _confirm_inherited(connection, options, screen)
             added = await use_target(
-                connection, options.place, service_of(options), name=options.name, bin_days=days, parity=parity
+                connection, options.place, bucket_arguments_of(options), name=options.name, bin_days=days, parity=parity
             )
             show_added(added, screen)
             if parity is not None:
                 screen.note(safe_line(f"Parity is {options.parity} for new data on {added.target.name}."))
             return await _sync(connection, [added.target.id], screen)
         if options.action == "sync":
-            opened = connection if needs_keys else await _with_open_keys(connection)
+            opened = connection if needs_keys else await _with_keys_if_unlocked(connection)
             return await _sync(opened, options.names, screen, check=options.check, drop_removed=options.drop_removed)
         if options.action == "list":
-            await _list(await _with_open_keys(connection), screen)
+            await _list(await _with_keys_if_unlocked(connection), screen)
         elif options.action == "remove":
-            await _remove(await _with_open_keys(connection), options, screen)
+            await _remove(await _with_keys_if_unlocked(connection), options, screen)
         else:
             return await _import(connection, options, screen)
     return None
@@ -175,7 +175,7 @@ async def _confirm_inherited(connection: CommandContext, options: Namespace, scr
         raise RefusedError("The target was not added.")
 
 
-async def _with_open_keys(connection: CommandContext) -> CommandContext:
+async def _with_keys_if_unlocked(connection: CommandContext) -> CommandContext:
     """Return the context with the owner's keys unlocked, or unchanged if unlocking would need a passphrase."""
     with suppress(LockedError):
         return replace(connection, opened=await unlock_with(only_unlocked)(connection.home, connection.link))
@@ -233,7 +233,7 @@ async def _remove(connection: CommandContext, options: Namespace, screen: Screen
 
 async def _import(connection: CommandContext, options: Namespace, screen: Screen) -> Exit | None:
     with Progress(screen, "import") as progress:
-        done = await import_target(connection, options.place, service_of(options), progress)
+        done = await import_target(connection, options.place, bucket_arguments_of(options), progress)
     screen.document(done)
     screen.say(f"This computer took {show_size(done.size)}. The owner's node sends only what is still missing.")
     if done.left_out:

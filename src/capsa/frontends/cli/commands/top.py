@@ -28,7 +28,7 @@ from capsa.frontends.cli.drawing.terminal import Region, Terminal
 from capsa.frontends.cli.homes import home_root
 from capsa.frontends.cli.inputs import whole_number
 from capsa.frontends.cli.output import OutputClosedError, Screen, is_terminal
-from capsa.frontends.cli.start import tell_of_silence
+from capsa.frontends.cli.start import report_unresponsive_node
 from capsa.platform.terminal import watch_keys, watch_size
 
 EXAMPLES: Final = (
@@ -39,7 +39,7 @@ _QUIT: Final = b"qQ\x03\x1b"
 """The keystrokes that quit the live view: q, Ctrl-C and Escape."""
 _SORT: Final = b"sS"
 _PLAIN_COLUMNS: Final = 79
-_PATIENCE_SECONDS: Final = 5.0
+_TIMEOUT_SECONDS: Final = 5.0
 """The timeout for one status request, after which the node is shown as not answering."""
 
 
@@ -54,18 +54,18 @@ async def main(options: Namespace, screen: Screen) -> None:
     count = None if options.count is None else whole_number(options.count, "--count")
     if count == 0:
         raise UsageError("--count takes at least 1.", "Leave it out to keep watching until you press q.")
-    async with watch_node(home_root(options), tell_of_silence) as context:
+    async with watch_node(home_root(options), report_unresponsive_node) as context:
         sampler = Sampler(context)
         over = asyncio.Event()
         terminal = None if screen.json else Terminal.on(sys.stdout)
         if terminal is None:
-            await _show_each(sampler, partial(_print, screen), over, interval, count or 1)
+            await _poll_samples(sampler, partial(_print, screen), over, interval, count or 1)
         else:
             with _full_screen(terminal, over) as live:
-                await _show_each(sampler, live.show, over, interval, count)
+                await _poll_samples(sampler, live.show, over, interval, count)
 
 
-async def _show_each(
+async def _poll_samples(
     sampler: Sampler,
     show: Callable[[Sample | None], None],
     over: asyncio.Event,
@@ -81,7 +81,7 @@ async def _show_each(
     due = loop.time()
     while not over.is_set():
         try:
-            async with asyncio.timeout(_PATIENCE_SECONDS):
+            async with asyncio.timeout(_TIMEOUT_SECONDS):
                 sample = await sampler.take()
         except (TimeoutError, UnreachableError):
             sample = None
@@ -110,7 +110,7 @@ def _full_screen(terminal: Terminal, over: asyncio.Event) -> Iterator[_LiveDashb
     """Yield a live dashboard on the terminal's alternate screen, and restore the terminal afterwards."""
     live = _LiveDashboard(terminal, over)
     live.has_keys = is_terminal(sys.stdin)
-    with watch_keys(live.press) if live.has_keys else nullcontext(), terminal.second_screen(), watch_size(live.draw):
+    with watch_keys(live.press) if live.has_keys else nullcontext(), terminal.alternate_screen(), watch_size(live.draw):
         yield live
 
 

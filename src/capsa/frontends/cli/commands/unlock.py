@@ -20,9 +20,9 @@ from capsa.core.text.quantities import parse_duration, show_seconds
 from capsa.errors import UsageError
 from capsa.frontends.cli.homes import home_root
 from capsa.frontends.cli.keys.passphrases import NO_PASSPHRASE, CommandUnlocker
-from capsa.frontends.cli.options import PASSPHRASE, add_keys
+from capsa.frontends.cli.options import PASSPHRASE, add_passphrase_options
 from capsa.frontends.cli.output import Screen
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 from capsa.shell import platform_wording
 
 _OR_CREDENTIAL: Final = platform_wording(
@@ -61,7 +61,7 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument(
         "--unattended", action="store_true", help="let the node read the passphrase file for scheduled backups"
     )
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
@@ -86,7 +86,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         )
         screen.note(FILE_WARNING)
         return
-    async with at_home(options) as context:
+    async with connect_command(options) as context:
         keys = await unlock_home(context, unlocker, options.time, keychain=options.keychain)
     screen.document({"unlocked": keys.unlocked, "until": keys.until})
     if not keys.unlocked and options.keychain:

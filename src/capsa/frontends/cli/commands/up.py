@@ -33,7 +33,7 @@ from capsa.core.store.owner_limits import parse_limit
 from capsa.core.text.quantities import parse_count, parse_rate_limit, parse_size
 from capsa.frontends.cli.homes import home_root
 from capsa.frontends.cli.logs.setup import level_of_environment
-from capsa.frontends.cli.node_process import keep_running
+from capsa.frontends.cli.node_process import run_in_foreground
 from capsa.frontends.cli.options import expanded
 from capsa.frontends.cli.output import Screen
 from capsa.frontends.http.server import http_server
@@ -121,10 +121,10 @@ def main(options: Namespace, screen: Screen) -> None:
     DataDirectory.open(root)
     if options.map_port is not None:
         apply_option(root, options.map_port == "on")
-    keep_running(root, given, screen, http_server, again=_without_consent(sys.orig_argv[1:]))
+    run_in_foreground(root, given, screen, http_server, again=_without_map_port(sys.orig_argv[1:]))
 
 
-def _without_consent(words: list[str]) -> list[str]:
+def _without_map_port(words: list[str]) -> list[str]:
     """Remove `--map-port` and its value from the arguments with which the node restarts itself.
 
     Otherwise a restart would undo a later change of that setting in the web UI.

@@ -39,9 +39,9 @@ from capsa.errors import RefusedError, UsageError
 from capsa.frontends.cli.drawing.progress import Progress
 from capsa.frontends.cli.exits import Exit
 from capsa.frontends.cli.keys.prompts import confirm
-from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Screen, one_line
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 from capsa.frontends.cli.targets import show_checks, without_empty
 from capsa.frontends.cli.versions import show_absent_holders, show_copies, show_unreadable
 
@@ -64,7 +64,7 @@ EXAMPLES: Final = (
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("key", nargs="?", default="", metavar="STORED_PATH", help="a file or folder (default: all)")
     parser.add_argument("--deep", action="store_true", help="read every byte of every copy")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> Exit:
@@ -89,7 +89,7 @@ async def check(options: Namespace, screen: Screen, *, deep: bool = False, repai
                 f"Making missing copies of {count_of(missing, 'block')}. The node continues if you press Ctrl-C."
             )
 
-        async with at_home(options, keys=True, members=True) as context:
+        async with connect_command(options, keys=True, members=True) as context:
             if not repair:
                 return await verify_and_count(context, options.key, deep=deep, on_version=show, progress=progress)
             if options.release_unneeded and not options.yes:

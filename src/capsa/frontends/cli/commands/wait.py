@@ -18,9 +18,9 @@ from capsa.core.files.names import spellings
 from capsa.core.text.consistency import describe_awaited
 from capsa.core.text.quantities import count_of, join, parse_duration
 from capsa.frontends.cli.exits import Exit
-from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Screen, safe_line
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 from capsa.frontends.cli.versions import show_unreadable, show_version_copies
 
 EXPLANATION: Final = (
@@ -39,7 +39,7 @@ def add_options(parser: ArgumentParser) -> None:
         "keys", nargs="*", metavar="STORED_PATH", help="files to wait for (default: all that are missing copies)"
     )
     parser.add_argument("--timeout", metavar="TIME", help="give up after this long (default: never)")
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> Exit:
@@ -74,7 +74,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
     def show_failure(sentence: str) -> None:
         screen.note(safe_line(sentence))
 
-    async with at_home(options, keys=True, members=True) as context:
+    async with connect_command(options, keys=True, members=True) as context:
         short = await wait_for_copies(
             context,
             paths,

@@ -33,14 +33,14 @@ from capsa.api.web.endpoint import (
 from capsa.errors import CapsaError, UsageError
 from capsa.frontends.cli.exits import as_capsa_error
 from capsa.frontends.cli.homes import home_root
-from capsa.frontends.cli.node_process import keep_running
+from capsa.frontends.cli.node_process import run_in_foreground
 from capsa.frontends.cli.output import Screen
 from capsa.frontends.cli.runner import run
 from capsa.frontends.http.server import END_SECONDS, HttpServer, http_server
 from capsa.frontends.http.tls import trust_own
 from capsa.platform.desktop import is_windowless, show_error
 
-_USUAL_TIME: Final = "1h"
+_DEFAULT_DURATION: Final = "1h"
 
 EXPLANATION: Final = (
     "The command prints a sign-in link and opens it in your browser. The link works once, within ten minutes. If no "
@@ -89,7 +89,7 @@ def _open(options: Namespace, screen: Screen) -> None:
     if url is None and is_windowless() and DataDirectory.exists(root):
         url = run(_start_service(root))
     if options.lan:
-        _let_phones_in(root, screen, options.time or _USUAL_TIME, runs=url is not None)
+        _serve_phones(root, screen, options.time or _DEFAULT_DURATION, runs=url is not None)
         return
 
     def show(link: str) -> Thread:
@@ -118,7 +118,7 @@ def _open(options: Namespace, screen: Screen) -> None:
     elif DataDirectory.exists(root):
         _run_node(root, screen, code, show)
     else:
-        _begin(root, screen, code, show)
+        _run_setup(root, screen, code, show)
 
 
 async def _start_service(root: Path) -> str | None:
@@ -155,10 +155,10 @@ def _run_node(root: Path, screen: Screen, code: str, show: Callable[[str], objec
         show(link_of(server.url, code))
         return server
 
-    keep_running(root, _given(root), screen, serve, again=_up(root))
+    run_in_foreground(root, _setting_overrides(root), screen, serve, again=_restart_arguments(root))
 
 
-def _let_phones_in(root: Path, screen: Screen, time: str, *, runs: bool) -> None:
+def _serve_phones(root: Path, screen: Screen, time: str, *, runs: bool) -> None:
     """Serve the web UI to phones on the local network for a limited time.
 
     `runs` says whether a node is running. If not, this process also runs the node, and keeps it running afterwards.
@@ -171,18 +171,20 @@ def _let_phones_in(root: Path, screen: Screen, time: str, *, runs: bool) -> None
         run(phones.run())
         screen.say("Phones no longer have access.")
     else:
-        keep_running(root, _given(root), screen, http_server, beside=(phones.run,), again=_up(root))
+        run_in_foreground(
+            root, _setting_overrides(root), screen, http_server, beside=(phones.run,), again=_restart_arguments(root)
+        )
 
 
-def _begin(root: Path, screen: Screen, code: str, show: Callable[[str], object]) -> None:
+def _run_setup(root: Path, screen: Screen, code: str, show: Callable[[str], object]) -> None:
     """Serve the web UI's first-time setup until it has created a data directory, then run the node on the same
     socket.
     """
-    from capsa.frontends.http.first_steps import take_first_steps
+    from capsa.frontends.http.first_steps import serve_setup
 
     listener, url = listen_for_http(root, None)
     show(link_of(url, code))
-    passphrase = run(take_first_steps(root, listener, code, END_SECONDS))
+    passphrase = run(serve_setup(root, listener, code, END_SECONDS))
     if is_windowless():
         _start_at_logon(root)
 
@@ -192,14 +194,14 @@ def _begin(root: Path, screen: Screen, code: str, show: Callable[[str], object])
                 await client.unlock(passphrase)
 
     server = HttpServer(root, listener, url, prepare=unlock if passphrase else None)
-    keep_running(root, _given(root), screen, lambda *_: server, again=_up(root))
+    run_in_foreground(root, _setting_overrides(root), screen, lambda *_: server, again=_restart_arguments(root))
 
 
-def _given(root: Path) -> HomeSettings:
+def _setting_overrides(root: Path) -> HomeSettings:
     """Return the settings that override `capsa.toml`: a free port to listen on, if no address is configured yet."""
     return HomeSettings(listen=(free_listen(),) if read_settings(root).listen is None else None)
 
 
-def _up(root: Path) -> tuple[str, ...]:
+def _restart_arguments(root: Path) -> tuple[str, ...]:
     """Return the Python arguments that restart the node as `capsa up`, since a restart needs no new sign-in link."""
     return ("-P", "-m", "capsa", "--home", str(root), "up")

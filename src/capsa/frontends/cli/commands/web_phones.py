@@ -11,7 +11,7 @@ from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.web.endpoint import link_of, new_code
 from capsa.core.text.quantities import show_seconds
 from capsa.core.text.times import moment, rfc3339
-from capsa.frontends.cli.drawing.codes import code_rows, lit
+from capsa.frontends.cli.drawing.codes import black_on_white, code_rows
 from capsa.frontends.cli.output import Screen, wants_colour
 from capsa.frontends.http.phones import check_time, open_endpoint
 from capsa.frontends.http.runner import serve
@@ -35,7 +35,7 @@ class PhoneServer:
         until = rfc3339(moment(SystemClock().now() + self._seconds).timestamp())
         screen.document({"url": link, "until": until, "fingerprint": mark})
         rows = code_rows(text_code(link))
-        for row in lit(rows) if wants_colour(sys.stdout) else rows:
+        for row in black_on_white(rows) if wants_colour(sys.stdout) else rows:
             screen.drawn(row)
         screen.result(link)
         screen.say(

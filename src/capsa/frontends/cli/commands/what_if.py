@@ -38,9 +38,9 @@ from capsa.core.ids import format_id
 from capsa.core.text.quantities import count_of, join, show_size
 from capsa.frontends.cli.exits import Exit
 from capsa.frontends.cli.losses import loss_as_json, paragraphs, warnings_of
-from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Screen, safe_line, show_name
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "The answer covers the files of all your computers, including older versions and snapshots. The command also "
@@ -60,7 +60,7 @@ def add_options(parser: ArgumentParser) -> None:
         metavar="NODE|OWNER|ZONE",
         help="names or ids, as 'capsa peers' shows them; this node is allowed too",
     )
-    add_keys(parser)
+    add_passphrase_options(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> Exit:
@@ -68,7 +68,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
 
     Returns `FEWER_COPIES` unless all would.
     """
-    async with at_home(options, keys=True, members=True) as context:
+    async with connect_command(options, keys=True, members=True) as context:
         loss = await predict(context, options.names)
         here = any(one.node == format_id(context.home.node) for one in loss.nodes)
         kept = (await ask_balance(context)).kept_for if here else 0

@@ -27,7 +27,7 @@ from capsa.frontends.cli.drawing.terminal import Region, Terminal
 
 _NODES_MAX: Final = 8
 _POLL_SECONDS: Final = 0.2
-_PATIENCE_SECONDS: Final = 1.0
+_TIMEOUT_SECONDS: Final = 1.0
 _WINDOW_SECONDS: Final = 1.0
 
 
@@ -121,7 +121,7 @@ class Monitor:
         try:
             while not self._over.is_set():
                 with suppress(CapsaError, OSError, TimeoutError):
-                    async with asyncio.timeout(_PATIENCE_SECONDS):
+                    async with asyncio.timeout(_TIMEOUT_SECONDS):
                         lines = await ask_transfers(link)
                     others = [line for line in lines if line.node != home.node]
                     taken, fetched = sum(line.taken_size for line in others), sum(line.fetched_size for line in others)

@@ -21,7 +21,7 @@ _SAMPLE_START: Final = 2048
 _SAMPLE_SIZE: Final = 24
 
 
-def make_film(path: Path, size: int) -> None:
+def write_sample_file(path: Path, size: int) -> None:
     """Write `size` bytes that cannot be compressed, with a sentence at the beginning of every mebibyte."""
     with path.open("wb") as file:
         while size > 0:
@@ -30,7 +30,7 @@ def make_film(path: Path, size: int) -> None:
             size -= len(piece)
 
 
-def pieces_of(path: Path) -> tuple[bytes, ...]:
+def plaintext_samples(path: Path) -> tuple[bytes, ...]:
     """Return plaintext samples to search other nodes' disks for: the file's name, and excerpts of its content."""
     size = path.stat().st_size
     pieces = []

@@ -9,7 +9,15 @@ from msgspec import Struct
 
 from capsa.core.text.quantities import count_of, show_seconds, show_size
 from capsa.frontends.cli.drawing.cells import cells, cut, left
-from capsa.frontends.cli.drawing.style import Column, Paint, Style, beside, ends, fitting, width_of
+from capsa.frontends.cli.drawing.style import (
+    Column,
+    Paint,
+    Style,
+    columns_that_fit,
+    format_row,
+    title_and_details,
+    width_of,
+)
 
 NODES_MAX: Final = 8
 """The maximum number of nodes that get a progress bar of their own."""
@@ -81,10 +89,12 @@ def bar_lines(
     """Format progress bars, each given as a label, a filled fraction and a colour, with as many columns as fit."""
     name_width = min(max(cells(name) for name, _, _ in bars), _NAME_MAX, max(_NAME_MIN, width // 3))
     before = 1 + name_width + 1
-    columns = fitting(columns, width - before - _BAR_MIN)
+    columns = columns_that_fit(columns, width - before - _BAR_MIN)
     bar_width = max(0, width - before - width_of(columns))
     return [
-        (cut(f" {left(name, name_width)} ", width) + style.bar(share, bar_width, paint) + beside(columns, row)).rstrip()
+        (
+            cut(f" {left(name, name_width)} ", width) + style.bar(share, bar_width, paint) + format_row(columns, row)
+        ).rstrip()
         for row, (name, share, paint) in enumerate(bars)
     ]
 
@@ -100,7 +110,7 @@ def _title(transfer: Transfer, width: int, style: Style) -> str:
         counts.append(f"{count_of(transfer.files, 'file')} done")
     if transfer.copies is not None:
         counts.append(f"{transfer.copies[0]:.1f} of {count_of(transfer.copies[1], 'remote copy', 'remote copies')}")
-    title, behind = ends(f"{transfer.label}  {transfer.current}".rstrip(), counts, width)
+    title, behind = title_and_details(f"{transfer.label}  {transfer.current}".rstrip(), counts, width)
     return style.paint(title, Paint.BOLD) + behind
 
 

@@ -6,9 +6,9 @@ import unicodedata
 from typing import Final
 
 CUT: Final = "…"
-_NOTHING: Final = {"Mn", "Me", "Cf"}
+_ZERO_WIDTH_CATEGORIES: Final = {"Mn", "Me", "Cf"}
 """The Unicode categories of zero-width characters."""
-_AS_PICTURE: Final = "\ufe0f"
+_EMOJI_SELECTOR: Final = "\ufe0f"
 """The emoji variation selector, which may make the preceding character twice as wide."""
 
 
@@ -47,8 +47,8 @@ def right(text: str, width: int) -> str:
 
 
 def _cells_of(character: str) -> int:
-    if character == _AS_PICTURE:
+    if character == _EMOJI_SELECTOR:
         return 1
-    if unicodedata.category(character) in _NOTHING:
+    if unicodedata.category(character) in _ZERO_WIDTH_CATEGORIES:
         return 0
     return 2 if unicodedata.east_asian_width(character) in "WF" else 1

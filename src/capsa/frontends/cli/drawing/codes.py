@@ -24,6 +24,6 @@ def code_rows(code: segno.QRCode) -> list[str]:
     ]
 
 
-def lit(rows: list[str]) -> list[str]:
+def black_on_white(rows: list[str]) -> list[str]:
     """Add ANSI colours to the lines of a QR code, so that it is black on white in any terminal theme."""
     return [f"{_DARK_ON_LIGHT}{row}{_PLAIN}" for row in rows]

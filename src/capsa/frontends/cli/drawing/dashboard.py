@@ -18,7 +18,15 @@ from capsa.core.text.quantities import count_of, show_age, show_size
 from capsa.core.text.times import rfc3339
 from capsa.frontends.cli.drawing.bars import show_rate
 from capsa.frontends.cli.drawing.cells import cells, cut, left
-from capsa.frontends.cli.drawing.style import Column, Paint, Style, beside, ends, fitting, width_of
+from capsa.frontends.cli.drawing.style import (
+    Column,
+    Paint,
+    Style,
+    columns_that_fit,
+    format_row,
+    title_and_details,
+    width_of,
+)
 from capsa.frontends.cli.output import Json, safe_line
 from capsa.frontends.cli.versions import away_as_json, show_away
 
@@ -45,8 +53,8 @@ def dashboard(sample: Sample, window: Window, style: Style, *, lost: bool = Fals
 
     `lost` means that the node has stopped answering since the sample.
     """
-    head = _head(sample, window.width, style, lost=lost)
-    foot = _foot(sample, window, style)
+    head = _header(sample, window.width, style, lost=lost)
+    foot = _footer(sample, window, style)
     nodes: Sequence[PeerLine] = sample.peers
     if window.by_traffic:
         nodes = sorted(nodes, key=lambda line: _rank(sample.of(line.node)))
@@ -64,9 +72,11 @@ def _rank(traffic: Traffic) -> tuple[float, int]:
     return -((traffic.receiving or 0.0) + (traffic.sending or 0.0)), -(traffic.received + traffic.sent)
 
 
-def _head(sample: Sample, width: int, style: Style, *, lost: bool) -> list[str]:
+def _header(sample: Sample, width: int, style: Style, *, lost: bool) -> list[str]:
     mine = next((line.name for line in sample.peers if line.node == sample.node), "")
-    title, node = ends(f"capsa top  {safe_line(mine)}".rstrip(), [f"node {format_id(sample.node)[:12]}"], width)
+    title, node = title_and_details(
+        f"capsa top  {safe_line(mine)}".rstrip(), [f"node {format_id(sample.node)[:12]}"], width
+    )
     status = sample.status
     states = [f"{status.alive} alive", f"{status.suspect} suspect", f"{status.gone} gone"]
     facts = [
@@ -85,12 +95,12 @@ def _head(sample: Sample, width: int, style: Style, *, lost: bool) -> list[str]:
     return [
         style.paint(title, Paint.BOLD) + node,
         *(style.paint(cut(line, width), paint) for line in lines),
-        *_flowing(facts, width),
+        *_pack_into_lines(facts, width),
         "",
     ]
 
 
-def _flowing(facts: Sequence[str], width: int) -> list[str]:
+def _pack_into_lines(facts: Sequence[str], width: int) -> list[str]:
     """Pack short texts side by side into lines of at most `width` cells."""
     lines: list[str] = []
     for fact in facts:
@@ -106,7 +116,7 @@ def _table(sample: Sample, nodes: Sequence[PeerLine], width: int, style: Style) 
     name_width = min(max(map(cells, names)), _NAME_MAX)
     traffic = [sample.of(line.node) for line in nodes]
     zones = [safe_line(line.zone) for line in nodes]
-    columns = fitting(
+    columns = columns_that_fit(
         [
             Column(["STATE", *(line.state for line in nodes)], dropped=0, width_min=len("suspect")),
             Column(["SEEN", *(show_age(line.seen_seconds_ago) for line in nodes)], dropped=3, width_min=len("59 s")),
@@ -122,10 +132,10 @@ def _table(sample: Sample, nodes: Sequence[PeerLine], width: int, style: Style) 
         width - min(name_width, _NAME_MIN),
     )
     name_width = min(name_width, max(width - width_of(columns), 1))
-    lines = [style.paint((left(names[0], name_width) + beside(columns, 0)).rstrip(), Paint.FAINT)]
+    lines = [style.paint((left(names[0], name_width) + format_row(columns, 0)).rstrip(), Paint.FAINT)]
     for row, line in enumerate(nodes, 1):
-        state = style.paint(beside(columns[:1], row), _STATES.get(line.state, Paint.BAD))  # it is dropped last
-        lines.append((left(names[row], name_width) + state + beside(columns[1:], row)).rstrip())
+        state = style.paint(format_row(columns[:1], row), _STATES.get(line.state, Paint.BAD))  # it is dropped last
+        lines.append((left(names[row], name_width) + state + format_row(columns[1:], row)).rstrip())
     return lines
 
 
@@ -133,7 +143,7 @@ def _name(sample: Sample, line: PeerLine) -> str:
     return safe_line(line.name or format_id(line.node)[:12]) + (" (here)" if line.node == sample.node else "")
 
 
-def _foot(sample: Sample, window: Window, style: Style) -> list[str]:
+def _footer(sample: Sample, window: Window, style: Style) -> list[str]:
     lines = [
         f"{count_of(line.claims, 'group')} of blocks with "
         f"{count_of(line.wanted - line.durable, 'copy', 'copies')} missing"

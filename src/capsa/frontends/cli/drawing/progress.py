@@ -24,7 +24,7 @@ from capsa.runtime import flat_task_group
 
 _REDRAW_SECONDS: Final = 0.1
 _POLL_SECONDS: Final = 0.2
-_RETURN_SECONDS: Final = 0.02
+_REAPPEAR_SECONDS: Final = 0.02
 """The delay before the progress display reappears after another line was printed.
 
 It is shorter than the usual redraw interval, so that the display stays visible while many lines are printed.
@@ -107,7 +107,7 @@ class Progress(AbstractContextManager["Progress"]):
         """Erase the progress display so that another line can be printed. It soon reappears below that line."""
         if self._region is not None and self._region.drawn:
             self._region.erase()
-            self._next = min(self._next, self._clock() + _RETURN_SECONDS)
+            self._next = min(self._next, self._clock() + _REAPPEAR_SECONDS)
 
     @contextmanager
     def hidden(self) -> Iterator[None]:

@@ -12,7 +12,7 @@ from msgspec import Struct
 from capsa.frontends.cli.drawing.cells import cells, cut, left, right
 
 _GAP: Final = "  "
-_PAINTING: Final = re.compile(r"\x1b\[[0-9;]*m")
+_COLOUR_SEQUENCE: Final = re.compile(r"\x1b\[[0-9;]*m")
 
 
 class Paint(StrEnum):
@@ -63,7 +63,7 @@ class Column(Struct, frozen=True):
         return max(self.width_min, max(map(cells, self.texts), default=0))
 
 
-def fitting(columns: Sequence[Column], room: int) -> list[Column]:
+def columns_that_fit(columns: Sequence[Column], room: int) -> list[Column]:
     """Return the columns that fit into a width of `room` cells, omitting the least important columns first."""
     kept = [column for column in columns if column.width]
     while kept and width_of(kept) > room:
@@ -71,7 +71,7 @@ def fitting(columns: Sequence[Column], room: int) -> list[Column]:
     return kept
 
 
-def beside(columns: Sequence[Column], row: int) -> str:
+def format_row(columns: Sequence[Column], row: int) -> str:
     """Return one row of the columns, right-aligned, with a gap before each."""
     return "".join(_GAP + right(column.texts[row], column.width) for column in columns)
 
@@ -81,7 +81,7 @@ def width_of(columns: Sequence[Column]) -> int:
     return sum(column.width + len(_GAP) for column in columns)
 
 
-def ends(first: str, last: Sequence[str], width: int) -> tuple[str, str]:
+def title_and_details(first: str, last: Sequence[str], width: int) -> tuple[str, str]:
     """Lay out a line with a left-aligned title and right-aligned details, and return the two parts.
 
     `first` is the title. `last` lists the details, of which the earliest are omitted if the line is too narrow.
@@ -96,4 +96,4 @@ def ends(first: str, last: Sequence[str], width: int) -> tuple[str, str]:
 
 def plain(line: str) -> str:
     """Return a line without its colours."""
-    return _PAINTING.sub("", line)
+    return _COLOUR_SEQUENCE.sub("", line)

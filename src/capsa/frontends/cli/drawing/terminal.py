@@ -19,8 +19,8 @@ from capsa.platform.terminal import terminal_type
 _TO_END_OF_LINE: Final = "\x1b[K"
 _TO_END_OF_SCREEN: Final = "\x1b[J"
 _TO_TOP: Final = "\x1b[H"
-_SECOND_SCREEN: Final = "\x1b[?1049h"
-_FIRST_SCREEN: Final = "\x1b[?1049l"
+_ALTERNATE_SCREEN: Final = "\x1b[?1049h"
+_MAIN_SCREEN: Final = "\x1b[?1049l"
 _HIDE_CURSOR: Final = "\x1b[?25l"
 _SHOW_CURSOR: Final = "\x1b[?25h"
 _CUT_LINES: Final = "\x1b[?7l"
@@ -32,7 +32,7 @@ wrapped lines would push the display down repeatedly.
 """
 _COLUMNS: Final = 80
 _COLUMNS_MIN: Final = 20
-_UNABLE: Final = {"", "dumb"}
+_DUMB_TERMINALS: Final = {"", "dumb"}
 """Values of TERM with which the cursor cannot be moved."""
 
 
@@ -55,7 +55,7 @@ class Terminal:
     @classmethod
     def on(cls, stream: TextIO | None) -> Self | None:
         """Return the terminal behind a stream, or None if nothing can be drawn on it."""
-        if stream is None or not is_terminal(stream) or terminal_type(stream) in _UNABLE:
+        if stream is None or not is_terminal(stream) or terminal_type(stream) in _DUMB_TERMINALS:
             return None
         encoding = (getattr(stream, "encoding", None) or "ascii").lower().replace("-", "")
         return cls(stream, Style(colour=wants_colour(stream), drawn=encoding == "utf8"))
@@ -77,13 +77,13 @@ class Terminal:
         return fallback.columns, fallback.lines
 
     @contextmanager
-    def second_screen(self) -> Iterator[None]:
+    def alternate_screen(self) -> Iterator[None]:
         """Switch to the terminal's alternate screen and hide the cursor within the block."""
-        self.write(_SECOND_SCREEN + _TO_TOP + _HIDE_CURSOR)
+        self.write(_ALTERNATE_SCREEN + _TO_TOP + _HIDE_CURSOR)
         try:
             yield
         finally:
-            self.write(_SHOW_CURSOR + _FIRST_SCREEN)
+            self.write(_SHOW_CURSOR + _MAIN_SCREEN)
 
     def write(self, text: str) -> None:
         """Write and flush text. After a failed write, all further text is discarded."""

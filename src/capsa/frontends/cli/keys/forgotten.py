@@ -11,7 +11,7 @@ from capsa.api.home.folder import DataDirectory
 from capsa.api.keystore.new_passphrase import does_unlock, set_passphrase
 from capsa.api.runtime import ThreadWorkers
 from capsa.core.keystore.key_file import FORGOTTEN, OpenKeystore
-from capsa.frontends.cli.keys.passphrases import NO_PASSPHRASE, WAYS_OF_MAKING, CommandUnlocker, ask_new
+from capsa.frontends.cli.keys.passphrases import NEW_PASSPHRASE_HINT, NO_PASSPHRASE, CommandUnlocker, ask_new_passphrase
 from capsa.frontends.cli.keys.prompts import ask_whether, is_interactive
 from capsa.frontends.cli.output import Screen
 
@@ -36,9 +36,9 @@ async def recover_keystore(root: Path, entropy: bytes, options: Namespace, scree
                 return
             new = given[0]
         elif before is None:
-            new = None if unlocker.has_none else await ask_new(screen, workers, WAYS_OF_MAKING)
-        elif may_ask and await ask_whether(_QUESTION, workers, instead=WAYS_OF_MAKING):
-            new = await ask_new(screen, workers, WAYS_OF_MAKING)
+            new = None if unlocker.has_none else await ask_new_passphrase(screen, workers, NEW_PASSPHRASE_HINT)
+        elif may_ask and await ask_whether(_QUESTION, workers, instead=NEW_PASSPHRASE_HINT):
+            new = await ask_new_passphrase(screen, workers, NEW_PASSPHRASE_HINT)
         else:
             screen.warn(f"The keys on this computer still need their passphrase. {FORGOTTEN}")
             return

@@ -17,8 +17,8 @@ from capsa.frontends.cli.output import Screen
 from capsa.runtime import Workers
 
 NO_PASSPHRASE: Final = "The keys have no passphrase: anyone who can read the data directory can use them."
-_WAYS: Final = f"Give --passphrase-file or {VARIABLE}"
-WAYS_OF_MAKING: Final = f"{_WAYS}, or --no-passphrase to store the keys unencrypted."
+_PASSPHRASE_HINT: Final = f"Give --passphrase-file or {VARIABLE}"
+NEW_PASSPHRASE_HINT: Final = f"{_PASSPHRASE_HINT}, or --no-passphrase to store the keys unencrypted."
 _PURPOSE: Final = (
     "A passphrase protects the keys on this computer. It is optional: press Enter for none.",
     "It is not your 24 recovery words, which bring your files back on any computer.",
@@ -51,10 +51,10 @@ class CommandUnlocker(Unlocker):
         return await read_passphrases(self._file, Screen(quiet=self._options.quiet), workers)
 
     async def ask(self, home: DataDirectory, keystore: SealedKeystore, workers: Workers) -> bytes:
-        from capsa.frontends.cli.keys.prompts import ask_hidden, somebody_is_there
+        from capsa.frontends.cli.keys.prompts import ask_hidden, can_prompt
 
-        if self.has_none or not somebody_is_there():
-            raise LockedError("The keys are locked.", f"{_WAYS}, or run 'capsa unlock' while a node runs.")
+        if self.has_none or not can_prompt():
+            raise LockedError("The keys are locked.", f"{_PASSPHRASE_HINT}, or run 'capsa unlock' while a node runs.")
         for left in reversed(range(_TRIES)):
             passphrase = await ask_hidden(f"Passphrase of {home.root}: ", workers)
             if not passphrase:
@@ -71,7 +71,7 @@ class CommandUnlocker(Unlocker):
 def new_passphrase(options: Namespace, screen: Screen) -> str | None:
     """Return the passphrase for newly created keys, or None if the keys are to be stored unencrypted.
 
-    The command must have the options of `add_keys(parser, making=True)`. The passphrase comes from those options or the
+    The command must have the options of `add_passphrase_options`. The passphrase comes from those options or the
     environment, or else is asked for twice at the terminal. Call this function before the event loop starts, and before
     anything is written. Raises `UsageError` if the passphrase is missing or invalid, and any error from reading its
     file.
@@ -86,20 +86,20 @@ def new_passphrase(options: Namespace, screen: Screen) -> str | None:
         with closing(ThreadWorkers()) as workers:
             if passphrases := await unlocker.given(workers):
                 return check_new_passphrase(passphrases[0])
-            return await ask_new(screen, workers, WAYS_OF_MAKING, is_optional=True) or None
+            return await ask_new_passphrase(screen, workers, NEW_PASSPHRASE_HINT, is_optional=True) or None
 
     return run(find())
 
 
-async def ask_new(screen: Screen, workers: Workers, ways: str, *, is_optional: bool = False) -> str:
+async def ask_new_passphrase(screen: Screen, workers: Workers, ways: str, *, is_optional: bool = False) -> str:
     """Prompt twice for a new passphrase, and return it.
 
     With `is_optional`, the passphrase's purpose is explained first, and an empty result means that the user wants none.
     Without a terminal, this raises `UsageError`, whose hint is `ways`.
     """
-    from capsa.frontends.cli.keys.prompts import ask_hidden, ask_whether, somebody_is_there
+    from capsa.frontends.cli.keys.prompts import ask_hidden, ask_whether, can_prompt
 
-    if not somebody_is_there():
+    if not can_prompt():
         raise UsageError("No passphrase was given, and there is no terminal to ask for it.", ways)
     if is_optional:
         for line in _PURPOSE:

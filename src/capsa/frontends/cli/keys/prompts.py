@@ -31,7 +31,7 @@ _ENDS: Final = (b"\n", _CTRL_D)
 _MORE: Final = "This is not complete yet. Paste the rest, or press Enter to give up: "
 
 
-def somebody_is_there() -> bool:
+def can_prompt() -> bool:
     """Whether the process has a terminal at which it can prompt the user, even if stdout is redirected."""
     if not (is_terminal(sys.stdin) or is_terminal(sys.stderr)):
         return False
@@ -45,7 +45,7 @@ def somebody_is_there() -> bool:
 def is_interactive(screen: Screen) -> bool:
     """Whether optional prompts are allowed: stdin and stdout are terminals, and `--json` and `--quiet` are off."""
     is_for_script = screen.json or screen.quiet or not (is_terminal(sys.stdin) and is_terminal(sys.stdout))
-    return not is_for_script and somebody_is_there()
+    return not is_for_script and can_prompt()
 
 
 async def ask_hidden(prompt: str, workers: Workers, *, default: str = "") -> str:
@@ -63,7 +63,7 @@ def ask_hidden_lines(prompt: str, missing: Callable[[str], str]) -> str:
     After each typed line or paste, `missing` is called with all input so far. It returns the next prompt, or an empty
     string if the answer is complete. An empty line or the end of the input also ends the answer.
     """
-    return run(_ask_alone(_Question(prompt, hidden=True, instead="Give --phrase-file.", missing=missing)))
+    return run(_ask_with_own_workers(_Question(prompt, hidden=True, instead="Give --phrase-file.", missing=missing)))
 
 
 def ask_words(prompt: str) -> str:
@@ -88,10 +88,14 @@ def read_or_paste(source: str, what: str) -> str:
     `what` names the input in the prompt. The terminal's limit on the length of a line does not apply, and input that
     was typed before the prompt is included.
     """
-    if source != STDIN or not is_terminal(sys.stdin) or not somebody_is_there():
+    if source != STDIN or not is_terminal(sys.stdin) or not can_prompt():
         return read_text(source)
     prompt = f"Paste {what} (it is not shown), and press Enter: "
-    return run(_ask_alone(_Question(prompt, hidden=True, instead="Give it in a file.", missing=_missing, edited=False)))
+    return run(
+        _ask_with_own_workers(
+            _Question(prompt, hidden=True, instead="Give it in a file.", missing=_missing, edited=False)
+        )
+    )
 
 
 async def ask_shown(prompt: str, workers: Workers, *, instead: str, default: str = "") -> str:
@@ -116,13 +120,13 @@ async def confirm(question: str, workers: Workers, *, unasked: CapsaError, decli
 
     `unasked` is the error to raise if there is no terminal, and `declined` is the error for any other answer.
     """
-    if not somebody_is_there():
+    if not can_prompt():
         raise unasked
     if not await ask_whether(f"{question} [y/N] ", workers, instead="Give --yes."):
         raise declined
 
 
-async def _ask_alone(question: _Question) -> str:
+async def _ask_with_own_workers(question: _Question) -> str:
     with closing(ThreadWorkers()) as workers:
         return await _ask(question, workers)
 
@@ -131,12 +135,12 @@ async def _ask(question: _Question, workers: Workers) -> str:
     try:
         return await workers.run(Lane.READ, question.ask)
     except asyncio.CancelledError:
-        question.call_off()
+        question.cancel()
         raise
 
 
 class _Question:
-    """A terminal prompt that blocks one thread in `ask`, and that another thread can cancel with `call_off`.
+    """A terminal prompt that blocks one thread in `ask`, and that another thread can cancel with `cancel`.
 
     If the callback `missing` is given, the answer may have several lines. `edited` says whether the terminal's own line
     editing stays on.
@@ -194,16 +198,16 @@ class _Question:
                 more = self._terminal.read(ANSWER_SIZE_MAX)
                 came = (came + more)[:_LINES_SIZE_MAX]
             self._terminal.write(b"\n")
-            typed = came if self._edited else _edited(came)
+            typed = came if self._edited else _apply_backspaces(came)
             answer = (answer + typed.decode(errors="replace"))[:_LINES_SIZE_MAX]
             prompt = self._missing(answer) if came.strip() and _CTRL_D not in came else ""
         return answer
 
-    def call_off(self) -> None:
+    def cancel(self) -> None:
         self._terminal.wake()
 
 
-def _edited(typed: bytes) -> bytes:
+def _apply_backspaces(typed: bytes) -> bytes:
     """Apply the backspaces in what was typed, where the terminal does not do it."""
     left = bytearray()
     for byte in typed:

@@ -27,7 +27,7 @@ def text_of(record: logging.LogRecord) -> str:
     return safe_line(conceal(record.getMessage()))
 
 
-def failure_of(record: logging.LogRecord) -> str:
+def traceback_of(record: logging.LogRecord) -> str:
     """Return a log record's traceback with secrets redacted, or an empty string if the record has no exception."""
     if not record.exc_info:
         return ""
@@ -39,7 +39,7 @@ class TextFormat(logging.Formatter):
 
     def format(self, record: logging.LogRecord) -> str:
         line = f"{self.formatTime(record)} {record.levelname} {record.name}: {text_of(record)}"
-        return "\n".join(filter(None, (line, failure_of(record))))
+        return "\n".join(filter(None, (line, traceback_of(record))))
 
 
 class JournalFormat(logging.Formatter):
@@ -47,7 +47,7 @@ class JournalFormat(logging.Formatter):
 
     def format(self, record: logging.LogRecord) -> str:
         priority = next((number for level, number in _PRIORITIES if record.levelno >= level), 7)
-        lines = (f"{record.name}: {text_of(record)}", *failure_of(record).splitlines())
+        lines = (f"{record.name}: {text_of(record)}", *traceback_of(record).splitlines())
         return "\n".join(f"<{priority}>{line}" for line in lines)
 
 
@@ -65,5 +65,5 @@ class JsonFormat(logging.Formatter):
             "fields": facts_of(record),
         }
         if record.exc_info:
-            document["error"] = failure_of(record)
+            document["error"] = traceback_of(record)
         return json.dumps(document)

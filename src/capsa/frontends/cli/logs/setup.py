@@ -11,7 +11,7 @@ from typing import Final, TextIO
 from capsa.api.home.settings import HomeSettings
 from capsa.errors import UsageError, from_os_error
 from capsa.frontends.cli.logs.formats import JournalFormat, JsonFormat, TextFormat
-from capsa.frontends.cli.logs.writer import FileOutlet, LogWriter, StreamOutlet
+from capsa.frontends.cli.logs.writer import LogFileHandler, LogStreamHandler, LogWriter
 
 LEVELS: Final = ("debug", "info", "warning", "error")
 FILE_SIZE: Final = 10_000_000
@@ -35,7 +35,7 @@ def start_logging(settings: HomeSettings) -> None:
     named = level_of_environment().upper()
     journal = _is_journal(sys.stderr)
     plain = JsonFormat() if settings.log == "json" else TextFormat()
-    stream = StreamOutlet(sys.stderr)
+    stream = LogStreamHandler(sys.stderr)
     stream.setFormatter(JournalFormat() if journal and settings.log != "json" else plain)
     stream.setLevel(named or ("INFO" if journal else "WARNING"))
     outlets: list[logging.Handler] = [stream]
@@ -61,11 +61,11 @@ def end_logging() -> None:
         logging.getLogger("capsa").setLevel(logging.NOTSET)
 
 
-def _open(path: Path, settings: HomeSettings) -> FileOutlet:
+def _open(path: Path, settings: HomeSettings) -> LogFileHandler:
     size = FILE_SIZE if settings.log_size is None else settings.log_size
     files = FILES if settings.log_files is None else settings.log_files
     try:
-        return FileOutlet(path, maxBytes=size, backupCount=files - 1, encoding="utf-8", errors="backslashreplace")
+        return LogFileHandler(path, maxBytes=size, backupCount=files - 1, encoding="utf-8", errors="backslashreplace")
     except OSError as error:
         raise from_os_error(error, f"The log {path} cannot be written", "Choose another with --log-file.") from None
 

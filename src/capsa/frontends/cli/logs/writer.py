@@ -17,7 +17,7 @@ from capsa.platform.privacy import give_to_folder_owner
 
 _WAITING_MAX: Final = 10_000
 """The maximum number of queued log messages. Further messages are dropped and counted."""
-_LOOK_SECONDS: Final = 10.0
+_IDLE_CHECK_SECONDS: Final = 10.0
 """The interval at which an idle log writer checks whether a summary of suppressed messages is due."""
 CLOSE_SECONDS: Final = 0.5
 WINDOW_SECONDS: Final = 60.0
@@ -39,7 +39,7 @@ class LogWriter(logging.Handler):
         self._outlets = outlets
         self._now = now
         self._close_seconds = close_seconds
-        self._repeats = Repeats()
+        self._repeats = RepeatLimiter()
         self._waiting = Queue[logging.LogRecord | None](_WAITING_MAX)
         self._lost = 0
         self._thread = Thread(target=self._work, name="capsa-log", daemon=True)
@@ -66,12 +66,12 @@ class LogWriter(logging.Handler):
         ended = False
         while not ended:
             try:
-                record = self._waiting.get(timeout=_LOOK_SECONDS)
+                record = self._waiting.get(timeout=_IDLE_CHECK_SECONDS)
             except Empty:
                 pass
             else:
                 ended = record is None
-                if record is not None and self._repeats.is_new(_fitting(record), self._now()):
+                if record is not None and self._repeats.is_new(_formattable(record), self._now()):
                     self._write(record)
             for summary in self._repeats.ended(float("inf") if ended else self._now()):
                 self._write(summary)
@@ -88,7 +88,7 @@ class LogWriter(logging.Handler):
                 outlet.handle(record)
 
 
-def _fitting(record: logging.LogRecord) -> logging.LogRecord:
+def _formattable(record: logging.LogRecord) -> logging.LogRecord:
     """Return a log record that can be formatted: its arguments are discarded if they do not fit its format string."""
     try:
         record.getMessage()
@@ -97,14 +97,14 @@ def _fitting(record: logging.LogRecord) -> logging.LogRecord:
     return record
 
 
-class StreamOutlet(logging.StreamHandler[TextIO]):
+class LogStreamHandler(logging.StreamHandler[TextIO]):
     """A log handler for a stream that ignores write errors, so that a closed or full stream does not stop the node."""
 
     def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802 (the standard library's name)
         """Silently drop a log record that could not be written."""
 
 
-class FileOutlet(RotatingFileHandler):
+class LogFileHandler(RotatingFileHandler):
     """A handler for a rotating log file. It drops messages that cannot be written, as on a full disk."""
 
     def _open(self) -> TextIOWrapper:
@@ -121,7 +121,7 @@ class FileOutlet(RotatingFileHandler):
         """Silently drop a log record that could not be written."""
 
 
-class Repeats:
+class RepeatLimiter:
     """A rate limiter for log messages.
 
     Within a minute, it allows each message once, and a few different messages with the same format string. All times

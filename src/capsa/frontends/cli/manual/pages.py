@@ -48,17 +48,17 @@ def page_name(name: str | None) -> str:
 
 def page(name: str | None) -> str:
     """Return the man(7) source of a command's man page, or of the main page for None."""
-    sections = _whole() if name is None else _command(name)
+    sections = _main_page() if name is None else _command(name)
     return document(page_name(name), f"capsa {__version__}", sections)
 
 
-def _whole() -> list[str]:
+def _main_page() -> list[str]:
     lines = [
         heading("NAME"),
         escape("capsa - peer-to-peer, end-to-end encrypted backup and file store").replace(" - ", r" \- "),
     ]
     lines += [heading("SYNOPSIS"), rf"{bold('capsa')} [\fIOPTION\fR]... \fICOMMAND\fR [\fIARGUMENT\fR]..."]
-    lines += [heading("DESCRIPTION"), *_running(_DESCRIPTION), heading("COMMANDS")]
+    lines += [heading("DESCRIPTION"), *_paragraphs(_DESCRIPTION), heading("COMMANDS")]
     for purpose, commands in PURPOSES.items():
         lines.append(f".SS {escape(purpose.capitalize())}")
         for name, summary in commands.items():
@@ -76,7 +76,7 @@ def _command(name: str) -> list[str]:
     said = paragraphs(name)
     lines = [heading("NAME"), rf"{escape(page_name(name))} \- {escape(SUMMARIES[name])}"]
     lines += [heading("SYNOPSIS"), " ".join([bold("capsa"), bold(name), r"[\fIOPTION\fR]...", *map(_shape, operands)])]
-    lines += [heading("DESCRIPTION"), *_running(said)]
+    lines += [heading("DESCRIPTION"), *_paragraphs(said)]
     lines += [heading("OPTIONS"), *_options(arguments)]
     lines += _exit_status()
     lines += [heading("EXAMPLES")]
@@ -117,7 +117,7 @@ def _terms(title: str, terms: tuple[tuple[str, str], ...]) -> list[str]:
     return lines
 
 
-def _running(texts: list[str] | tuple[str, ...]) -> list[str]:
+def _paragraphs(texts: list[str] | tuple[str, ...]) -> list[str]:
     """Format paragraphs as roff. The first needs no paragraph macro, because it follows a heading."""
     return [line(escape(texts[0])), *(each for text in texts[1:] for each in paragraph(text))]
 

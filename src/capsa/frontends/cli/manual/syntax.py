@@ -79,7 +79,7 @@ def _argument(action: argparse.Action) -> Argument:
     )
 
 
-class Takes(Enum):
+class CompletionKind(Enum):
     """The kind of shell completion for an argument's value."""
 
     NOTHING = "nothing"
@@ -90,23 +90,23 @@ class Takes(Enum):
 
 
 _BY_VALUE: Final = {
-    "PATH": Takes.FILES,
-    "FILE": Takes.FILES,
-    "FOLDER": Takes.FILES,  # `backup` also takes single files
-    "DIR": Takes.FOLDERS,
-    "STORED_PATH": Takes.STORED_PATHS,
-    "STORED_PATH|CAP": Takes.STORED_PATHS,
-    "PREFIX": Takes.STORED_PATHS,
-    "PREFIX|STORED_PATH": Takes.STORED_PATHS,
-    "COMMAND": Takes.WORDS,
+    "PATH": CompletionKind.FILES,
+    "FILE": CompletionKind.FILES,
+    "FOLDER": CompletionKind.FILES,  # `backup` also takes single files
+    "DIR": CompletionKind.FOLDERS,
+    "STORED_PATH": CompletionKind.STORED_PATHS,
+    "STORED_PATH|CAP": CompletionKind.STORED_PATHS,
+    "PREFIX": CompletionKind.STORED_PATHS,
+    "PREFIX|STORED_PATH": CompletionKind.STORED_PATHS,
+    "COMMAND": CompletionKind.WORDS,
 }
 """The kind of shell completion for each placeholder in the help. Other values are not completed."""
 _NOWHERE: Final = ("--listen", "--advertise")
 
 
-def takes(argument: Argument) -> Takes:
+def completion_kind(argument: Argument) -> CompletionKind:
     """Return the kind of shell completion for an argument's value."""
-    return Takes.WORDS if words_of(argument) else _BY_VALUE.get(argument.value, Takes.NOTHING)
+    return CompletionKind.WORDS if words_of(argument) else _BY_VALUE.get(argument.value, CompletionKind.NOTHING)
 
 
 def words_of(argument: Argument) -> tuple[str, ...]:

@@ -19,11 +19,11 @@ from capsa.api.home.settings import settings_or_defaults
 from capsa.api.keystore.unattended import NoWayError, can_open_unattended, can_service_open, check_unattended
 from capsa.errors import CapsaError
 from capsa.frontends.cli.homes import home_root
-from capsa.frontends.cli.keys.prompts import is_interactive, somebody_is_there
+from capsa.frontends.cli.keys.prompts import can_prompt, is_interactive
 from capsa.frontends.cli.keys.unattended import RememberingUnlocker, ask_consent, offer_unattended
 from capsa.frontends.cli.output import Screen, safe_line
 from capsa.frontends.cli.schedule.service import STARTS, install_service, warn_of_node
-from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.start import connect_command
 from capsa.frontends.service.homes import can_be_installed, installed_service, service_of
 from capsa.platform.services.managers import manager_of
 
@@ -46,7 +46,7 @@ async def scheduling(options: Namespace, screen: Screen) -> AsyncIterator[Schedu
     unlocker, root = RememberingUnlocker(options), home_root(options)
     dialogue, before = None, settings_or_defaults(root).scheduled
     try:
-        async with at_home(options, keys=True, members=True, unlocker=unlocker) as connection:
+        async with connect_command(options, keys=True, members=True, unlocker=unlocker) as connection:
             yield (dialogue := ScheduleDialogue(connection, unlocker, screen))
     except CapsaError:
         if dialogue and settings_or_defaults(root).scheduled != before:  # a schedule outlasts a failed first backup
@@ -93,7 +93,7 @@ class ScheduleDialogue:
 
     async def offer_keys(self) -> None:
         """Offer to set up unattended unlocking of the keys, unless that already works or there is no terminal."""
-        if somebody_is_there() and not await can_open_unattended(self.connection, verify=True):
+        if can_prompt() and not await can_open_unattended(self.connection, verify=True):
             await self._offer_keys_once()
 
     async def offer_service(self, *, may_ask: bool = True) -> None:

@@ -9,7 +9,7 @@ from capsa.advice import Advice, advise
 from capsa.api.home.builds import this_build
 from capsa.api.home.connection import CommandContext
 from capsa.frontends.cli.output import Screen
-from capsa.frontends.cli.start import tell_of_silence
+from capsa.frontends.cli.start import report_unresponsive_node
 from capsa.frontends.service.homes import installed_service, start_service
 from capsa.platform.services.managers import Manager
 from capsa.shell import platform_wording
@@ -21,7 +21,7 @@ NO_NODE: Final = "Scheduled backups will not run until the node is started."
 async def install_service(root: Path, manager: Manager, screen: Screen) -> None:
     """Install and start the service, and say so. This process must not be connected to the data directory."""
     remark = manager.install()
-    await start_service(root, manager, tell_of_silence)
+    await start_service(root, manager, report_unresponsive_node)
     screen.say(f"The node runs as a service, and {STARTS}. Its log: {manager.log}")
     if remark:
         screen.note(remark)

@@ -62,7 +62,7 @@ files.
 """
 
 
-class Network(Struct, frozen=True):
+class NodeDiagnostics(Struct, frozen=True):
     """The status information that the local node reports for a support bundle."""
 
     status: NodeStatus | None = None
@@ -106,11 +106,11 @@ async def gather(root: Path) -> dict[str, bytes]:
     return {"README.txt": _README.format(files=listed).encode(), **files}
 
 
-async def _ask(root: Path) -> Network:
+async def _ask(root: Path) -> NodeDiagnostics:
     try:
         async with asyncio.timeout(_ASK_SECONDS), connect_home(root) as context:
             link = context.link
-            return Network(
+            return NodeDiagnostics(
                 status=await ask_status(link),
                 care=await ask_care(link),
                 unfinished=await ask_unfinished(link),
@@ -119,7 +119,7 @@ async def _ask(root: Path) -> Network:
                 version=context.facts.version,
             )
     except (CapsaError, TimeoutError) as error:
-        return Network(problem=as_capsa_error(error).message)
+        return NodeDiagnostics(problem=as_capsa_error(error).message)
 
 
 def _masker(home: DataDirectory, settings: HomeSettings, peers: tuple[PeerLine, ...]) -> Masker:

@@ -31,7 +31,7 @@ _PLAIN_HOSTS: Final = frozenset({"0.0.0.0", "[::]", "127.0.0.1", "[::1]", "local
 _SEPARATORS: Final = re.compile(r"[-_/.,:;'’=+%&|()\[\]]+")
 _NUMBER: Final = re.compile(r"[\d.,:;+%/()TZ-]{1,32}", re.ASCII)
 _VERSION: Final = re.compile(r"\d{1,3}\.\d{1,3}\.\d{1,3}\.dev\d{1,3}", re.ASCII)
-_STAND_IN: Final = re.compile(r"(?:name|host)-\d+")
+_PLACEHOLDER: Final = re.compile(r"(?:name|host)-\d+")
 _NAMED: Final = re.compile(r"(?:^|(?<=[:,] ))[^:,]+?(?= \([a-z2-7]{12}\))|(?<=Missing copies for ).+?(?= were made)")
 """Matches members' names by their position in the log messages of `capsa.core.health.event_log`.
 
@@ -44,7 +44,7 @@ _NAMES: Final = frozenset({"name", "owner"})
 """The fields of JSON log records that contain the names of people or computers."""
 _UNNAMED: Final = frozenset({"Node", "this home", ""})
 _TOKEN_MAX: Final = 40
-_SPEAKING: Final = (
+_VOCABULARY_SOURCES: Final = (
     "api",
     "client",
     "compat",  # the loggers in older logs have these names
@@ -134,7 +134,7 @@ class Masker:
     def _name(self, name: str) -> str:
         """Return a known name's placeholder, or `***` for an unknown name. Generic labels such as "Node" are kept."""
         shown = self._stand_ins.get(name, name)
-        return shown if _STAND_IN.fullmatch(shown) or shown in _UNNAMED else HIDDEN
+        return shown if _PLACEHOLDER.fullmatch(shown) or shown in _UNNAMED else HIDDEN
 
     def _host(self, host: str) -> str:
         return host if host in _PLAIN_HOSTS else self._hosts.setdefault(host, f"host-{len(self._hosts) + 1}")
@@ -146,7 +146,7 @@ class Masker:
         bare = token.strip(".,:;!?'\"()[]<>")
         if bare in self._ids:
             return token.replace(bare, self._ids[bare])
-        if not bare or bare in self._shown or _NUMBER.fullmatch(bare) or _STAND_IN.fullmatch(bare):
+        if not bare or bare in self._shown or _NUMBER.fullmatch(bare) or _PLACEHOLDER.fullmatch(bare):
             return token
         scheme, separator, rest = bare.partition("://")
         if separator and scheme in self._vocabulary:
@@ -173,7 +173,7 @@ def vocabulary() -> frozenset[str]:
     """
     package = Path(capsa.__file__).parent
     texts = [os.strerror(number) for number in errno.errorcode] + [number.name for number in signal.Signals]
-    for name in _SPEAKING:
+    for name in _VOCABULARY_SOURCES:
         place = package / name
         for file in [place] if place.is_file() else place.rglob("*.py"):
             texts += (file.parent.name, file.read_text("utf-8"))

@@ -33,21 +33,21 @@ LARGE_SIZE: Final = 1024 * 1024
 
 From this size on, curl sends `Expect: 100-continue`, and waits before it sends the content.
 """
-_LOOK: Final = 4096
+_CHARSET_SAMPLE_SIZE: Final = 4096
 """The number of bytes at the start of a text file that are read to detect its encoding."""
-_SHOWN: Final = ("image/", "video/", "audio/", "text/plain", "application/pdf")
+_INLINE_TYPES: Final = ("image/", "video/", "audio/", "text/plain", "application/pdf")
 """The media types that a browser may display inline. Others are downloaded, since HTML and SVG can run scripts."""
 _NO_PLAIN_NAME: Final = re.compile(r"[^A-Za-z0-9 ._()+-]")
 _MEDIA_TYPE: Final = re.compile(r"[\w.+-]+/[\w.+-]+(?:; ?charset=[\w-]+)?", re.ASCII)
-_RUNS: Final = ("image/svg",)
-_PARTS_OF_PAGES: Final = ("script", "style", "worker", "sharedworker", "serviceworker", "xslt")
+_SCRIPTABLE_TYPES: Final = ("image/svg",)
+_REFUSED_FETCH_DESTINATIONS: Final = ("script", "style", "worker", "sharedworker", "serviceworker", "xslt")
 """The values of `Sec-Fetch-Dest` for which stored files are refused.
 
 Stored files have the same origin as the web UI, so a browser would run them with the web UI's privileges.
 """
 _STORED_POLICY: Final = "default-src 'none'; img-src 'self'; media-src 'self'; style-src 'unsafe-inline'"
 _FILE: Final = "/api/v1/files/{key:path}"
-_SAME: Final = (304, "The file is still the one that the sender has.")
+_NOT_MODIFIED: Final = (304, "The file is still the one that the sender has.")
 
 
 routes = Routes()
@@ -142,7 +142,7 @@ async def list_files(call: Call, query: Browse) -> Listing:
     does="Tell the size, type and ETag of a file.",
     gives="*/*",
     headers=(*CONDITIONS, "If-Modified-Since"),
-    also=(_SAME,),
+    also=(_NOT_MODIFIED,),
     for_programs=True,
 )
 @routes.add(
@@ -150,7 +150,7 @@ async def list_files(call: Call, query: Browse) -> Listing:
     _FILE,
     gives="*/*",
     headers=("Range", "If-Range", *CONDITIONS, "If-Modified-Since"),
-    also=((206, "The part that was asked for."), _SAME),
+    also=((206, "The part that was asked for."), _NOT_MODIFIED),
     for_programs=True,
 )
 async def get_file(call: Call, query: Which) -> Response:
@@ -250,7 +250,7 @@ async def send_content(
 
     `size` and `headers` describe the whole file. The file is not opened for a `HEAD` request.
     """
-    if request.headers.get("sec-fetch-dest") in _PARTS_OF_PAGES:
+    if request.headers.get("sec-fetch-dest") in _REFUSED_FETCH_DESTINATIONS:
         return problem(403, "A stored file cannot be embedded in a web page.", "Open it by itself.")
     wanted, status = range(size), 200
     part = wanted_range(request.headers, current, size) if request.method == "GET" else None  # RFC 9110, 14.2
@@ -276,7 +276,7 @@ async def _charset_of(stored: AsyncStoredFile) -> str:
     Without a charset, browsers assume Windows-1252.
     """
     try:
-        begins = await stored.read(_LOOK)
+        begins = await stored.read(_CHARSET_SAMPLE_SIZE)
     except BaseException:
         await stored.close()
         raise
@@ -344,7 +344,7 @@ def content_headers(name: str, media_type: str, *, download: bool) -> dict[str, 
     """Return headers by which a browser shows or saves a stored file, and never runs it."""
     if not _MEDIA_TYPE.fullmatch(media_type):  # another member may have written anything there
         media_type = "application/octet-stream"
-    shown = media_type.startswith(_SHOWN) and not media_type.startswith(_RUNS) and not download
+    shown = media_type.startswith(_INLINE_TYPES) and not media_type.startswith(_SCRIPTABLE_TYPES) and not download
     plain = _NO_PLAIN_NAME.sub("_", name)  # for those that do not read the other, such as curl
     names = f"filename=\"{plain}\"; filename*=UTF-8''{quote(name, safe='')}"
     return {

@@ -14,9 +14,9 @@ from starlette.responses import Response, StreamingResponse
 from capsa.api.health.assessment import Health
 from capsa.api.health.status import Status
 from capsa.api.results import Balance, Loss, Peer
-from capsa.frontends.http.operations import Call, Routes, is_from_page
+from capsa.frontends.http.operations import Call, Routes, is_from_web_ui
 
-BEAT_SECONDS: Final = 15.0
+KEEPALIVE_SECONDS: Final = 15.0
 """The interval of keep-alive comments on an idle event stream, by which both sides detect a dead connection."""
 _HEADERS: Final = {"cache-control": "no-store", "x-accel-buffering": "no"}
 
@@ -52,7 +52,7 @@ async def get_status(call: Call) -> Status:
 async def judge_files(call: Call) -> Health:
     """Return the health status, with numbers of files."""
     health = await call.client.health()
-    if not is_from_page(call.request):
+    if not is_from_web_ui(call.request):
         return health
     return replace(health, advice=next((one.advice.web for one in health.notices if one.advice), ""))
 
@@ -103,10 +103,10 @@ async def predict(call: Call, body: WhatIf) -> Loss:
 
 def follow(events: AsyncGenerator[bytes, None]) -> Response:
     """Return a response that streams server-sent events until the client disconnects."""
-    return StreamingResponse(with_beats(events), media_type="text/event-stream", headers=_HEADERS)
+    return StreamingResponse(with_keepalives(events), media_type="text/event-stream", headers=_HEADERS)
 
 
-async def with_beats(events: AsyncGenerator[bytes, None]) -> AsyncGenerator[bytes, None]:
+async def with_keepalives(events: AsyncGenerator[bytes, None]) -> AsyncGenerator[bytes, None]:
     """Yield server-sent events, with keep-alive comments while none arrives.
 
     Closing this generator closes the source.
@@ -119,7 +119,7 @@ async def with_beats(events: AsyncGenerator[bytes, None]) -> AsyncGenerator[byte
     try:
         yield b": connected\n\n"
         while True:
-            await asyncio.wait([coming], timeout=BEAT_SECONDS)
+            await asyncio.wait([coming], timeout=KEEPALIVE_SECONDS)
             if not coming.done():
                 yield b": nothing new\n\n"
                 continue

@@ -12,7 +12,9 @@ from capsa.frontends.http.logins import SESSION_SECONDS, Logins
 from capsa.frontends.http.operations import Call, Confidential, Routes
 from capsa.frontends.http.problems import problem
 
-_ENTER: Final = '<!doctype html><meta charset="utf-8"><meta http-equiv="refresh" content="0;url=/"><title>capsa</title>'
+_FORWARDING_PAGE: Final = (
+    '<!doctype html><meta charset="utf-8"><meta http-equiv="refresh" content="0;url=/"><title>capsa</title>'
+)
 """The HTML page that forwards a browser to the web UI after signing in.
 
 An HTTP redirect would not work, because browsers do not send a `SameSite=Strict` cookie along a redirect that began on
@@ -48,18 +50,18 @@ async def make_login(call: Call) -> LoginLink:
 async def log_in(call: Call, query: Code) -> Response:
     """Sign a browser in with the code of a sign-in link."""
     if call.request.method == "HEAD":  # programs that look at a link before a person follows it must not use it up
-        return HTMLResponse(_ENTER, 200 if _logins(call).is_code(query.code) else 403, headers=_HEADERS)
+        return HTMLResponse(_FORWARDING_PAGE, 200 if _logins(call).is_code(query.code) else 403, headers=_HEADERS)
     value = _logins(call).use_code(query.code)
     if value is None:
         if "text/html" in call.request.headers.get("accept", ""):  # a person: the page opens, or tells the way in
-            return HTMLResponse(_ENTER, 403, headers=_HEADERS)
+            return HTMLResponse(_FORWARDING_PAGE, 403, headers=_HEADERS)
         return problem(403, "This link was used before, or is too old.", "Run 'capsa web' for a new one.")
-    response = HTMLResponse(_ENTER, headers=_HEADERS)
-    keep_logged_in(call, response, call.request.app.state.cookie, value)
+    response = HTMLResponse(_FORWARDING_PAGE, headers=_HEADERS)
+    set_session_cookie(call, response, call.request.app.state.cookie, value)
     return response
 
 
-def keep_logged_in(call: Call, response: Response, cookie: str, value: str) -> None:
+def set_session_cookie(call: Call, response: Response, cookie: str, value: str) -> None:
     """Set the session cookie on a response. `cookie` is the cookie's name."""
     url = call.request.url
     secure = url.scheme == "https" or url.hostname in call.request.app.state.hosts

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from capsa.api.members.replacement import Computer, Replacement
 from capsa.api.results import Backups, Resumption
-from capsa.frontends.http.operations import Call, Routes, is_from_page
+from capsa.frontends.http.operations import Call, Routes, is_from_web_ui
 from capsa.frontends.http.restorations import Restorations, RestoreJob, web_notes
 from capsa.frontends.http.routes.members import Id
 
@@ -86,7 +86,7 @@ async def get_backups(call: Call) -> Backups:
     For a paused backup, `target` is the local folder to which it would be restored.
     """
     found = await call.client.backups()
-    if not is_from_page(call.request):
+    if not is_from_web_ui(call.request):
         return found
     folders = (replace(one, refusal=one.doubt, warning=one.web_warning) for one in found.folders)
     return replace(found, folders=tuple(folders))
@@ -117,7 +117,7 @@ async def get_restorations(call: Call) -> RestoreJobs:
 async def resume_backup(call: Call, body: Resuming) -> Resumption:
     """Resume a paused backup without restoring it."""
     done = await call.client.resume_backup(body.key, restorations_of(call).places.get(body.key), anyway=body.anyway)
-    return replace(done, notes=web_notes(done.advice)) if is_from_page(call.request) else done
+    return replace(done, notes=web_notes(done.advice)) if is_from_web_ui(call.request) else done
 
 
 @routes.add("POST", "/api/v1/backups/dismiss")

@@ -38,11 +38,11 @@ from capsa.api import NewFile
 from capsa.api.results import FailedFile, StoredFile
 from capsa.core.files.names import check_new_path
 from capsa.errors import CapsaError, ChangedError, RefusedError, UsageError
-from capsa.frontends.http.operations import Call, Routes, TooLongError, as_json, is_from_page
+from capsa.frontends.http.operations import Call, Routes, TooLongError, as_json, is_from_web_ui
 from capsa.frontends.http.problems import Problem, problem_of
 from capsa.frontends.http.routes.files import Keep, check_conditions, content_of
 from capsa.frontends.http.strictness import CONDITIONS, conditions_of, decode_strictly
-from capsa.frontends.http.upload_sessions import WAITING_SECONDS, OffsetError, Upload, Uploads, Wanted
+from capsa.frontends.http.upload_sessions import WAITING_SECONDS, OffsetError, Upload, Uploads, UploadSpec
 
 _DIGITS_MAX: Final = 15
 _PROBLEMS: Final = "https://iana.org/assignments/http-problem-types#"
@@ -136,7 +136,7 @@ async def begin_upload(call: Call, body: NewUpload) -> Response:
       `id` then becomes invalid. If the header is missing or the hash differs, the status is 409.
     - Start the new `id` at offset 0. The two uploads continue independently.
     """
-    wanted = Wanted(check_new_path(body.key), body.size, body.modified, conditions_of(call.request))
+    wanted = UploadSpec(check_new_path(body.key), body.size, body.modified, conditions_of(call.request))
     await call.files.check_write(wanted.path, body.options)
     expected = await check_conditions(call, wanted.path, wanted.conditions)
     upload = uploads_of(call).begin(wanted, body.options, expected)
@@ -274,7 +274,7 @@ async def put_several(call: Call, query: KeepSeveral) -> Together:
     async with uploads_of(call).batches:
         files = _split(await _read(call.request))
         outcomes = await call.files.write_several(files, **query.options)
-    plain = is_from_page(call.request)
+    plain = is_from_web_ui(call.request)
     failed = tuple(
         Failure(one.key, problem_of(one.error, plain=plain)) for one in outcomes if isinstance(one, FailedFile)
     )

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import Final
 
 from capsa.frontends.cli.commands import SUMMARIES
-from capsa.frontends.cli.manual.syntax import Takes, arguments_of, common_options, takes, words_of
+from capsa.frontends.cli.manual.syntax import CompletionKind, arguments_of, common_options, completion_kind, words_of
 
 _EMPTY: Final = "''"
 _HEAD: Final = r"""# Completion of capsa for bash, made by 'capsa completion bash'.
@@ -135,7 +135,7 @@ def _values() -> str:
         for argument in arguments_of(name) if name else common_options():
             if argument.flags and argument.value and not (name and argument.flags in shared):
                 pattern = " | ".join(f"{name or '*'},{flag}" for flag in argument.flags)
-                lines.append(f"        {pattern}) {_set(takes(argument), words_of(argument))} ;;")
+                lines.append(f"        {pattern}) {_set(completion_kind(argument), words_of(argument))} ;;")
     return "\n".join([*lines, "    esac", ""])
 
 
@@ -146,14 +146,14 @@ def _operands() -> str:
         arguments = arguments_of(name) if name else common_options()
         options = " ".join(flag for argument in arguments for flag in argument.flags if flag.startswith("--"))
         operand = next((argument for argument in arguments if not argument.flags), None)
-        what = _set(takes(operand), words_of(operand)) if operand else _set(Takes.NOTHING, ())
+        what = _set(completion_kind(operand), words_of(operand)) if operand else _set(CompletionKind.NOTHING, ())
         if not name:
-            what = _set(Takes.WORDS, tuple(SUMMARIES))
+            what = _set(CompletionKind.WORDS, tuple(SUMMARIES))
         lines.append(f"            {name or _EMPTY}) {what} options='{options}' ;;")
     lines += ["        esac", "        if [[ -n $operand && $kind == words ]]; then kind=; fi"]  # it is there already
     lines += ["        if [[ $plain == -* && -z $before ]]; then kind=words offers=$options; fi"]
     return "\n".join([*lines, "    fi", ""])
 
 
-def _set(kind: Takes, words: tuple[str, ...]) -> str:
+def _set(kind: CompletionKind, words: tuple[str, ...]) -> str:
     return f"kind={kind.value} offers='{' '.join(words)}'"

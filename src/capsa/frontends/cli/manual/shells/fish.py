@@ -9,7 +9,14 @@ from __future__ import annotations
 from typing import Final
 
 from capsa.frontends.cli.commands import SUMMARIES
-from capsa.frontends.cli.manual.syntax import Argument, Takes, arguments_of, common_options, takes, words_of
+from capsa.frontends.cli.manual.syntax import (
+    Argument,
+    CompletionKind,
+    arguments_of,
+    common_options,
+    completion_kind,
+    words_of,
+)
 
 _HEAD: Final = r"""# Completion of capsa for fish, made by 'capsa completion fish'.
 
@@ -72,7 +79,7 @@ def script() -> str:
 
 
 def _line(name: str, argument: Argument) -> str:
-    kind = takes(argument)
+    kind = completion_kind(argument)
     words = ["complete", "-c", "capsa"]
     if name:
         first = f"; and not __fish_seen_subcommand_from {' '.join(argument.choices)}"
@@ -82,13 +89,13 @@ def _line(name: str, argument: Argument) -> str:
     if argument.flags:
         words += ["-d", _quote(argument.explanation)]
         if argument.value and argument.needed:
-            words.append("-r" if kind is Takes.FILES else "-x")
+            words.append("-r" if kind is CompletionKind.FILES else "-x")
     offered = {
-        Takes.WORDS: ["-a", _quote(" ".join(words_of(argument)))],
-        Takes.FILES: ["-F"],
-        Takes.FOLDERS: ["-a", "'(__fish_complete_directories (commandline -ct))'"],
-        Takes.STORED_PATHS: ["-a", "'(__capsa_keys)'"],
-        Takes.NOTHING: [],
+        CompletionKind.WORDS: ["-a", _quote(" ".join(words_of(argument)))],
+        CompletionKind.FILES: ["-F"],
+        CompletionKind.FOLDERS: ["-a", "'(__fish_complete_directories (commandline -ct))'"],
+        CompletionKind.STORED_PATHS: ["-a", "'(__capsa_keys)'"],
+        CompletionKind.NOTHING: [],
     }[kind]
     if not argument.flags and not offered:
         return ""

@@ -8,7 +8,14 @@ from __future__ import annotations
 from typing import Final
 
 from capsa.frontends.cli.commands import SUMMARIES
-from capsa.frontends.cli.manual.syntax import Argument, Takes, arguments_of, common_options, takes, words_of
+from capsa.frontends.cli.manual.syntax import (
+    Argument,
+    CompletionKind,
+    arguments_of,
+    common_options,
+    completion_kind,
+    words_of,
+)
 
 _HEAD: Final = r"""#compdef capsa
 # Completion of capsa for zsh, made by 'capsa completion zsh'.
@@ -74,10 +81,14 @@ def _spec(argument: Argument) -> list[str]:
 
 
 def _action(argument: Argument) -> str:
-    kind = takes(argument)
-    if kind is Takes.WORDS:
+    kind = completion_kind(argument)
+    if kind is CompletionKind.WORDS:
         return f"({' '.join(words_of(argument))})"
-    return {Takes.FILES: "_files", Takes.FOLDERS: "_files -/", Takes.STORED_PATHS: "_capsa_keys"}.get(kind, " ")
+    return {
+        CompletionKind.FILES: "_files",
+        CompletionKind.FOLDERS: "_files -/",
+        CompletionKind.STORED_PATHS: "_capsa_keys",
+    }.get(kind, " ")
 
 
 def _escape(text: str) -> str:
