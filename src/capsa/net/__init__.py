@@ -47,7 +47,7 @@ _MODULES = {
 
 
 def __getattr__(name: str) -> object:
-    # Imported when asked for, since the command line and storage nodes do not use `Peer`.
+    # The names are imported on first use, because the command line and storage nodes do not need `Peer`.
     if name not in __all__:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     return getattr(import_module(f"{__name__}.{_MODULES.get(name, 'base')}"), name)

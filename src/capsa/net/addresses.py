@@ -16,7 +16,7 @@ class OwnAddressError(RefusedError):
 
 
 class OtherNodeError(NotMemberError):
-    """Another node answers at an address than the expected one."""
+    """The node that answers at an address is not the expected one."""
 
 
 def _no_time() -> float:
@@ -24,7 +24,10 @@ def _no_time() -> float:
 
 
 class AddressMemory:
-    """The address book of a running node. `now` returns the Unix time; `on_change` is called when to store the book."""
+    """The address book of a running node, which remembers where other nodes have answered.
+
+    `now` returns the Unix time. `on_change` is called whenever the book has changed and should be saved.
+    """
 
     def __init__(self, now: Callable[[], float] = _no_time, on_change: Callable[[], None] = lambda: None) -> None:
         self.book = AddressBook()

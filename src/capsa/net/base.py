@@ -184,7 +184,8 @@ class Server(TaskOwner):
             await super().run()
         finally:
             self._running.clear()
-            async with AsyncExitStack() as closing:  # all of them, even if it is cancelled again
+            # The exit stack closes every listener, even if this task is cancelled again.
+            async with AsyncExitStack() as closing:
                 for listener in reversed(self._listeners):
                     closing.push_async_callback(listener.close)
 

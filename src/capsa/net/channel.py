@@ -157,7 +157,8 @@ class Channel(ABC):
         try:
             self._bytes_received(size)
         except CapsaError as error:
-            self.abort(error.with_traceback(None))  # its traceback would keep the message in memory
+            # The traceback is dropped, because it would keep the message in memory.
+            self.abort(error.with_traceback(None))
 
     def writable(self) -> None:
         self._clogged = False
@@ -181,9 +182,9 @@ class Channel(ABC):
         """Return the next bytes to write, which stay unchanged until they are written; empty if there are none."""
 
     def _drop_buffers(self) -> None:
-        """Free the buffers at once: sessions are in reference cycles, and stay until the garbage collector comes.
+        """Free the buffers now, because sessions are in reference cycles and outlive their connections.
 
-        Otherwise a peer that connects again and again, and announces much each time, could fill the memory.
+        Otherwise, a peer could fill the memory by connecting repeatedly and announcing large messages.
         """
         self._writer.drop()
         self._reader.drop()
@@ -237,7 +238,8 @@ class Channel(ABC):
         self._drop_buffers()
         if self._grace is not None:
             self._grace.cancel()
-        if proven and isinstance(self._error, ProtocolError):  # strangers must not be able to fill the log
+        # Only errors of authenticated peers are logged, so that strangers cannot fill the log.
+        if proven and isinstance(self._error, ProtocolError):
             _log.warning("ended a session with %s: %s", self.remote or "a peer", self._error.message)
         reason = self._error
         if reason is None and error is not None:

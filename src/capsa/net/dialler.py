@@ -123,4 +123,5 @@ def fail(dial: asyncio.Future[T], error: CapsaError) -> None:
     """Fail a dial's future with an error, unless the future is already done."""
     if not dial.done():
         dial.set_exception(error)
-        dial.exception()  # marks it as retrieved, if no caller waits any longer
+        # Retrieving the exception keeps asyncio from logging it if no caller is waiting any more.
+        dial.exception()

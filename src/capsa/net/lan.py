@@ -65,7 +65,8 @@ def announced_ports(own: IPv4Address, listen: Sequence[str]) -> list[int]:
     """Return the ports at which others reach this node by TCP, at one of its own addresses."""
     ports = []
     for url in map(urlsplit, listen):
-        with suppress(ValueError):  # a name is left out: it may stand for any address
+        # Host names are skipped, because they may resolve to any address.
+        with suppress(ValueError):
             host = ip_address(url.hostname or "")
             if url.scheme == "tcp" and url.port and (host == own or host.is_unspecified):
                 ports.append(url.port)
@@ -82,7 +83,8 @@ class LanDiscovery:
     async def run(
         self, listen: Sequence[str], found: Callable[[str], None], secrets: Callable[[], Sequence[bytes]]
     ) -> None:
-        logging.getLogger("zeroconf").setLevel(logging.CRITICAL)  # others could fill the log with malformed packets
+        # Anybody on the LAN could otherwise fill the log by sending malformed packets.
+        logging.getLogger("zeroconf").setLevel(logging.CRITICAL)
         loop = asyncio.get_running_loop()
         spots: dict[IPv4Interface, _InterfaceDiscovery] = {}
         known: tuple[bytes, ...] = ()

@@ -78,7 +78,8 @@ class _QueuedRequest:
             self.done.set_result(None)
         else:
             self.done.set_exception(outcome)
-            self.done.exception()  # marks it as retrieved, also if the caller was cancelled
+            # Retrieving the exception keeps asyncio from logging it if the caller was cancelled.
+            self.done.exception()
 
 
 def _take_batch(queue: deque[_QueuedRequest]) -> list[_QueuedRequest]:
@@ -211,7 +212,8 @@ class SegmentStore:
         for lane in tuple(self._readers):
             await self._workers.run(lane, self._readers.pop(lane).close)
         await self._workers.run(Lane.DISK, self._close_writer)
-        while self._queue:  # came while the rest was being closed
+        # These requests arrived while the files were being closed.
+        while self._queue:
             self._queue.popleft().finish(closed_error())
 
     def _close_writer(self) -> None:

@@ -64,7 +64,7 @@ SELECT value FROM {_ASKED} WHERE NOT EXISTS (SELECT 1 FROM pending WHERE pending
                     AND (owner IS NOT (SELECT owner FROM owners WHERE id = ?2)
                          OR claim NOT IN (SELECT value FROM carray(?3))))
 """
-# No claim has this id, whatever peers send.
+# Blocks to which nothing refers are pending under this placeholder. No peer can send a claim with an empty id.
 _ORPHAN_CLAIM: Final = b""
 _ORPHANS: Final = f"""
 INSERT INTO pending SELECT number, ?2, 0 FROM {_ASKED} CROSS JOIN blocks ON number = asked.value WHERE segment <> 0
@@ -82,8 +82,9 @@ SELECT id, length FROM {_ASKED} CROSS JOIN pending ON pending.number = asked.val
 _NO_ORPHANS: Final = f"""
 DELETE FROM pending WHERE claim = ?2 AND number IN (SELECT value FROM {_ASKED})
 """
-# Items are numbered in the order in which they came. An earlier claim of the block does not count: a large file that is
-# put again waits for its next part. The search begins at the claim, since thousands of items may cover the block.
+# Claim items are numbered in their order of arrival. An item that is older than the pending claim does not supersede
+# it, because a large file that is put again may still be waiting for its next claim part. The search begins at the
+# pending claim's first item, since thousands of items may cover the block.
 _SUPERSEDED: Final = """
 SELECT number, claim FROM pending WHERE number >= ?1
     AND EXISTS (SELECT 1 FROM cover WHERE cover.number = pending.number) AND (claim = ?2 OR EXISTS (
@@ -169,7 +170,8 @@ class BlockRows:
         asked = array("q", sorted(numbers.values()))
         before = {number: Place(*place) for number, *place in self._db.execute(_PLACES, (apsw.carray(asked),))}
         after = dict(before)
-        held: defaultdict[tuple[bytes, int], set[int]] = defaultdict(set)  # a segment may hold a record twice
+        # The row numbers are collected in sets, because a segment may contain the same block twice.
+        held: defaultdict[tuple[bytes, int], set[int]] = defaultdict(set)
         for header, place, _ in again:
             number = numbers[header.id]
             old = after[number]

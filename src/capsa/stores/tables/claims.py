@@ -34,7 +34,7 @@ _PUT_ITEMS: Final = """
 INSERT INTO items SELECT NULL, ?2, value, ?3, EXISTS (SELECT 1 FROM releases WHERE owner = ?2 AND claim = asked.value)
     FROM carray(?1) AS asked
 """
-# Each value has a block's number, and the place of an item in its part.
+# Each value encodes two numbers: a block's row number, and the position of its claim item within the claim part.
 _PUT_COVER: Final = f"""
 INSERT OR IGNORE INTO cover SELECT value / {PART_ITEMS_MAX}, ?2 + value % {PART_ITEMS_MAX} FROM carray(?1)
 """

@@ -61,7 +61,8 @@ class IdMap:
 
     def _look_up(self, asked: set[bytes]) -> dict[bytes, int]:
         found: dict[bytes, int] = {}
-        ranges = apsw.carray(array("q", sorted(set(map(range_of, asked)))))  # neighbours lie on the same pages
+        # Sorted keys are looked up faster, because neighbouring rows share database pages.
+        ranges = apsw.carray(array("q", sorted(set(map(range_of, asked)))))
         for sql in _FIND:
             if len(found) == len(asked):
                 break
@@ -111,7 +112,8 @@ class IdFilter:
         )
 
     def _load(self) -> mmap:
-        bits = mmap(-1, _ROWS * _ROW_SIZE, access=ACCESS_COPY)  # private, zeroed memory
+        # An anonymous mapping reads as zeros, and takes no memory until a page is written.
+        bits = mmap(-1, _ROWS * _ROW_SIZE, access=ACCESS_COPY)
         for row, some in self._db.execute("SELECT number, bits FROM presence"):
             if not 0 <= row < _ROWS or len(some) != _ROW_SIZE:
                 raise apsw.CorruptError("a row of bits is not one")

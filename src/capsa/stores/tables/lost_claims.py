@@ -47,5 +47,5 @@ class LostClaimsFlag:
         ((segments,),) = list(self._db.execute("SELECT count(*) FROM segments"))
         for statement in _RENEW:
             self._db.execute(statement, {"now": now, "claim": _UNKNOWN_CLAIM})
-        # Where there is no segment, nothing was ever kept here, or all of it is lost.
+        # A store without segments is new or has lost everything, so no time of recovery is recorded.
         self._db.execute("UPDATE doubts SET open = 0, recovered = ?", (now if segments else 0,))

@@ -38,7 +38,8 @@ _RETAINED: Final = """
             WHERE cover.number = blocks.number AND items.retain_until > 0)
 """
 _BINNED: Final = "EXISTS (SELECT 1 FROM bin WHERE bin.number = blocks.number)"
-# Where to look: `capsa.stores.tables.candidates` says why nothing else can be collectable.
+# Only released candidates and expired pending blocks are examined. `capsa.stores.tables.candidates` explains why no
+# other block can be collectable.
 _COLLECTABLE: Final = f"""
 SELECT blocks.id FROM (SELECT DISTINCT number FROM (
     SELECT number FROM candidates CROSS JOIN items USING (item) CROSS JOIN cover USING (item)
@@ -56,7 +57,7 @@ _COVERED_BY_CLAIM: Final = """
     EXISTS (SELECT 1 FROM cover WHERE cover.number = blocks.number
             AND item IN (SELECT item FROM owners CROSS JOIN items USING (owner) WHERE claim = :claim))
 """
-# Positions in a listing: blocks by number, then claim parts, then releases.
+# One integer is the cursor for three tables: blocks come first, then claim parts, then releases.
 _PARTS_FROM: Final = 1 << 61
 _NOTES_FROM: Final = 1 << 62
 _PART: Final = "SELECT part, digest, segment, offset, length FROM parts"
@@ -405,7 +406,8 @@ class Queries:
         try:
             yield
         finally:
-            if not self._db.get_autocommit():  # SQLite itself rolls back where the disk fails
+            # After a disk error, SQLite may already have rolled the transaction back.
+            if not self._db.get_autocommit():
                 self._db.execute("ROLLBACK")
 
     def _filter_blocks(self, blocks: Collection[_Id], condition: str, **values: bytes | float) -> set[bytes]:
@@ -418,7 +420,8 @@ class Queries:
                 return set()
             sql = f"""SELECT blocks.id FROM carray(:numbers) AS asked
                 CROSS JOIN blocks ON blocks.number = asked.value WHERE {condition}"""
-            asked = apsw.carray(array("q", sorted(numbers.values())))  # neighbours lie on the same pages
+            # Sorted rows are read faster, because neighbouring rows share database pages.
+            asked = apsw.carray(array("q", sorted(numbers.values())))
             return {row[0] for row in self._db.execute(sql, {"numbers": asked, **values})}
 
     def _times(self, blocks: Sequence[BlockId], sql: str, **values: bytes) -> list[tuple[BlockId, int]]:

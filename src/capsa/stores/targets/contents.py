@@ -140,7 +140,10 @@ async def _read_descriptor(bucket: Bucket, *, is_glance: bool) -> Descriptor | N
 
 
 def _is_unfinished_copy(bucket: Bucket, name: str, data: bytes) -> bool:
-    """Whether an interrupted upload has left this file. The copy is written first, so it alone makes no target."""
+    """Whether a file is the descriptor's spare copy, cut short by an interrupted upload.
+
+    The copy is written before the descriptor, so such a file does not show that a target exists.
+    """
     return may_lag(bucket) and name == DESCRIPTOR_COPY and not data.endswith(b"}\n")
 
 
@@ -170,7 +173,10 @@ async def create_target(requests: Requests, descriptor: Descriptor) -> None:
 
 
 async def repair_descriptor(requests: Requests, descriptor: Descriptor) -> None:
-    """Replace a descriptor or its copy if it is damaged. The other one must show that this is still the same disk."""
+    """Restore a target's damaged descriptor from its spare copy, or the copy from the descriptor.
+
+    The intact file must match `descriptor`, which shows that this is still the same disk.
+    """
 
     async def read(name: str) -> bytes | None:
         with suppress(FormatError, HomeError, UnreadableError):

@@ -91,7 +91,8 @@ class CorrectingReader:
         Bytes that parity cannot recover behave as they would without it. In particular, unreadable ones raise
         `UnreadableError`: the store keeps an object whose records such an error hides, and tries it again later.
         """
-        if start == 0 and stop >= name.size:  # a check must judge what is on the disk now
+        # Reading a whole object is how it is verified, so cached corrections must not hide what is on the disk now.
+        if start == 0 and stop >= name.size:
             self.forget(path)
         known = self._cache.find(path)
         if known and known.index is None:
@@ -109,7 +110,8 @@ class CorrectingReader:
             return _cut(found, start, stop) or await self._requests.get(path, start, stop)
         if found and latest.lost.issuperset(latest.index.mismatches(shards, found[0])):
             return _cut(found, start, stop)
-        if latest is not known and (latest.patches or latest.lost):  # it was examined during this read
+        # Another task has examined the object during this read, so the read is repeated with its corrections.
+        if latest is not known and (latest.patches or latest.lost):
             return await self.get(path, name, start, stop)
         examined = await self.examine(path, name)
         if examined.data is not None:
@@ -131,7 +133,8 @@ class CorrectingReader:
                 continue
             found = await self._read_patched(path, name, range(run[0], run[-1] + 1), None)
             pieces.append(found[0] if found else b"")
-            if len(pieces[-1]) < len(run) * SHARD_SIZE:  # the file ends here
+            # A short read means that the file ends here.
+            if len(pieces[-1]) < len(run) * SHARD_SIZE:
                 break
         return b"".join(pieces), behind[1]
 
@@ -152,7 +155,8 @@ class CorrectingReader:
                 continue
             except AbsentError:
                 raise
-            except BucketError:  # trouble with a sidecar must not fail the read of an object
+            # A failed request for the sidecar must not fail the read of its object.
+            except BucketError:
                 break
         return None
 
@@ -197,7 +201,7 @@ class _ShardReader:
         self._geometry = Geometry.of(name)
         self._index = index
         self._untried = set[int]()
-        """The shards of unreadable pieces that were not tried singly. Most of them are usually readable."""
+        """The shards that were part of a failed read, and were not read one by one yet. Most are usually readable."""
         self._has_parity = index is not None
         self.intact: dict[int, bytes] = {}
         self.wrong: dict[int, bytes] = {}
@@ -207,7 +211,8 @@ class _ShardReader:
 
     async def read(self) -> None:
         geometry = self._geometry
-        if not self._has_parity:  # nothing could replace a bad sector, so one try is enough
+        # Without parity, nothing could replace a bad sector, so there is no point in locating it.
+        if not self._has_parity:
             await self._read(range(geometry.data_shards))
             return
         await self._read_in_pieces(range(geometry.data_shards))
@@ -268,7 +273,7 @@ class _ParityCache:
 
     def __init__(self) -> None:
         self._entries = OrderedDict[str, tuple[_ParityInfo, float]]()
-        """Each entry has the time of the loop at which it expires."""
+        """Maps each object's path to its parity information, and to the event loop's time at which that expires."""
         self._size = 0
 
     def find(self, path: str) -> _ParityInfo | None:
@@ -291,9 +296,9 @@ class _ParityCache:
 
 
 class _SharedJobs(Generic[V]):
-    """Runs at most one job for each path. All callers get its outcome, and it goes on if they are cancelled.
+    """Runs at most one job for each path. All callers share its outcome, and it continues if they are cancelled.
 
-    A reader whose time limit is shorter than the slow sectors of an object would otherwise never get past these.
+    Otherwise, a read whose timeout is shorter than the delay of an object's bad sectors could never succeed.
     """
 
     def __init__(self, spawn: Spawn) -> None:
@@ -306,7 +311,8 @@ class _SharedJobs(Generic[V]):
             self._running[path] = self._spawn(self._complete(path, job, outcomes)), outcomes
         task, outcomes = self._running[path]
         await asyncio.wait([task])
-        outcome = outcomes[0] if outcomes else timeout_error()  # without one, the node is stopping
+        # A job without an outcome was cancelled, which means that the node is stopping.
+        outcome = outcomes[0] if outcomes else timeout_error()
         if isinstance(outcome, CapsaError):
             raise copy_error(outcome)
         return outcome

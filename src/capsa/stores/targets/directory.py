@@ -73,7 +73,8 @@ class AbsentError(BucketRefusedError):
 class RemoteAbsentError(AbsentError):
     """The target's folder is not on its server, for example because a volume is not mounted there.
 
-    The target keeps counting. Unlike other absences this is not normal, so the update fails and the status warns.
+    The target still counts as a copy. Unlike an unplugged disk, this is not normal, so the update fails and the health
+    status shows a warning.
     """
 
     def __init__(self, message: str = "The target is not there.", hint: str = _REMOTE_ABSENT_HINT) -> None:
@@ -96,7 +97,7 @@ def absence_of(kind: TargetKind) -> AbsentError:
 
 
 class DriveError(BucketRefusedError):
-    """The drive has reported an I/O error, and nothing shows that this concerns only one file."""
+    """The drive has reported an I/O error that may affect the whole disk, rather than a single file."""
 
 
 class FolderFullError(NoSpaceError):
@@ -160,7 +161,9 @@ class DirectoryBucket:
 
     async def put(self, name: str, pieces: Sequence[bytes]) -> str:
         await self._run(lambda: self._write(self._path(name), pieces))
-        return ""  # times change when a disk is copied, or a FAT disk moves to another time zone
+        # Files get no ETag. Their modification time would not do, because it changes when a disk is copied, or when a
+        # FAT disk moves to another time zone.
+        return ""
 
     def _write(self, path: Sequence[str], pieces: Sequence[bytes]) -> None:
         with self._opened(path[:-1], create=True) as folder:
@@ -181,7 +184,10 @@ class DirectoryBucket:
             sync_open_folder(folder)
 
     def _create_unfinished(self, path: Sequence[str], folder: int) -> tuple[str, int]:
-        """Create a new file. One that exists is never used: it may be a hard link to a file outside the target."""
+        """Create the temporary file for an object, and return its name and descriptor.
+
+        An existing file is never reused, because it may be a hard link to a file outside the target.
+        """
         for number in islice(self._numbers, _UNFINISHED_TRIES):
             name = f"{path[-1]}.{os.getpid()}-{number}{UNFINISHED}"
             with suppress(FileExistsError):
@@ -205,7 +211,8 @@ class DirectoryBucket:
                     raise
                 if was_slow or not is_first:
                     raise UnreadableError(f"The target has a file that cannot be read: {error.strerror}.") from None
-            return read_or_blame_medium(is_first=False)  # the disk may have been away for a moment, and be back by now
+            # A quick failure is retried once, because the disk may have been disconnected for only a moment.
+            return read_or_blame_medium(is_first=False)
 
         if (found := await self._run(read_or_blame_medium)) and found[0] and found[1].size > _PROBE_SIZE:
             others = (one for one in self._good_sectors if one[0] != path)
@@ -275,11 +282,13 @@ class DirectoryBucket:
         """Return the size of a regular file, or None for anything else."""
         try:
             status = entry.stat(follow_symlinks=False)
-        except FileNotFoundError:  # it was renamed meanwhile
+        # The file was renamed or deleted after the folder was listed.
+        except FileNotFoundError:
             return None
         except OSError as error:
             if self._is_media_error(error):
-                return 0  # one unreadable inode must not hide the other files
+                # The file is listed as empty, because one unreadable inode must not hide the other files.
+                return 0
             raise
         return status.st_size if stat.S_ISREG(status.st_mode) else None
 
@@ -297,7 +306,8 @@ class DirectoryBucket:
         try:
             return job()
         except (FileNotFoundError, NotADirectoryError):
-            is_linked = not self._root and (self._place / FOLDER).is_symlink()  # its disk may be unplugged
+            # If the target's folder is a link, the link is tested too, because it may lead to an unplugged disk.
+            is_linked = not self._root and (self._place / FOLDER).is_symlink()
             with self._opened([FOLDER] if is_linked else self._root):
                 return None
 
@@ -365,7 +375,8 @@ async def in_own_thread(job: Callable[[], R]) -> R:
             outcome = job()
         except Exception as error:  # noqa: BLE001 - it is raised to the caller
             outcome = error
-        with suppress(RuntimeError):  # the loop has ended
+        # If the event loop was closed in the meantime, nobody waits for the outcome.
+        with suppress(RuntimeError):
             loop.call_soon_threadsafe(finish, outcome)
 
     Thread(target=work, name="capsa-target", daemon=True).start()

@@ -84,7 +84,8 @@ class ParityBucket:
         began = loop_time()
         try:
             etag = await self._bucket.put(name, pieces)
-        except FolderFullError:  # parity files are in other folders
+        # Deleting parity files would not help, because they are in other folders.
+        except FolderFullError:
             raise
         except NoSpaceError:
             etag = await self._put_in_place_of_parity(name, pieces)
@@ -105,7 +106,8 @@ class ParityBucket:
         await self._bucket.delete(name)
         self.reader.forget(name)
         if parse_object_path(name) or parse_state_name(name):
-            with suppress(BucketError, TimeoutError):  # a collection deletes the orphan
+            # If this fails, garbage collection deletes the orphaned parity file later.
+            with suppress(BucketError, TimeoutError):
                 async with asyncio.timeout(_PARITY_SECONDS):
                     await self._bucket.delete(parity_path(name))
 
@@ -129,13 +131,15 @@ class ParityBucket:
         async with self.context.space, aclosing(self._dispensable(prefix_of(name))) as dispensable:
             wanted, freed = sum(map(len, pieces)), 0
             async for one in dispensable:
-                with suppress(BucketRefusedError):  # it may belong to the account of another computer
+                # A deletion may be refused because the file belongs to another computer's account.
+                with suppress(BucketRefusedError):
                     await self._bucket.delete(one.name)
                     self.context.lacks_space, freed = True, freed + one.size
                 if freed >= wanted:
                     with suppress(NoSpaceError):
                         return await self._bucket.put(name, pieces)
-                    wanted = 2 * freed + 1  # few tries, also where snapshots of the file system keep deleted files
+                    # Doubling keeps the attempts few, even if file system snapshots keep the deleted files' space.
+                    wanted = 2 * freed + 1
             return await self._bucket.put(name, pieces)
 
     async def _dispensable(self, own: str | None) -> AsyncGenerator[ObjectInfo]:

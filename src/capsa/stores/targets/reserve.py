@@ -33,19 +33,24 @@ async def fill_reserve(requests: Requests, prefix: str, size: int) -> None:
     at_once = _CLOUD_PIECES_AT_ONCE if requests.may_lag else 1
 
     async def try_to_write(name: str) -> bool:
-        noise = blake3(name.encode()).digest(piece_size)  # a file system may compress zeros
+        # The content is pseudorandom, because a file system may compress zeros.
+        noise = blake3(name.encode()).digest(piece_size)
         with suppress(NoSpaceError):
             await requests.send(name, [noise], piece_size / _UPLOAD_RATE_MIN)
             return True
         return False
 
-    with suppress(BucketRefusedError):  # the update reports it, if it has anything to write
+    # A refusal is left to the target's update, which reports it if it has anything to write.
+    with suppress(BucketRefusedError):
         while lacking >= piece_size >= _PIECE_SIZE_MIN:
             written = await in_parallel(try_to_write, list(islice(names, min(at_once, lacking // piece_size))), at_once)
             lacking -= sum(written) * piece_size
-            if not all(written):  # take the rest, or each use would leave a whole piece to new content
+            # Smaller files claim the remaining space. Otherwise, the reserve could lose almost a whole file's space to
+            # new data each time it is freed and filled again.
+            if not all(written):
                 piece_size //= 4
-        await requests.wait_until_listed(folder)  # or the next call would write the same pieces again
+        # Unless the new files are listed, the next call would write them again.
+        await requests.wait_until_listed(folder)
 
 
 async def free_reserve(requests: Requests, prefix: str) -> None:

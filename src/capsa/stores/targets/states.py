@@ -54,7 +54,7 @@ class States:
         self._authentic = set[StateName]()
         self._rejected = set[StateName]()
         self._unreadable = set[StateName]()
-        """Those of the rejected names whose files could not be read. They may be intact, and be readable later."""
+        """The state files that were rejected because they could not be read. They may be intact, and readable later."""
         self.corrected = set[StateName]()
         """The states whose files are damaged, and that were read from their spares."""
         self.prefix = prefix
@@ -63,7 +63,9 @@ class States:
 
     @property
     def rejected(self) -> list[StateName]:
-        """Return the names that were read so far and are no authentic states: damaged states, or stray files."""
+        """Return the state files that have failed authentication so far, because they are damaged or not the
+        owner's.
+        """
         return sorted(self._rejected)
 
     @property
@@ -128,7 +130,8 @@ class States:
             decisive = sorted({*outdated, *successors, *names[-SPARE_STATES:]}) if outdated else []
             if all([await self._is_authentic(name) for name in decisive]):
                 break
-            if attempt == _ATTEMPTS_MAX:  # or many stray names would each cost a pass over all names
+            # All states are now checked at once, because each stray file would otherwise cost another pass.
+            if attempt == _ATTEMPTS_MAX:
                 for name in names:
                     await self._is_authentic(name)
         if ripe_states := [name for name in self._authentic if name.time <= ripe]:
@@ -137,7 +140,10 @@ class States:
         return sorted(outdated - {complete.name} if complete else outdated)
 
     def up_to_newest(self) -> list[StateName]:
-        """Return the names to delete with the whole prefix, the oldest first. Only the last one is authenticated."""
+        """Return all state names up to the newest authentic one, oldest first, for deleting a computer's backup.
+
+        Only the last name is known to be authentic.
+        """
         return [name for name in self._names if self.newest and name <= self.newest.name]
 
     async def _is_authentic(self, name: StateName) -> bool:
@@ -193,7 +199,8 @@ class States:
         """
         requests, path = self._requests, str(name)
         try:
-            if requests.may_lag and not await requests.find_listed(parity_path(path)):  # a read would wait for it
+            # The listing is consulted first, because reading a missing file would wait for it to appear.
+            if requests.may_lag and not await requests.find_listed(parity_path(path)):
                 return None
             if (spare := await self._download(parity_path(path))) is None:
                 return None
@@ -204,7 +211,8 @@ class States:
             if not await self._concerns_one_file(error):
                 raise
             return None
-        return spare if listed and listed.size in (0, len(spare)) else None  # an unreadable inode is listed as empty
+        # The size 0 is accepted, because a file with an unreadable inode is listed as empty.
+        return spare if listed and listed.size in (0, len(spare)) else None
 
     async def _download(self, path: str) -> bytes | None:
         found = await self._requests.get(path, 0, _FIRST_READ_SIZE)
@@ -231,7 +239,7 @@ class States:
 
 
 class StateCache:
-    """The newest state of some prefixes of one target, as the last listing has found them."""
+    """A cache of each computer's newest authenticated state on one target, which saves reading it again."""
 
     def __init__(self) -> None:
         self._newest: dict[str, AuthenticState] = {}
@@ -250,12 +258,12 @@ class StateCache:
 
 
 class StateListing(Struct, frozen=True):
-    """The states of a target, by their prefixes."""
+    """The state files of a target, grouped by the prefix (folder) of the computer that wrote them."""
 
     authentic: dict[str, States]
     """The prefixes that have an authentic state. Their `newest` is never None."""
     doubtful: dict[str, States]
-    """The prefixes whose names were all rejected. Nothing shows that the owner has ever written to them."""
+    """The prefixes whose state files all failed authentication, so that the owner may never have written to them."""
 
     @property
     def newest(self) -> list[AuthenticState]:
@@ -301,7 +309,10 @@ async def list_states(
 
 
 async def list_unauthenticated_prefixes(requests: Requests) -> list[str]:
-    """Return the prefixes that the names of states mention, for a reader without the key. Any may be made up."""
+    """Return the computers' prefixes that appear in the names of state files.
+
+    Without the key, they cannot be verified.
+    """
     return list(parse_state_names(await _list_names(requests)))
 
 

@@ -194,7 +194,8 @@ class TargetStore(BucketStore):
         try:
             return await super().get(block)
         except NotFoundError:
-            self.check_fully_listed()  # an object that was left out may have it
+            # The block is not known to be missing while it may be in an object that the listing could not read.
+            self.check_fully_listed()
             raise
 
     async def run(self) -> None:
@@ -206,7 +207,8 @@ class TargetStore(BucketStore):
 
     async def put_object(self, blocks: Sequence[PendingBlock]) -> None:
         """Write blocks that are missing here as one object, without the spool. The caller has checked their ids."""
-        async with self._object_compaction.turn:  # a listing would take the object for another writer's
+        # A concurrent listing would mistake the new object for one from another writer.
+        async with self._object_compaction.turn:
             await self._uploader.upload_blocks(blocks)
 
     async def claim(self, part: ClaimPart) -> None:

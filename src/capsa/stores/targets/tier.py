@@ -157,7 +157,7 @@ class TargetTier(StoreWrapper):
         Such a block counts as damaged from now on, unless another target has it.
         """
         relied_on = {block: all_of for block, all_of in (await self.places.find(blocks)).items() if target in all_of}
-        # First, so that no block is forgotten in both places if the process dies.
+        # The blocks are marked as damaged first, so that a crash between the two steps cannot hide their loss.
         if lost := await self._segments.missing([block for block, all_of in relied_on.items() if len(all_of) == 1]):
             await self._segments.quarantine(lost)
         await self.places.remove(target, relied_on)
@@ -207,7 +207,8 @@ class TargetTier(StoreWrapper):
         return await self._on_no_target(await self._segments.damaged())
 
     async def quarantine(self, blocks: Sequence[BlockId]) -> None:
-        on_targets = await self.places.find(await self._segments.missing(blocks))  # also on those that do not count now
+        # A block that exists only on targets is not marked, even if `rely_only_on` has excluded these targets.
+        on_targets = await self.places.find(await self._segments.missing(blocks))
         await self._segments.quarantine([block for block in blocks if block not in on_targets])
 
     async def present(self, blocks: Sequence[BlockId]) -> list[BlockId]:

@@ -83,7 +83,7 @@ class SpaceGuard(StoreWrapper):
         except NoSpaceError:
             if await self._inner.missing([block for block, _ in blocks]):
                 raise
-            # They are here: to hold them under one more claim takes next to nothing.
+            # All blocks are already stored, and marking them as pending for another claim takes almost no space.
         await self._inner.put(claim, blocks)
 
     async def put_pages(self, claim: ClaimId, blocks: Sequence[tuple[BlockId, Buffer]]) -> None:
@@ -108,7 +108,8 @@ class SpaceGuard(StoreWrapper):
         if self._looked is None or now - self._looked > _REMEASURE_SECONDS or self._taken > look_again:
             await self.look()
         if not self._fits(size, margin):
-            await self.look()  # not all that was counted came to be written, or the disk has got something back
+            # The estimate may be too low: some counted writes may not have happened, or space may have been freed.
+            await self.look()
         if not self._fits(size, margin):
             kept = show_size(margin.size_on(self._total))
             raise NoSpaceError(
@@ -184,7 +185,7 @@ class QuotaStore(StoreWrapper):
     def _reserved(self, size: int) -> Iterator[None]:
         """Charge `size` bytes to the quota for the write in the body, or raise `NoSpaceError`.
 
-        A failure is refunded.
+        If the write fails, the bytes are refunded.
         """
         if not self._fits(size):
             raise NoSpaceError("This node has reached its capacity for others.", "Store it on another node.")

@@ -15,7 +15,7 @@ from capsa.runtime import shielded
 
 STDERR_SIZE_MAX: Final = 8192
 _LINE_SIZE_MAX: Final = 1 << 20
-"""A line can quote the whole error page of a web server."""
+"""The maximum length of a line of stderr. It is large, because a line can quote a web server's whole error page."""
 _BUFFER_SIZE: Final = 1 << 20
 _END_SECONDS: Final = 2.0
 _OWN_VARIABLES: Final = ("CAPSA_", "NOTIFY_SOCKET")
@@ -88,7 +88,8 @@ class Child:
 
     def kill(self) -> None:
         """End the program and its descendants at once. `stdout` ends, and `stdin.drain` stops waiting."""
-        if not self._is_killed:  # by the time of a second call, the id may belong to another process
+        # The process is only killed once, because its id may later belong to another process.
+        if not self._is_killed:
             self._is_killed = True
             if self.exit_status is None or not self._stderr_reader.done():
                 kill_group(self._process)
@@ -113,5 +114,6 @@ class Child:
             async with asyncio.timeout(seconds):
                 await asyncio.wait([self._stderr_reader])
                 await self._process.wait()
-                with suppress(OSError):  # asyncio logs a broken pipe unless somebody has seen the error
+                # asyncio logs a broken pipe unless its error has been retrieved.
+                with suppress(OSError):
                     await shielded(asyncio.create_task(self.stdin.wait_closed()))

@@ -245,7 +245,8 @@ class Http2Client:
         if headers.get(b":status") == b"100":
             exchange.wants_body = True
         elif kind == _HEADERS:
-            exchange.headers = exchange.headers or headers  # later ones are trailers
+            # Any later header frame contains trailers, which are ignored.
+            exchange.headers = exchange.headers or headers
         elif payload:
             exchange.body.append(payload)
             exchange.size_left -= len(payload)

@@ -62,7 +62,8 @@ async def find_sftp_folders(location: SftpLocation, target_id: str) -> list[Path
 
 def _local_path(user: str, path: str) -> Path:
     """Return the folder that an SFTP server on this computer would use for a user's path."""
-    if PurePath(path[1:]).drive:  # a server on Windows writes /D:/backups
+    # A server on Windows puts a slash before the drive letter, as in /D:/backups.
+    if PurePath(path[1:]).drive:
         return Path(path[1:])
     return Path(os.path.expanduser(f"~{user}"), path)  # noqa: PTH111 - `Path` raises for an unknown user
 
@@ -83,7 +84,8 @@ async def find_rclone_folders(location: RcloneLocation, target_id: str) -> list[
     try:
         sections = msgspec.json.decode(output, type=dict[str, _Section])
     except (ValueError, RecursionError):
-        return []  # the first request explains what is wrong with the configuration
+        # The first request to the target will report what is wrong with the configuration.
+        return []
     folders, pending = list[Path](), [(location.remote, location.path)]
     for _ in range(_STEPS_MAX):
         if not pending:
@@ -115,7 +117,8 @@ def _underlying_locations(section: _Section, path: str) -> Iterator[tuple[str, s
     if section.type in _WRAPPERS:
         yield _join(section.remote, path)
     top_folder, _, below = path.lstrip("/").partition("/")
-    with suppress(csv.Error):  # rclone refuses such a list, too
+    # A malformed list can be ignored, because rclone refuses it, too.
+    with suppress(csv.Error):
         for upstream in filter(None, next(csv.reader([section.upstreams], delimiter=" "), [])):
             if section.type == "union" and not upstream.endswith(":ro"):
                 yield _join(_UNION_POLICY.sub("", upstream), path)

@@ -48,7 +48,7 @@ class RcloneRemote:
         self._start_child = start_child
         self._process: RcloneProcess | None = None
         self._is_refused = False
-        """Whether the process has met a refusal. Only a new one reads the configuration, which the user may fix."""
+        """Whether the service has refused a request. rclone is then restarted, to read a corrected configuration."""
         self._running_requests = 0
         self._replacing = asyncio.Lock()
         self._slots = asyncio.Semaphore(_AT_ONCE)
@@ -156,7 +156,8 @@ class RcloneBucket:
         """Return the sizes of the files in a folder, by their names. `folder` is empty, or ends with a slash."""
         request = Request("GET", self._prefix + folder, _LISTING_HEADERS, size_max=_LISTING_SIZE_MAX)
         if not (response := await self._remote.ask(request)).is_success:
-            raise response.error  # also for 404: rclone lists a missing folder as an empty one
+            # Even the status 404 is a failure here, because rclone lists a missing folder as an empty one.
+            raise response.error
         try:
             entries = msgspec.json.decode(response.body, type=list[_Entry])
         except (ValueError, RecursionError):

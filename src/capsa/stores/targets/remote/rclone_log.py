@@ -105,7 +105,8 @@ class RcloneLog:
         """Parse one line of rclone's stderr, and pass the cause of a failure to the request that waits for it."""
         try:
             line = msgspec.json.decode(data, type=_Line)
-        except (ValueError, RecursionError):  # the first lines, and fatal errors of older versions, are plain text
+        # rclone's first lines, and the fatal errors of older versions, are plain text.
+        except (ValueError, RecursionError):
             line = _Line(data.decode(errors="replace"), "debug" if b" DEBUG : " in data else "")
         if failed := _FAILED_REQUEST.match(line.msg):
             request = (failed[1] or "GET").upper(), line.object

@@ -31,13 +31,18 @@ StartChild = Callable[[Sequence[str], Mapping[str, str | None], Callable[[bytes]
 
 _OPTIONS: Final = (
     "--stdio",
-    "--cache-objects=false",  # the cache would still show a file that was deleted or truncated
-    "--ask-password=false",  # rclone would read the password from our requests
+    # The cache would still show a file that was deleted or truncated.
+    "--cache-objects=false",
+    # A password prompt would read from stdin, which carries our requests.
+    "--ask-password=false",
     "--use-json-log",
-    "--log-level=DEBUG",  # only this level tells a missing file from a failed request
+    # Only the debug log distinguishes a missing file from a failed request.
+    "--log-level=DEBUG",
     "--stats=0",
-    "--low-level-retries=5",  # with the default of 10, our time limit passes before rclone names the cause
-    "--disable=ListR",  # the fast listings of Google Drive can omit new files for an hour
+    # With the default of 10 retries, our timeout would pass before rclone logs the cause.
+    "--low-level-retries=5",
+    # The fast listings of Google Drive can omit new files for an hour.
+    "--disable=ListR",
     # If the path is a file, rclone serves the folder around it. With any filter, it refuses to start instead.
     "--exclude=/no-file-of-capsa",
 )

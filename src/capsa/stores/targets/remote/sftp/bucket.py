@@ -138,7 +138,8 @@ class SftpBucket:
         async with self._remote.connected() as session:
             for _ in range(2):
                 if await self._try_put(session, name, pieces):
-                    return ""  # as for a folder, since the server's disk may be used as one
+                    # `DirectoryBucket` has no ETags either, and the server's disk may later be used through that class.
+                    return ""
         raise BucketError("The target's server does not find a folder that it has just created.", SERVER_HINT)
 
     async def _try_put(self, session: Session, name: str, pieces: Sequence[bytes]) -> bool:
@@ -156,7 +157,8 @@ class SftpBucket:
                 if not has_code(await session.reply(renaming), Code.OK):
                     await self._replace(session, upload, name, pieces)
                     await sync()
-            except StatusError as error:  # ask now, because the removal of the unfinished file will free some space
+            # The free space is queried here, because removing the unfinished file will increase it.
+            except StatusError as error:
                 raise _explain_put(error, await self._ask_for_space(session), sum(map(len, pieces))) from None
         return True
 

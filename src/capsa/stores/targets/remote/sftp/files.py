@@ -115,7 +115,8 @@ async def read_range(session: Session, handle: Handle, start: int, stop: int, si
         if not 0 < len(data) <= length:
             raise _changed()
         chunks[offset] = data
-        if len(data) < length:  # a server may send less than it was asked for anywhere in a file
+        # SFTP allows a short read anywhere in a file, so the rest is requested again.
+        if len(data) < length:
             ask(offset + len(data), length - len(data))
 
     while start < stop:
@@ -143,7 +144,8 @@ async def list_files(session: Session, handle: Handle) -> dict[str, int]:
         for pending in [session.send(Kind.READDIR, handle.field) for _ in range(at_once)]:
             reply = await session.reply(pending)
             is_complete |= has_code(reply, Code.EOF)
-            if is_complete and isinstance(reply, Status):  # a server may object to the requests after the end
+            # A server may answer the pipelined requests after the end of the folder with errors.
+            if is_complete and isinstance(reply, Status):
                 continue
             entries = (await session.expect(Names, pending)).entries
             if (seen := seen + max(1, len(entries))) > ENTRIES_MAX:

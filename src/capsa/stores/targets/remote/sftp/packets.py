@@ -227,7 +227,8 @@ def _read_extensions(fields: _Fields) -> Iterator[str]:
 
 def _read_reply(kind: int, fields: _Fields) -> Reply:
     match kind:
-        case Kind.STATUS:  # old servers send no message
+        # Old servers send a status code without a message.
+        case Kind.STATUS:
             code = fields.integer()
             return Status(code, _printable(fields.string()) if code and fields.rest else "")
         case Kind.DATA:
@@ -238,7 +239,8 @@ def _read_reply(kind: int, fields: _Fields) -> Reply:
             return _read_attributes(fields)
         case Kind.NAME:
             return Names([_read_entry(fields) for _ in range(fields.integer())])
-        case Kind.EXTENDED_REPLY if len(fields.rest) == _LIMITS.size:  # a reply does not name its extension
+        # A reply does not name its extension, so the two kinds are distinguished by their size.
+        case Kind.EXTENDED_REPLY if len(fields.rest) == _LIMITS.size:
             return Limits(*_LIMITS.unpack(fields.rest))
         case Kind.EXTENDED_REPLY:
             return _read_space(fields)

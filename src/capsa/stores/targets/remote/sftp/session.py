@@ -140,7 +140,8 @@ class Session:
                 self._child = await start(self._location)
                 await self._receive(self._child)
             self.has_ended = True
-            await self._child.close()  # only then is its stderr complete
+            # The stderr of ssh, which explains the failure, is only complete once the process has exited.
+            await self._child.close()
             self._failure = self._explain_end(self._child)
         except TimeoutError:
             self._failure = BucketError("The target's server does not answer.", NETWORK_HINT)
@@ -193,5 +194,6 @@ class Session:
 async def _read(child: Child) -> bytes:
     try:
         return await child.stdout.read(_READ_SIZE)
-    except OSError:  # a broken pipe is one more way for ssh to end
+    # A broken pipe also means that ssh has ended.
+    except OSError:
         return b""
