@@ -70,11 +70,11 @@ class GatewayClient(AsyncClient):
         key.check_valid(self.clock.now())
         return Guard(key, self.access_keys, self._backed_up, self.clock)
 
-    async def _looking_back(self, at: When | None, path: str) -> CommandContext:
+    async def _context_at(self, at: When | None, path: str) -> CommandContext:
         """Return a connection for reading as of a time, limited to the owner's files: access keys exclude published
         folders.
         """
-        connection = await super()._looking_back(at, path)
+        connection = await super()._context_at(at, path)
         return replace(connection, view=await connection.shown()) if SIGN in path else connection
 
     async def _look_now(self) -> Sight:
