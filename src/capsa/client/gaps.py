@@ -43,7 +43,7 @@ class GapLog:
         self._whole: dict[BlockId, float] = {}
 
     def note(self, gap: Gap) -> None:
-        """Note that a reader met a gap."""
+        """Record that a reader has found a part of a device's catalog unreadable."""
         self.mark += 1
         self._met[gap.device] = self.mark, gap
 
@@ -68,7 +68,7 @@ class GapLog:
                 error.advice += sentence
 
     def forget(self) -> None:
-        """Forget the gaps that were met: the only reader of this link reads the catalog again."""
+        """Forget the recorded catalog gaps, before the connection's only reader reads the catalog again."""
         self._met.clear()
 
     def add_pruned(self, pages: dict[BlockId, Page]) -> None:

@@ -105,9 +105,9 @@ class ControlClient:
     async def call(
         self, message: Message, answer: type[M], payload: Sequence[Buffer] = ()
     ) -> tuple[M, memoryview, Session]:
-        """Ask, and return the answer, its payload, and the session it came over.
+        """Send a request to the node, and return the reply, its payload, and the session that carried it.
 
-        What the node ties to that session, such as a lock, is lost with it.
+        Anything that the node ties to that session, such as a lock, is lost when the session ends.
         """
         loop = asyncio.get_running_loop()
         lost_at: float | None = None
@@ -121,7 +121,8 @@ class ControlClient:
                     reply = await session.call(message, payload, timeout=ANSWER_SECONDS)
                 self._has_waited_in_vain = False
                 return _expected(reply, answer), reply.payload, session
-            except LostConnectionError:  # said by the node, too, when it is about to stop
+            except LostConnectionError:
+                # The node also sends this error as a reply when it is about to stop.
                 if self._has_waited_in_vain:
                     raise
                 if lost_at is None:

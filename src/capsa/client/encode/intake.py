@@ -141,7 +141,8 @@ class Intake:
             observe(first)
             return Content(bytes(first))
         await self.open()
-        self._rest = memoryview(first + piece if first else piece)  # many may wait with it: no needless copy
+        # Avoid a copy where possible, because many uploads may hold these bytes while they wait for a buffer.
+        self._rest = memoryview(first + piece if first else piece)
         digest, head = blake3(), bytes(self._rest[:HEAD_SIZE])
         del first, piece
         chunks = await self.take_part(pieces, lambda data: (digest.update(data), observe(data)))
@@ -211,7 +212,7 @@ class Intake:
         await self._workers.run(Lane.SEAL, add_up)
         refs += await upload.seal_and_add(chunks, seal, self._room.sealed, self._workers)
 
-    # --- a version
+    # --- making the new version
 
     def folder(self, mtime_ns: int) -> NewVersion:
         """Return a new version for an empty folder, ready to be committed."""
@@ -239,7 +240,8 @@ class Intake:
         await store_small_blocks(self._link, to.claim, to.copies, [*map(Block.of, pages), arrival.root])
         if not await self._signer.stage([claim]):
             await stage_on_target(self._link, to.path, claim)
-        if len(claim.unsigned) >= PART_BLOCKS_MAX:  # now, so that the writes of others do not wait for it
+        # A very large file is claimed now, so that it does not delay the other writes that share its commit.
+        if len(claim.unsigned) >= PART_BLOCKS_MAX:
             await self._signer.commit_all([claim])
         return replace(arrival, root=None)
 

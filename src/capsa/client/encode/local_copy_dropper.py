@@ -61,10 +61,12 @@ class LocalCopyDropper:
         if room.to_targets and not options.needs_holder:
             options = replace(options, route=Route.TARGETS)
         try:
-            await self._drop_local_copies((), 1)  # no claims: only compacts
+            # A request without claims drops nothing, but makes the node compact its block store first.
+            await self._drop_local_copies((), 1)
             while batch := await batches.next():
                 done = {one.path: one async for one in put(batch, options, progress)}
-                # The node cannot repair a file that all holders lost, but the folder has it.
+                # The node cannot repair a file that all holders have lost, so it is read again from the original
+                # folder.
                 lost = [job for job in batch if job.repeatable and not (done[job.path].local or done[job.path].durable)]
                 if lost and room.takers:
                     done |= {one.path: one async for one in put(lost, replace(options, reread=True), ignore_progress)}
@@ -88,12 +90,16 @@ class LocalCopyDropper:
             raise NoSpaceError(f"This disk is full: {why}.", hint) from error
 
     def _without_local_copy(self, stored: Stored) -> Stored:
-        if self._to_targets:  # the copy on a target counts as this computer's
+        # The copy on a target counts as this computer's copy, so the numbers of copies do not change.
+        if self._to_targets:
             return replace(stored, local=False)
         return replace(stored, local=False, durable=stored.durable - 1, wanted=stored.wanted - 1)
 
     async def make_room(self, upload: Claiming, claim: ClaimId) -> None:
-        """Claim a large file's blocks so far and drop their local copies, once they fill the window."""
+        """Claim the blocks of a large file that were sent so far, and drop their local copies.
+
+        This does nothing until the blocks fill the disk space that the put may use at a time.
+        """
         if await upload.claim_above(self._window):
             self._next_parts[claim] = await self._drop_local_copies([claim], self._next_parts.get(claim, 0))
 
@@ -115,7 +121,8 @@ class LocalCopyDropper:
         contents, home = await self._recorder.contents(), self._recorder.owner.device
         views = (await contents.look_up_all(paths)).values()
         versions = [view.current for view in views if view.current]
-        await self._roots.find_private(versions)  # so that it is remembered: their root pages may leave
+        # Record in the journal which files are private now, while their root pages are still on this computer.
+        await self._roots.find_private(versions)
         claims = await FileOffloader(self._link, contents, home=home, small=TINY_SIZE_MAX).claims_of(views)
         for some in batched(claims, BATCH_MAX):
             await self._drop_local_copies(some)
@@ -131,7 +138,8 @@ class LocalCopyDropper:
 
         `part` is the number of the first claim part to process. The result is the number at which to continue.
         """
-        with suppress(IntegrityError, NotFoundError):  # a damaged part is fetched again, and must not end the put
+        # A damaged claim part must not fail the put. The node fetches that part again.
+        with suppress(IntegrityError, NotFoundError):
             while (
                 reply := await self._link.ask(Offload(tuple(claims), OffloadStep.DROP_LOCAL_COPY, part), OffloadReply)
             ).part:
@@ -146,5 +154,6 @@ def _is_worth_dropping(version: VersionEntry) -> bool:
 
 def can_drop_local_copy(stored: Stored, to_targets: bool = False) -> bool:
     """Whether a backup with `--local-copy no` may drop the local copy of this stored file."""
-    is_packed = stored.cap is not None and stored.cap.stored > 0  # even a tiny file would keep its pack here
+    # Even a tiny packed file must be dropped, because its claim would keep the whole pack on this computer.
+    is_packed = stored.cap is not None and stored.cap.stored > 0
     return stored.error is None and (is_packed or stored.size > TINY_SIZE_MAX) and (stored.wanted > 1 or to_targets)

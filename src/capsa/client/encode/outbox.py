@@ -60,7 +60,7 @@ class Outbox:
             self.fresh[name] = piece
 
     async def send(self, packer: Packer) -> None:
-        """Begin to send the packs that were sealed; wait only while too many are under way."""
+        """Start sending a packer's finished packs to the local node. This waits only while too many are in transit."""
         for pack, data in packer.take_sealed():
             await self._slots.acquire()
             self._sends.add(task := self._tasks.create_task(self._send(pack, data)))
@@ -71,7 +71,8 @@ class Outbox:
             (claim, copies), rows = self._first.pop(pack), self._rows.pop(pack, [])
             block = Block(pack.id, memoryview(data))
             await store_small_blocks(self._link, claim, copies, [block], spread=self._spread, route=self._route)
-            await self._index.note(rows)  # now, so that an interrupted put goes on from here
+            # The pieces are indexed at once, so that an interrupted put does not have to send this pack again.
+            await self._index.note(rows)
             for name, piece in rows:
                 if self.fresh.get(name) is piece:
                     del self.fresh[name]
@@ -90,7 +91,8 @@ class Outbox:
             self._usable |= dict.fromkeys(some, True)
             for taken in batched([some[index] for index in wanted.indexes], _TAKEN_TOGETHER):
                 self._usable |= dict.fromkeys(taken, False)
-                with suppress(DiskError):  # they are on a target that is unplugged, so their content is packed again
+                # If the packs are on an unplugged target, they stay unusable, and their content is packed again.
+                with suppress(DiskError):
                     reply = await self._link.ask(RestoreBlocks(unknown[taken[0]], tuple(taken)), TakenBack)
                     self._usable |= {pack: size > 0 for pack, size in zip(taken, reply.sizes, strict=True)}
 

@@ -138,7 +138,8 @@ class PackWriter:
             await batch.pack(tasks, group)
         outcomes = await batch.finish()
         if len(tasks) == 1 and isinstance(outcomes[0], Stored) and not tasks[0].opening.job.repeatable:
-            await self.recorder.signer.give_up([tasks[0].opening.claim])  # no later put continues it
+            # A stream cannot be read again, so no later put could reuse the blocks of this failed put.
+            await self.recorder.signer.give_up([tasks[0].opening.claim])
         return outcomes
 
 
@@ -340,7 +341,8 @@ class _Batch:
         for file, has_twin in zip(
             files, await self._index_similar_files([(one.task, one.opened) for one in files]), strict=True
         ):
-            if has_twin and not file.opened.source.growing:  # a growing file would be read again, but is closed
+            # Streaming a growing file would read it a second time, which is impossible because it is closed.
+            if has_twin and not file.opened.source.growing:
                 resumed = replace(file.opened, source=ResumedSource(file.opened.source, file.data, ended=True))
                 await self._streams.acquire()
                 group.create_task(self._stream(file.task, resumed, ask=True))
@@ -492,7 +494,7 @@ class _ChunkReader:
         self.ended = False
 
     def next_chunks(self) -> list[_Chunk]:
-        """Return the chunks of the next portion."""
+        """Read the next part of the file, and return its chunks with their hashes and index names."""
         holes = 0
         while holes < _HOLES_TOGETHER and self._source.skip_hole(self._zeros_size):
             self.digest.update(self._zeros[0])

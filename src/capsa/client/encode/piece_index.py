@@ -119,7 +119,7 @@ class PieceIndex:
             return None
         return Piece(Pack(BlockId(pack), size), *rest)  # type: ignore[arg-type]
 
-    # --- learning
+    # --- rebuilding the index from the catalog
 
     def rows_of(self, version: VersionEntry) -> list[Row]:
         """Return the index rows by which later puts find this version as a duplicate or a similar file."""

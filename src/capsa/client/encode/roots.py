@@ -74,7 +74,8 @@ class RootReader:
             async with asyncio.TaskGroup() as group:
                 for version in some:
                     group.create_task(add(version))
-            if not any(version.claim in roots for version in some):  # a computer that is offline must not wait for each
+            # If a whole batch fails, this computer is probably offline, and must not wait for every further page.
+            if not any(version.claim in roots for version in some):
                 break
         return roots
 
@@ -107,13 +108,14 @@ class RootReader:
                 continue
             try:
                 roots[version.claim] = self._parse(version, block)
-            except (FormatError, IntegrityError):  # skip it: reading the file will report the error
+            except (FormatError, IntegrityError):
+                # An unreadable root page is skipped here. Its error is reported when the file itself is read.
                 continue
         return roots
 
 
 def is_private(convergence: bytes, root: Root, cap: Cap) -> bool:
-    """Whether the root page that a cap opens was encrypted under a secret of its own."""
+    """Whether a file is private: encrypted with a random secret instead of the owner's convergence secret."""
     return not cap.stored and seal_page(convergence, root).id != cap.root
 
 

@@ -43,7 +43,7 @@ from capsa.errors import ChangedError
 
 
 class Chunk(Struct, frozen=True):
-    """Plain bytes of a file: the first `length` of `buffer`."""
+    """A plaintext chunk of a file, in a buffer that may be longer than the chunk."""
 
     buffer: memoryview
     length: int
@@ -116,7 +116,7 @@ class SealOptions:
         return media_type_of(self.name, head)
 
     def sealed(self, root: Root, pages: list[SealedPage], source: Source) -> SealedFile:
-        """Encrypt the root page, and return the file."""
+        """Encrypt a file's root page, and return the `SealedFile` with its cap and its unsent pages."""
         page = seal_page(self.secret, root)
         return replace(self.describer(source, root, root.size, root.digest)(page.cap), pages=(*pages, page))
 
@@ -252,9 +252,9 @@ class FileSealer:
         return blocks, pages
 
     def prove(self) -> bool:
-        """Read a growing file again, to ensure that all bytes were there at once; return whether there is more to read.
+        """Reread the next part of a file that grew while it was read, and return whether more remains.
 
-        Raises `ChangedError` if they were not.
+        Raises `ChangedError` if the bytes differ from those of the first reading (see `SecondReading`).
         """
         if self._second is None:
             size = self._tree.size if self._inline is None else len(self._inline)

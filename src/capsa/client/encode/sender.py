@@ -199,7 +199,8 @@ class Sender:
         found: list[R | OpenedSource | CapsaError] = []
         for task in tasks:
             try:
-                seal_options = self._seal_options(task.opening)  # before opening, since it records the time
+                # The options are made first, because they must record a time from before the file was opened.
+                seal_options = self._seal_options(task.opening)
                 source = task.opening.job.open()
                 if source.size is None or source.size > size_max:
                     found.append(OpenedSource(source, seal_options))
@@ -211,7 +212,10 @@ class Sender:
         return found
 
     async def send_small(self, small: Sequence[tuple[Task, SealedFile]], *, spread: bool) -> list[Draft]:
-        """Send files of one block together; without `spread`, other nodes are asked first whether they have them."""
+        """Send single-block files to the local node together, and return their uncommitted versions.
+
+        If `spread` is false, other nodes are first asked whether they have the blocks already.
+        """
         if not small:
             return []
         roots = [Block.of(page) for _, file in small for page in file.pages]
@@ -226,11 +230,15 @@ class Sender:
     async def stream(
         self, task: Task, opened: OpenedSource, options: PutOptions, progress: Progress, *, ask: bool = False
     ) -> Draft | Stored:
-        """Send a file in blocks of its own; with `ask`, other nodes get only those that they say they lack."""
+        """Encrypt and send one file in unpacked blocks; return its uncommitted version, or its error.
+
+        With `ask`, the other nodes get only the blocks that they report as missing.
+        """
         try:
             return await self._stream_once(task, opened, options, progress, spread=options.wait and not ask)
         except FileFailedError as failed:
-            if not task.opening.job.repeatable:  # no later put continues it
+            # A stream cannot be read again, so no later put could reuse the blocks of this failed put.
+            if not task.opening.job.repeatable:
                 await self._signer.give_up([task.opening.claim])
             return Stored(task.path, error=failed.reason)
 
@@ -324,7 +332,7 @@ def in_batches(sizes: Sequence[int | None], small_max: int, size_max: int = SIZE
 
 
 class FileFailedError(CapsaError):
-    """One file could not be read or sealed."""
+    """One file could not be read or encrypted. The put continues with the other files."""
 
     def __init__(self, reason: CapsaError) -> None:
         super().__init__(reason.message, reason.advice)

@@ -57,7 +57,8 @@ class Buffers:
             self._free += buffers
         self._room.leave(len(buffers))
         self._lent -= len(buffers)
-        if not self._lent:  # the source is the slower one, and may pause for long
+        # If no buffer is in use, the source is slower than the node and may pause for long, so free some memory.
+        if not self._lent:
             del self._free[_IDLE_BUFFERS:]
 
 
@@ -116,7 +117,10 @@ class Upload:
         return self._tasks.create_task(adding)
 
     def add(self, blocks: Sequence[Block], ended: Callable[[bool], None] = lambda reusable: None) -> None:
-        """Send blocks together. However that ends, `ended` is called, with whether their memory is reusable."""
+        """Start sending a batch of blocks, and add them to the claim.
+
+        When the sending has succeeded or failed, `ended` is called with whether the blocks' memory may be reused.
+        """
         sending = self._tasks.create_task(self._send(blocks))
         sending.add_done_callback(lambda task: ended(not task.cancelled() and task.exception() is None))
         for block in blocks:
@@ -144,7 +148,7 @@ class Upload:
         return result
 
     def add_pages(self, pages: Sequence[SealedPage]) -> None:
-        """Send sealed pages."""
+        """Start sending encrypted pages of the file's Merkle tree, and add them to the claim."""
         for page in pages:
             self.add([Block.of(page)])
 
@@ -161,7 +165,8 @@ class Upload:
         return part
 
     async def _send(self, blocks: Sequence[Block]) -> None:
-        blocks = list({block.id: block for block in blocks}.values())  # runs of zeros, say
+        # Equal blocks, such as those of a run of zeros, are sent only once.
+        blocks = list({block.id: block for block in blocks}.values())
         if self._ask_first and self._seems_stored:
             offer = Offer(self._claim.id, tuple(block.id for block in blocks), route=self._route)
             wanted = await self._link.ask(offer, Wanted)

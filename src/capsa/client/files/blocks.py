@@ -76,7 +76,8 @@ async def block_ids(
     The id of an unreadable page is yielded last, before its error is raised. For a file in a newer format, only the
     blocks that can be found are yielded; with `whole`, `FormatError` is raised instead.
     """
-    if isinstance(file, VersionEntry) and file.packing and file.blocks == 1:  # no need to fetch a whole pack
+    # A file within a single pack has no other block, so the pack need not be fetched.
+    if isinstance(file, VersionEntry) and file.packing and file.blocks == 1:
         yield file.root
         return
     unread: list[BlockId] = []

@@ -30,7 +30,8 @@ _COMPRESSED: Final = {
 }
 _PREFERRED: Final = {"application/x-gzip": "application/gzip", "image/x-ms-bmp": "image/bmp"}
 _CONFIDENCE_MIN: Final = 0.2
-_CONFIDENCE_MIN_TEXT: Final = 0.4  # text may begin with the two letters of a binary format
+# Text needs a stronger match, because it may happen to begin with the two-letter magic number of a binary format.
+_CONFIDENCE_MIN_TEXT: Final = 0.4
 _BEGINNING_SIZE: Final = 4
 _CONTROL: Final = re.compile(r"[\x00-\x08\x0b\x0e-\x1a\x1c-\x1f]")
 
@@ -89,12 +90,14 @@ def _valid(media_type: str | None) -> str | None:
         check_media_type(lower)
     except FormatError:
         return None
-    return None if lower == MEDIA_TYPE_SNAPSHOT else lower  # no file may pass for a snapshot, which is not listed
+    # No ordinary file may get the media type of snapshot records, because listings would hide it.
+    return None if lower == MEDIA_TYPE_SNAPSHOT else lower
 
 
 def _by_name(name: str) -> str | None:
     """Guess a media type from the last two extensions of a name, so that most files share a cached result."""
-    if name.startswith("."):  # a leading dot begins no extension
+    # The leading dot of a hidden file does not begin an extension.
+    if name.startswith("."):
         return _by_extensions(name)
     return _by_extensions(".".join(["name", *name.rsplit(".", 2)[1:]]))
 
@@ -118,7 +121,8 @@ def _by_content(head: bytes) -> str | None:
 
 
 def _by_magic(head: bytes, confidence_min: float) -> str | None:
-    import puremagic  # slow to import, and seldom needed
+    # This is imported late, because it is slow to import and seldom needed.
+    import puremagic
 
     if not any(head[place] in beginnings for place, beginnings in _signatures()):
         return None
@@ -149,8 +153,12 @@ def _signatures() -> list[tuple[slice, set[bytes]]]:
 
 
 def _by_zip(head: bytes) -> str:
-    """Tell a zip archive from the document formats that are one (puremagic calls any zip a Word document)."""
-    if head[30:38] == b"mimetype":  # EPUB and OpenDocument: the first member holds the type, uncompressed
+    """Return the media type of a ZIP file, which may be an EPUB, OpenDocument or Office document.
+
+    puremagic is not used, because it reports every ZIP file as a Word document.
+    """
+    # In EPUB and OpenDocument files, the first member is uncompressed and contains the media type.
+    if head[30:38] == b"mimetype":
         size = int.from_bytes(head[22:26], "little")
         start = 38 + int.from_bytes(head[28:30], "little")
         return _valid(head[start : start + size].decode("ascii", "replace")) or "application/zip"
@@ -167,5 +175,6 @@ def _is_text(head: bytes) -> bool:
     except UnicodeDecodeError as error:
         if len(head) < HEAD_SIZE or error.start < HEAD_SIZE - 3:
             return False
-        text = head[: error.start].decode("utf-8")  # `HEAD_SIZE` ends within a character
+        # The error is only a multi-byte character that was cut off at `HEAD_SIZE`.
+        text = head[: error.start].decode("utf-8")
     return not _CONTROL.search(text)

@@ -79,7 +79,8 @@ class Archiver:
     async def stream(self, versions: AsyncIterator[VersionEntry], now: float) -> AsyncGenerator[bytes, None]:
         """Yield the bytes of the archive of some versions. Close the generator to end early."""
         ahead: deque[asyncio.Future[Sequence[_Piece]]] = deque()
-        try:  # no task group: the caller may take each item in a task of its own
+        # A task group cannot be used here, because the caller may take each item of this generator in a different task.
+        try:
             async with aclosing(self._reads(versions)) as reads:
                 while True:
                     while len(ahead) < _AHEAD and (read := await anext(reads, None)):
@@ -130,7 +131,8 @@ class Archiver:
     async def _read_all(self, versions: Sequence[VersionEntry], start: int = 0) -> Sequence[_Piece]:
         roots: dict[BlockId, memoryview] = {}
         if len(wanted := [one.cap.root for one in versions if not one.packing]) > 1:
-            with suppress(CapsaError):  # each file will report it
+            # After an error, each file fetches its own root page, and reports its own error.
+            with suppress(CapsaError):
                 roots.update(await self._blocks.fetch_several(wanted))
         return await concurrently(self._read(one, start, roots.get(one.cap.root)) for one in versions)
 
@@ -144,7 +146,7 @@ class Archiver:
         except CapsaError as error:
             return _Piece(version, error)
 
-    # --- writing, on a lane
+    # --- writing, in a worker thread
 
     def _lay_out(self, pieces: Sequence[_Piece]) -> list[bytes]:
         out: list[bytes] = []
@@ -178,7 +180,8 @@ class Archiver:
 
     def _member(self, version: VersionEntry, root: Root, size: int) -> Member:
         name = unspell(version.key.removeprefix(self._base)) + b"/" * (version.kind is Kind.FOLDER)
-        if not self._trusted:  # on Windows, `..\` and `C:` lead out of the folder
+        # On Windows, `..\` or `C:` in another member's file name could escape from the destination folder.
+        if not self._trusted:
             name = name.replace(b"\\", b"%5C").replace(b":", b"%3A")
         mode = _MODES[version.kind] | root.mode & (0o777 if self._trusted else 0o755)
         return Member(name, size, mode, version.mtime_ns // 10**9)

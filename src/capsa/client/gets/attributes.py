@@ -1,6 +1,6 @@
-"""Give restored files their attributes, as far as the user may, and never leave one more open than it was.
+"""Restore the owners, permissions and extended attributes of files, as far as the user is allowed to.
 
-Synchronous; it runs on the lane that writes.
+No file ends up accessible to more users than the original was. This code blocks, and runs in a worker thread.
 """
 
 from __future__ import annotations
@@ -78,7 +78,8 @@ class FileMetadata(Struct):
         """Return the mode to create an unnamed file with. Nobody can open such a file, so it may be the final mode."""
         stored, rules = self.attributes, self.rules
         if stored is None or rules is None or rules.number_of(Tag.USER, stored.user) != rules.user:
-            return stat.S_IRUSR | stat.S_IWUSR  # the mode of a file that was given away may be impossible to correct
+            # Start with a private mode, because the mode may be impossible to correct after the owner has changed.
+            return stat.S_IRUSR | stat.S_IWUSR
         return stored.mode & MODE_MAX
 
     def apply_to(self, target: Target, *, permissions: bool = True) -> None:
@@ -95,7 +96,8 @@ class FileMetadata(Struct):
             set_mode(target, self.mode & MODE_MAX)
         try:
             set_time(target, self.mtime_ns)
-        except PermissionError:  # it is another user's
+        except PermissionError:
+            # Only a file's owner may set its time, and this file belongs to another user.
             if _status(target).st_mtime_ns != self.mtime_ns:
                 self.lacking.append("modification time")
 
@@ -163,7 +165,8 @@ class FileMetadata(Struct):
         failed, known = list(extras.unread), {*wanted, *extras.unread, *dict(extras.extended)}
         staying = [name for name in present if name.startswith(_REMOVED_PRIVILEGED) and name not in known]
         self.lacking += [f"absence of {as_text(name)}{PRIVILEGED}" for name in staying]
-        if MACOS_ACL in present and MACOS_ACL not in known:  # inherited from the folder, or added since the backup
+        # Such an ACL was inherited from the folder, or was added after the backup.
+        if MACOS_ACL in present and MACOS_ACL not in known:
             self.lacking.append("absence of an ACL")
         for name, value in extras.extended:
             if name in (ACCESS_ACL, DEFAULT_ACL):
@@ -174,7 +177,8 @@ class FileMetadata(Struct):
             elif get_extended(target, name) != value:
                 self.lacking.append(f"{as_text(name)}{PRIVILEGED}")
         changed = [name for name, new in wanted.items() if new != get_extended(target, name)]
-        if changed and not found.st_mode & stat.S_IWUSR:  # which those in `user.` take
+        # Changing an attribute in the `user.` namespace requires write permission on the file.
+        if changed and not found.st_mode & stat.S_IWUSR:
             set_mode(target, stat.S_IMODE(found.st_mode) & MODE_MAX | stat.S_IWUSR)
         failed += [name for name in sorted(changed, key=is_acl) if not set_extended(target, name, wanted[name])]
         self.lacking += dict.fromkeys("ACL" if is_acl(name) else as_text(name) for name in failed)

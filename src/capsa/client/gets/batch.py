@@ -78,7 +78,7 @@ class PendingFile(Struct):
 
 
 class BatchWriter:
-    """Writes the files of one restore. Each method is one job on the disk lane, and skips files that have failed."""
+    """Writes the files of one restore. Each method runs in the disk thread, and skips files that have failed."""
 
     def __init__(self, order: RestoreOptions, shape: Shape) -> None:
         self._order = order
@@ -118,7 +118,8 @@ class BatchWriter:
     def begin_folders(self, folders: Iterable[VersionEntry]) -> None:
         """Make folders before their first files, so that these are private from the start."""
         for folder in folders:
-            with suppress(CapsaError):  # its files will report the same error, and so will its finishing
+            # The same error is reported later, for the folder's files and when the folder is finished.
+            with suppress(CapsaError):
                 self.tree.begin_folder(self._order.place(folder), adopt=bool(self._order.name))
 
     def finish_folders(self, folders: Sequence[PendingFile], blocks: Mapping[BlockId, memoryview]) -> None:
@@ -132,7 +133,9 @@ class BatchWriter:
 
         _for_each(folders, finish)
         for folder in folders:
-            if isinstance(folder.error, IntegrityError):  # no repeat would finish it, and puts would skip it for ever
+            # The folder's metadata is lost, so no retry could finish it. If it stayed marked as unfinished, puts would
+            # skip it for ever.
+            if isinstance(folder.error, IntegrityError):
                 self.tree.leave_private(folder.place)
 
     def close(self) -> None:
@@ -222,7 +225,8 @@ class BatchWriter:
         written = [(file, target) for file, target in opened if file.error is None]
         for (file, _), failure in zip(written, finish_all([one for _, one in written], self._threads), strict=True):
             file.is_new, file.error = True, failure
-            if isinstance(failure, RefusedError):  # a name that differs only in case has a better explanation
+            # If the obstacle is a name that differs only in case, `find` raises a more helpful error.
+            if isinstance(failure, RefusedError):
                 file.error = _failure(self.tree.find, file.place) or failure
 
     def _make_without_content(self, file: PendingFile) -> bool:
@@ -233,7 +237,8 @@ class BatchWriter:
         tree, order, place, outfit = self.tree, self._order, file.place, file.outfit
         if file.root is None or file.there is Existence.SAME:
             tree.remove_leftover_link(place, part_name(place.name, file.version.root))
-            if file.status and file.status.st_nlink == 1:  # else this restore may have set its time by another name
+            # A file with hard links is not checked, because this restore may have set its time through another link.
+            if file.status and file.status.st_nlink == 1:
                 self._check_still_same(file)
             tree.apply_metadata(place, outfit, permissions=order.renews)
             tree.touch(place)
@@ -261,7 +266,8 @@ class BatchWriter:
         if folder.has_unnamed_files and file.there is not Existence.OTHER and not _has_part_file(file, folder):
             return UnnamedFile(folder, file.place.name, file.outfit.mode_of_unnamed)
         part = self._open_part(file, folder.descriptor)
-        file.part = part  # so that it is closed, whatever fails
+        # Store the open file at once, so that `close_all` closes it even if the next step fails.
+        file.part = part
         part.truncate(0)
         return part
 
@@ -339,7 +345,7 @@ def finish_all(files: Sequence[OpenTarget], threads: Executor) -> list[CapsaErro
     """
     for file in files:
         file.start_writing()
-    # In parallel: each sync flushes the disk's cache, and one flush serves all that wait for it.
+    # The files are synced in parallel, because one flush of the disk's cache serves all syncs that wait for it.
     shares = batched(files, -(-len(files) // _SYNCS_AT_ONCE))
     synced = list(chain.from_iterable(threads.map(lambda some: [_failure(one.sync) for one in some], shares)))
     unflushed = flush_all([file for file, failure in zip(files, synced, strict=True) if failure is None])

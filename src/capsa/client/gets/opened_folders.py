@@ -33,6 +33,7 @@ class OpenedFolders:
         """Give the folders their modes back, the innermost first, and forget them all."""
         modes, self._modes = self._modes, {}
         for path in sorted(modes, reverse=True):
-            with suppress(OSError):  # it may be deleted
+            # The folder may have been deleted meanwhile.
+            with suppress(OSError):
                 if not keep_open(path):
                     Path(path).chmod(modes[path])

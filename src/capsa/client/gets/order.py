@@ -90,7 +90,8 @@ class RestoreOptions:
         async for version in selected(contents, self.selection):
             if version.kind is Kind.FOLDER:
                 self._names.learn(version)
-                self._places.clear()  # they may have been found without its exact name
+                # The cached destinations may have been computed before this folder's exact name was known.
+                self._places.clear()
             if self.wanted(version):
                 yield version
 
@@ -143,7 +144,8 @@ def _with_files(version: VersionEntry) -> VersionEntry:
 async def _by_path(contents: CatalogView, selection: Selection) -> AsyncIterator[VersionEntry]:
     folders: list[VersionEntry] = []
     empty: dict[str, VersionEntry] = {}
-    is_snapshot = LISTING in contents.roots  # it has a folder even if no file in that could be read
+    # Unlike the catalog, a snapshot shows a folder even if none of its files could be read.
+    is_snapshot = LISTING in contents.roots
     if selection.path:
         alone = await contents.look_up(selection.path)
         if is_snapshot and alone.metadata and alone.current is None:

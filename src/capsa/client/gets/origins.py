@@ -55,7 +55,8 @@ class RestoredOrigins:
             async for paths in abatched(wanted, LIST_MAX):
                 files: list[tuple[VersionEntry, RestorePath]] = []
                 for view in (await self._current.look_up_all(paths)).values():
-                    with suppress(CapsaError):  # a name that cannot be restored
+                    # A name that cannot be restored has no destination, and so no record to delete.
+                    with suppress(CapsaError):
                         place = self._order.place(view.versions[0])
                         files += [(one, place) for one in view.versions]
                 for some in batched(await self._workers.run(Lane.SEAL, self._origins, files), LIST_MAX):

@@ -82,7 +82,8 @@ class Prefetcher:
         """Return a block; `PostponedError` if only nodes that are offline can have it."""
         if self._patient is None or block in self._spooled:
             return await self._packs.fetch(block, partial(self._fetch, block, size))
-        return await self._fetch(block, size)  # the link caches packs
+        # This path needs no cache here, because the connection to the node caches packs itself.
+        return await self._fetch(block, size)
 
     async def _fetch(self, block: BlockId, size: int) -> memoryview:
         if block in self._spooled and (data := await self._workers.run(Lane.SEAL, self._read, block)):
@@ -141,7 +142,7 @@ class Prefetcher:
         await self._collect_claims((await self._link.ask(TellPresence(), Presence)).online)
         self._blocks_of = await self._workers.run(Lane.SEAL, self._blocks_by_root, claims)
         self._roots_using = Counter(block for blocks in self._blocks_of.values() for block in blocks)
-        # Blocks of other files were fetched while the catalog could not be read.
+        # If space is short, delete the blocks of unselected files, which were fetched while the catalog was unreadable.
         if space < 0:
             unneeded = self._spooled.keys() - self._roots_using.keys() - self._reread
             await self._workers.run(Lane.SEAL, self.spool.discard, Spooled.BLOCK, unneeded)
@@ -177,7 +178,8 @@ class Prefetcher:
         free = await self._workers.run(Lane.SEAL, self.spool.free_size)
         if versions is None:
             space = (free - sum(size for block, size in sizes.items() if block in self._spooled)) // 2
-            for some in batched(pages, LIST_MAX):  # the node keeps them, since all commands read the catalog there
+            # Pages go to the local node instead of the spool, because all commands read the catalog from the node.
+            for some in batched(pages, LIST_MAX):
                 await self._link.ask(Gather(tuple(await self._locate(some))), Gathered)
             wanted = sizes.keys() - pages
         else:
@@ -235,7 +237,8 @@ class Prefetcher:
 
     async def _spool_part(self, node: bytes, digest: bytes) -> None:
         if digest not in self.spool.stored[Spooled.CLAIM_PART]:
-            with suppress(IntegrityError, NotFoundError):  # other holders may have an intact copy
+            # A damaged or missing claim part is skipped, because another holder may have an intact copy.
+            with suppress(IntegrityError, NotFoundError):
                 signed = (await self._link.call(FetchPartAt(node, digest), Got))[1]
                 if ClaimPart.parse(signed, NetworkId(self._facts.network)).owner == self._facts.owner:
                     await self._workers.run(Lane.SEAL, self.spool.write, Spooled.CLAIM_PART, signed)
@@ -264,7 +267,8 @@ class Prefetcher:
         for item in self._claims():
             if named := blocks.keys() & item.ids:
                 roots[item.claim] |= named
-        for item in self._claims():  # again, since only one part of a large claim names the root
+        # A second pass is needed, because only one of a large claim's parts lists the root block.
+        for item in self._claims():
             for root in roots.get(item.claim, ()):
                 blocks[root].update(item.ids)
         return blocks

@@ -246,7 +246,10 @@ class FileReader:
 
 
 async def open_part(workers: Workers, lane: Lane, make: Callable[[], PartFile]) -> PartFile:
-    """Open a part file with `make` on a lane; if cancelled meanwhile, close it, so that its lock is free."""
+    """Open a partial download by calling `make` in a worker thread.
+
+    If the caller is cancelled meanwhile, the file is closed again, which frees its lock.
+    """
     opening = asyncio.ensure_future(workers.run(lane, make))
     try:
         await wait_uncancelled(opening)

@@ -103,8 +103,10 @@ class Restorer:
         try:
             for found in (self._files_of(passes.first()), *map(passes.later, kinds)):
                 await self._restore_all(found)
-            if not self._has_postponed:  # else the unfinished folders stay writable
-                await self._finish_folders(passes.later(None))  # last, since new files change a folder's time
+            # While files are postponed, their folders must stay writable for the next round.
+            if not self._has_postponed:
+                # Folders are finished last, because creating a file changes its folder's modification time.
+                await self._finish_folders(passes.later(None))
         finally:
             await wait_uncancelled(asyncio.ensure_future(self._workers.run(Lane.DISK, self._writer.close)))
 
@@ -162,7 +164,8 @@ class Restorer:
             except CapsaError as error:
                 order.report(Restored(version, error=error))
                 continue
-            if (encoded := attributes_of(version)) not in parsed:  # most neighbours have the same
+            # Most files of a batch have the same attributes, so each distinct value is parsed only once.
+            if (encoded := attributes_of(version)) not in parsed:
                 parsed[encoded] = read_attributes(version) if order.attributes else None
             files.append(
                 PendingFile(version, place, FileMetadata(version.mtime_ns, 0, parsed[encoded], order.attributes))
@@ -247,7 +250,7 @@ class Restorer:
         return blocks
 
     async def _fetch_pieces(self, files: Sequence[PendingFile], fetched: dict[BlockId, memoryview]) -> None:
-        """Cut the chunks of packed files out of their packs, of which most were `fetched` for the root pages."""
+        """Extract the encrypted chunks of small packed files, and fetch the packs that are not in `fetched` yet."""
         by_pack: dict[BlockId, list[tuple[PendingFile, PieceRef]]] = {}
         for file in files:
             for entry in file.pieces:
@@ -283,7 +286,8 @@ class Restorer:
         for file in files:
             if file.error is not None:
                 self._note_error(file.error)
-                if file.error is not self._fatal or file.error is not reported:  # it may stop the whole batch
+                # A fatal error may fail every file of the batch, but is not repeated for each of them.
+                if file.error is not self._fatal or file.error is not reported:
                     self._order.report(Restored(file.version, file.place, error=(reported := file.error)))
                 continue
             lacking = tuple(file.outfit.lacking)
@@ -326,7 +330,8 @@ class Restorer:
         blocks = await self._fetch_roots([one for one in folders if one.outfit.attributes is None])
         await self._workers.run(Lane.DISK, self._writer.finish_folders, folders, blocks)
         for folder in folders:
-            if isinstance(folder.error, NotFoundError):  # it could not be made
+            if isinstance(folder.error, NotFoundError):
+                # The folder does not exist, because it could not be created.
                 if self._order.compared and folder.outfit.attributes:
                     self._order.report(Restored(folder.version, error=RefusedError(folder.error.message)))
             elif folder.error is not None:

@@ -64,7 +64,8 @@ class Spool:
         try:
             if not os.path.lexists(long_path(folder)):
                 long_path(folder).parent.mkdir(parents=True, exist_ok=True)
-                with suppress(FileExistsError):  # root keeps this folder, so that no other user can put links into it
+                # If root restores, the folder stays owned by root, so that no other user can put links into it.
+                with suppress(FileExistsError):
                     create_private_folder(long_path(folder))
             if not _is_ours(folder):
                 raise RefusedError(f"{folder} is a link, or not yours.", "Remove it, or restore to another place.")
@@ -76,7 +77,7 @@ class Spool:
         self.stored[kind][digest] = subfolder
 
     def discard(self, kind: Spooled, digests: Iterable[bytes]) -> None:
-        """Delete those of these files that exist."""
+        """Delete the spooled files with the given hashes. Missing files are ignored."""
         for digest in digests:
             with suppress(KeyError, OSError):
                 (self.stored[kind].pop(digest) / digest.hex()).unlink()

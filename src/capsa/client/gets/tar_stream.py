@@ -76,7 +76,8 @@ class TarStream:
         if (identity := hard_link_identity(version)) and self._first_names.setdefault(identity, name) != name:
             member.type, member.linkname = tarfile.LNKTYPE, self._first_names[identity]
         if not all(unicodedata.is_normalized("NFC", path) for path in (name, member.linkname)):
-            headers["hdrcharset"] = "BINARY"  # or bsdtar would compose the name, and could overwrite its twin
+            # Without this header, bsdtar would normalise the name, and could overwrite a file with the composed name.
+            headers["hdrcharset"] = "BINARY"
         member.size, member.pax_headers = version.size if member.isreg() else 0, headers
         await self._write(member.tobuf(tarfile.PAX_FORMAT))
         if member.size:
@@ -103,7 +104,8 @@ class TarStream:
                 headers[_ACL_HEADERS[name]] = _acl_as_text(value, stored.extras)
             if is_privileged(name) and not self._privileged:
                 lacking.append(f"{as_text(name)}{PRIVILEGED}")
-            elif name.decode(errors="replace").encode() != name:  # the keyword of a header must be UTF-8
+            elif name.decode(errors="replace").encode() != name:
+                # This name cannot be stored, because the keyword of a pax header must be valid UTF-8.
                 lacking.append(as_text(name))
             else:
                 headers[f"SCHILY.xattr.{name.decode().replace('%', '%25').replace('=', '%3D')}"] = as_text(value)

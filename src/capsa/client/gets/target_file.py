@@ -98,7 +98,8 @@ class OpenTarget(ABC):
     def apply_metadata(self, metadata: FileMetadata) -> None:
         """Set the file's time, permissions and other attributes. Nothing may be written afterwards."""
         try:
-            if self.sparse:  # it may end with a hole
+            # A hole at the end was not written, so the file must be extended to its full size.
+            if self.sparse:
                 os.ftruncate(self._descriptor, self._size)
             metadata.apply_to(self._descriptor)
         except OSError as error:
@@ -157,7 +158,8 @@ def flush_all(files: Sequence[OpenTarget]) -> CapsaError | None:
     try:
         flush_drives(file.descriptor for file in files)
     except OSError as error:
-        for file in files:  # as in `sync`
+        # Bytes that never reached the disk may stay readable, so they are removed before the next get trusts them.
+        for file in files:
             with contextlib.suppress(OSError):
                 os.ftruncate(file.descriptor, 0)
         return from_os_error(error, f"{files[0].target.parent} cannot be written")
@@ -181,7 +183,8 @@ def part_name(target: str, root: BlockId, tag: str = "") -> str:
     name = f".{target}{tag}{PART_SUFFIX}"
     if len(encoded := os.fsencode(name)) <= _NAME_SIZE_MAX:
         return name
-    return f".{to_base32(blake3(root + encoded).digest(10))}{tag}{PART_SUFFIX}"  # one pack has many roots
+    # The name is hashed too, because all files in one pack have the same root block.
+    return f".{to_base32(blake3(root + encoded).digest(10))}{tag}{PART_SUFFIX}"
 
 
 def part_path(target: Path, root: BlockId, tag: str = "") -> Path:
@@ -353,10 +356,12 @@ class PartFile(OpenTarget):
         flags = os.O_RDWR | os.O_CREAT
         with contextlib.suppress(PermissionError):
             return open_file(self._name, flags, _PRIVATE_MODE, follow=False, folder=self._folder)
-        with contextlib.suppress(OSError):  # the second try reports the cause
+        # If this fails too, the last attempt below raises the error.
+        with contextlib.suppress(OSError):
             descriptor = open_file(self._name, follow=False, folder=self._folder)
             try:
-                self._lock(descriptor)  # which makes it writable, unless another get is using it
+                # Locking also makes the file writable, unless another get is using it.
+                self._lock(descriptor)
             finally:
                 os.close(descriptor)
         return open_file(self._name, flags, _PRIVATE_MODE, follow=False, folder=self._folder)
@@ -379,7 +384,8 @@ class PartFile(OpenTarget):
             return False
         if not is_same_file(there, opened):
             return False
-        if there.st_nlink > 1 or there.st_uid != own_account():  # or root had given it to its owner already
+        # A crashed get has already given the file its final name or, as root, its final owner. Start with a new file.
+        if there.st_nlink > 1 or there.st_uid != own_account():
             remove(self._name, folder=self._folder)
             return False
         set_mode(descriptor, _PRIVATE_MODE)

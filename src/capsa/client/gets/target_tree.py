@@ -93,7 +93,8 @@ class TargetTree:
         """
         if folders not in self._folders:
             known = next((depth for depth in range(len(folders))[::-1] if folders[:depth] in self._folders), -1)
-            for depth in range(known + 1, len(folders) + 1):  # no recursion: trees may be deeper than Python's stack
+            # This is a loop instead of a recursion, because a tree may be deeper than Python's stack.
+            for depth in range(known + 1, len(folders) + 1):
                 here = folders[:depth]
                 self._folders[here] = (
                     self._open_below(self.open(here[:-1]), here, make=make) if here else self._open_root(make=make)
@@ -147,7 +148,8 @@ class TargetTree:
             if is_new:
                 self._check_way(place, found, overwrite=overwrite)
                 make_link(place.name, target, folder=folder, replace=found is not None)
-            with contextlib.suppress(OSError):  # not every file system keeps a link's time
+            # Not every file system can store the time of a symbolic link.
+            with contextlib.suppress(OSError):
                 metadata.apply_to(self._path_in(folder, place), permissions=metadata.attributes is not None)
         except OSError as error:
             raise _write_error(error, self.path_of(place)) from error
@@ -202,7 +204,8 @@ class TargetTree:
             make_hard_link(name, first.name, folder=folder, first_folder=source)
             if found:
                 rename(spare, place.name, folder=folder, replace=True)
-        except OSError:  # as across disks, or on one that has no hard links
+        except OSError:
+            # Hard links are impossible across disks, and on some file systems.
             return None
         finally:
             os.close(source)
@@ -225,7 +228,8 @@ class TargetTree:
     def apply_metadata(self, place: RestorePath, metadata: FileMetadata, *, permissions: bool) -> None:
         """Set an existing file's modification time and, with `permissions`, its other attributes."""
         if HAS_PLACEHOLDERS and (found := self.find(place)) and is_placeholder(found):
-            return  # opening it may download it
+            # A cloud placeholder is left alone, because opening it may download it.
+            return
         descriptor = self.open_file(place)
         try:
             if permissions or read_status(descriptor).st_mtime_ns != metadata.mtime_ns:
@@ -254,7 +258,8 @@ class TargetTree:
             if found := self.find(place):
                 if is_placeholder(found):
                     raise OnlineOnlyError(self.path_of(place))
-                for kept in (self._folders, self._unsynced):  # on FAT, Windows removes a folder only once it is closed
+                # The folder's descriptors are closed first, because on FAT, Windows cannot remove an open folder.
+                for kept in (self._folders, self._unsynced):
                     if (descriptor := kept.pop((*place.folders, place.name), None)) is not None:
                         os.close(descriptor)
                 remove(place.name, folder=self.open(place.folders), is_folder=stat.S_ISDIR(found.st_mode))
@@ -286,7 +291,8 @@ class TargetTree:
         if HAS_MODES:
             set_mode(self.open((*place.folders, place.name)), mode)
         elif not adopt:
-            with contextlib.suppress(OSError):  # its files will report the cause
+            # If the folder is not writable, the error is reported for its files.
+            with contextlib.suppress(OSError):
                 folder = self.open((*place.folders, place.name))
                 os.close(files.open_file(UNFINISHED_MARK, os.O_WRONLY | os.O_CREAT | os.O_EXCL, folder=folder))
 
@@ -309,7 +315,8 @@ class TargetTree:
     def remove_leftover_link(self, place: RestorePath, name: str) -> None:
         """Remove a second name of a file, left by a crash between linking the new name and removing the old one."""
         folder = self.open(place.folders)
-        with contextlib.suppress(OSError):  # a second name does no harm
+        # Errors are ignored, because a leftover second name does no harm.
+        with contextlib.suppress(OSError):
             one = read_status(place.name, follow=False, folder=folder)
             other = read_status(name, follow=False, folder=folder)
             if is_same_file(one, other):
@@ -465,7 +472,9 @@ def compare_existing(
     earlier than `same_before`, in Unix nanoseconds, counts as identical without being read. Raises `RefusedError` if
     the file differs and may not be replaced.
     """
-    if is_placeholder(found):  # reading would download it, and replacing it would change it in the cloud
+    # A cloud placeholder is compared only by size and time. Reading would download it, and replacing would change it in
+    # the cloud.
+    if is_placeholder(found):
         if found.st_size == version.size and abs(found.st_mtime_ns - version.mtime_ns) < _CLOUD_TICK_NS:
             return Existence.SAME
         raise OnlineOnlyError(tree.path_of(place))
@@ -497,7 +506,8 @@ def _remove_mark(folder: int) -> bool:
 
 def _let_owner_in(folder: int) -> None:
     """Let the owner fill a new folder: a default ACL or the umask may have made it read-only."""
-    with contextlib.suppress(OSError):  # some file systems have no permission bits
+    # Some file systems have no permission bits.
+    with contextlib.suppress(OSError):
         if (mode := stat.S_IMODE(read_status(folder).st_mode)) & stat.S_IRWXU != stat.S_IRWXU:
             set_mode(folder, mode | stat.S_IRWXU)
 
@@ -526,7 +536,7 @@ def _occupied_error(path: Path) -> RefusedError:
 
 
 def _check_spelling(folder: int, name: str, path: Path) -> None:
-    """Raise `RefusedError` if the entry that was found has another name: some file systems take `A` and `a` for one."""
+    """Raise `RefusedError` if a name only matches an entry with another spelling, as on a case-insensitive disk."""
     if is_alias(name, folder=folder):
         alias = "the short name of another entry there" if HAS_WINDOWS_NAMES and "~" in name else _OTHER_CASE
         raise RefusedError(f"{path} conflicts with {alias}.", "Choose another place.")

@@ -98,7 +98,8 @@ class ListingPages:
         """Fetch pages in batches and yield each page's parsed result. Mark the listings of unreadable pages."""
         for some in batched(steps, _FETCHED_TOGETHER):
             ids, gathered = tuple(dict.fromkeys(ref.id for ref in some)), Gathered((), lost=False)
-            with suppress(UnknownKindError):  # the node keeps them, so that they can be read offline
+            # Gathering stores the pages on the local node, so that they can be read offline.
+            with suppress(UnknownKindError):
                 gathered = await self._link.ask(Gather(ids), Gathered)
             blocks = await self._link.fetch_several([block for block in ids if block not in gathered.missing])
             contents = CatalogView(self._link, {}, made={block: bytes(data) for block, data in blocks.items()})

@@ -67,7 +67,8 @@ async def find_changed(contents: CatalogView, seen: bytes) -> tuple[PathRanges, 
             name = leaf.child.page.id[:_NAME_SIZE]
             names.append(name)
             if name not in before:
-                high = None if leaf.below is None else leaf.below[0] + "\0"  # that path may be in both leaves
+                # The range includes the next leaf's first path, because that path may have entries in both leaves.
+                high = None if leaf.below is None else leaf.below[0] + "\0"
                 ranges.append(PathRange(leaf.child.key if place else "", high))
     return PathRanges(ranges), b"".join(names)
 

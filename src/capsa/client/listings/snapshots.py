@@ -128,7 +128,8 @@ class UnreadableSnapshot(StoredSnapshot, frozen=True):
     def of(cls, view: PathView, *, lost: bool) -> UnreadableSnapshot:
         entry, *others = view.snapshots
         batch = entry.claim[:BATCH_SIZE]
-        with suppress(ValueError):  # the path ends with the beginning of the id
+        # The record's stored path ends with a prefix of the snapshot's id.
+        with suppress(ValueError):
             batch = bytes.fromhex(entry.key[-BATCH_SIZE:]).ljust(BATCH_SIZE, b"\0")
         created = max(0, entry.mtime_ns // 10**9)
         record = SnapshotRecord(VERSION, SnapshotState.WHOLE, entry.dot.device, 0, created, "", "", batch)
@@ -277,7 +278,8 @@ async def fetch_small(
     blocks = dict(await link.fetch_several([BlockId(entry.root) for entry in entries]))
     gathered = Gathered((), lost=False)
     if left := tuple(entry.root for entry in entries if entry.root not in blocks):
-        with suppress(UnknownKindError):  # unlike a fetch, this does not dial nodes that are off for each block
+        # Gather the blocks first, because fetching would try to connect to the offline nodes for each block.
+        with suppress(UnknownKindError):
             gathered = await link.ask(Gather(left), Gathered)
     for entry in entries:
         if entry.root not in blocks:
@@ -316,7 +318,8 @@ async def recount(link: ControlClient, snapshots: Sequence[StoredSnapshot], home
     async for batch in abatched(pages.versions(), BATCH_MAX):
         found = await ask_copies(link, [version for version, _ in batch], home=home, prove=False)
         for (_, users), copies in zip(batch, found, strict=True):
-            by_users[users] += copies.under_replicated or not copies.wanted  # none are wanted if it was never claimed
+            # A version that was never claimed wants 0 copies, and also counts as lacking copies.
+            by_users[users] += copies.under_replicated or not copies.wanted
     lacking = {
         one.entry.key: sum(count for users, count in by_users.items() if users >> place & 1)
         for place, one in enumerate(due)

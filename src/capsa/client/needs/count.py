@@ -82,7 +82,7 @@ class Grading:
                 missing.append((need, replication))
         lost = [need for need, one in missing if one.claimed and one.is_lost_at_nodes and need.device == home]
         certain = {need.claim for need in lost}
-        # Where the node has no receipts to go by, other claims may keep the blocks: the members must prove them.
+        # Where the node has no receipts, other claims may still keep the blocks, so the members are asked for proof.
         doubtful = [need for need, _ in missing if need.version and need.claim not in certain]
         if doubtful and await do_all_answer(link):
             proofs = await prove_remains(link, [need.version for need in doubtful if need.version], home=home)
@@ -190,7 +190,8 @@ async def count_files(link: ControlClient, contents: CurrentContents, summary: G
 
     async def readable() -> AsyncIterator[Need]:
         nonlocal is_whole
-        with unless_unreadable():  # a page of the catalog; what was found before it still counts
+        # An unreadable catalog page ends the walk, but the data that was found before it is still counted.
+        with unless_unreadable():
             async for need in needed.everything():
                 yield need
             is_whole = knows_snapshots
@@ -204,14 +205,17 @@ async def count_files(link: ControlClient, contents: CurrentContents, summary: G
         listed = {version.cap for view in views.values() for version in view.readable}
         for need, replication in graded:
             if need.claim == UNCLAIMED and need.version and need.version.cap in listed:
-                continue  # the catalog's claim keeps it until the snapshot's is renewed
+                # The catalog's claim keeps this version until the snapshot's claim is renewed.
+                continue
             if need.is_schedule and replication.released:
-                continue  # nothing can claim it again, and its computer's next backup rewrites it
+                # A released schedule record cannot be claimed again, and its computer's next backup rewrites it.
+                continue
             shares.add(replication, is_file=need.is_current)
             if need.is_current:
                 files[replication.grade] += 1
                 conflicts += bool(need.view and conflicting_versions(need.view))
-            else:  # whether a snapshot has lost something is decided below
+            else:
+                # Data of snapshots never counts as lost here, because `grading.damaged` decides that below.
                 rest = max(rest, min(replication.grade, Grade.UNKNOWN) if need.snapshots else replication.grade)
     if not is_whole or needed.unreadable or contents.gaps or contents.awaited:
         rest = max(rest, Grade.UNKNOWN)

@@ -41,7 +41,8 @@ class Missing(Struct):
 async def find_missing(link: ControlClient, contents: CurrentContents) -> Missing:
     """Find the files and snapshots with blocks that no reachable node or target has, without reading their content."""
     missing, damaged, last_path = Missing(), 0, None
-    is_readable: dict[int, bool] = {}  # by the hash of a cap: most versions are in the catalog and in snapshots
+    # The results are cached by the hash of the cap, because most versions are both in the catalog and in snapshots.
+    is_readable: dict[int, bool] = {}
     with unless_unreadable():
         needed = await NeededData.open(link, contents)
         async for batch in abatched(needed.versions(), LIST_MAX):

@@ -150,7 +150,8 @@ class FileOffloader:
             self._own[device] = await is_own(self._link, device, home=self._home)
         large = [version for version in view.versions if self._is_large(version)]
         own = tuple(version for version in large if self._own[version.dot.device])
-        if self._undo:  # small files are not here either, if they are inherited or dropped
+        # Small files are never offloaded, but they too lack a local copy if they were inherited or a backup dropped it.
+        if self._undo:
             small = [one for one in view.versions if not self._is_large(one) and self._own[one.dot.device]]
             mine = tuple(one.claim for one in small if one.dot.device == self._home and one.size > TINY_SIZE_MAX)
             without_local_copy = (
@@ -186,7 +187,8 @@ class FileOffloader:
         others = {one.device for one in snapshots} - {self._home}
         revoked = {device for device in sorted(others) if await is_own(self._link, device, home=self._home)}
         pages = await ListingPages.read(self._link, [one.record.listing for one in snapshots if one.device in revoked])
-        with suppress(UnknownKindError):  # a node that is too old to make snapshots has none
+        # A node that is too old to know this request has no snapshots either.
+        with suppress(UnknownKindError):
             for some in batched(versions, _TOGETHER):
                 shown = pages.versions(PathRange.only(path) for _, path in some)
                 batches = tuple(sorted({version.claim[:BATCH_SIZE] async for version, _ in shown})[:LIST_MAX])
@@ -197,7 +199,8 @@ class FileOffloader:
                     reply = await self._link.ask(asked, ClaimsOfBatch)
                     for claim, place in zip(reply.claims, reply.places, strict=True):
                         found[some[place][1]].add(ClaimId(claim))
-                    if len(reply.claims) < LIST_MAX or reply.claims[-1] <= asked.after:  # an older node has no more
+                    # An older node ignores `after` and repeats its reply, which must end the loop too.
+                    if len(reply.claims) < LIST_MAX or reply.claims[-1] <= asked.after:
                         break
                     asked = replace(asked, after=reply.claims[-1])
         return [replace(file, in_snapshots=frozenset(found[file.path])) for file in files]
@@ -221,14 +224,16 @@ class FileOffloader:
         if self._undo:
             try:
                 await self._take(OffloadStep.RETURN, claims)
-            except (NotFoundError, UnreachableError) as error:  # try each file alone, to find the one that fails
+            except (NotFoundError, UnreachableError) as error:
+                # Try each file separately, to find out which of them fails.
                 if len(files) == 1:
                     return [Offloaded(files[0].path, error=error)]
                 return [outcome for file in files for outcome in await self._carry_out([file])]
             return [self._done(file, before) for file in files]
         short = await self._take(OffloadStep.SPREAD, [claim for claim in claims if claim not in before])
         refused = {claim for file in files if not short.claims.isdisjoint(file.all_claims) for claim in file.all_claims}
-        await self._take(OffloadStep.RETURN, sorted(refused - before))  # of which nothing was deleted yet
+        # Cancel the offload of the files with too few copies. None of their local blocks was deleted yet.
+        await self._take(OffloadStep.RETURN, sorted(refused - before))
         left = await self._take(OffloadStep.FREE, [claim for claim in claims if claim not in refused])
         offloaded = await self._find_offloaded(versions)
         outcomes, status = [], await self._link.ask(Status(), StatusReply)

@@ -72,7 +72,8 @@ class ReleaseGate:
             claims[version.key, file_of(version)].add(version.claim)
         leaving = {version.claim for version in going} - {UNCLAIMED}
         caps = {version.claim: version.cap for version in going}
-        # The claims that keep the same blocks; and, under None, those by which snapshots keep the file in any blocks.
+        # For each old claim and its cap, this has the claims that keep the same blocks. With None in place of the cap,
+        # it has the claims by which snapshots keep the same file, in whichever blocks.
         covering_claims: defaultdict[tuple[ClaimId, Cap | None], set[ClaimId]] = defaultdict(set)
         devices = set[NodeId]()
         async for version, need in needed.versions(
@@ -108,7 +109,8 @@ class ReleaseGate:
 
     async def _find_weakest(self) -> dict[object, _Weakest]:
         needed, weakest = self._needed, dict[object, tuple[int, int, str, ClaimId, NodeId]]()
-        # The summary goes by a lowered goal, but releases go by the numbers that the claims name.
+        # The summary cannot be used if the owner has lowered the number of copies: it uses the lower number, whereas
+        # releases are checked against the numbers in the claims.
         if not needed.contents.owner.lowered and (await cached_summary(needed.link)).is_all_replicated:
             return {}
         async for need, copies in _find_short(needed.link, (need async for one, need in needed.versions() if one.size)):

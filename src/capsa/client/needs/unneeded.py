@@ -122,7 +122,7 @@ class ClaimSweeper:
     async def _find_unneeded(self, needed: NeededData, claims: set[ClaimId], in_progress: Set[ClaimId]) -> _Unneeded:
         async for need in needed.everything():
             claims.discard(need.claim)
-        # What the catalog names stays claimed even if nothing needs it: its removal releases it.
+        # Whatever the catalog refers to stays claimed even if it is not needed. It is released when it is removed.
         claims -= {page.claim async for _, page in needed.contents.pages()}
         removed: dict[ClaimId, VersionEntry] = {}
         async for view in needed.contents.scan_all():
@@ -150,7 +150,8 @@ class ClaimSweeper:
 
     def _take_due(self, unexplained: Set[ClaimId], silent: Set[bytes]) -> set[ClaimId]:
         earlier = Suspects()
-        with suppress(FormatError):  # without the note, the wait begins again
+        # If the note is missing or damaged, the grace period begins again.
+        with suppress(FormatError):
             earlier = decode(Suspects, self._notes.read(_NOTE), size_max=_NOTE_SIZE_MAX)
         due, suspects = next_pass(earlier, unexplained, silent, int(self._recorder.clock.now()))
         self._notes.write(_NOTE, encode(suspects))
@@ -167,7 +168,8 @@ async def disregard_unnamed(link: ControlClient, contents: CurrentContents) -> N
     A computer that is lost in the middle of a put can leave such claims. They are not released: a catalog that is found
     later may name them.
     """
-    with unless_unreadable():  # an older node inherits nothing
+    # A node that is too old to know these requests has no inherited claims.
+    with unless_unreadable():
         stranded, reply = set[bytes](), Stranded()
         while (reply := await link.ask(ListStranded(reply.part), Stranded)).part:
             stranded.update(reply.claims)

@@ -118,7 +118,8 @@ class NeededData:
         async for need in self.in_catalog():
             is_empty = False
             yield need
-        if is_empty:  # a catalog of nothing but removals opens no file
+        # If everything was removed, the catalog's pages lead to no file, and so are not needed.
+        if is_empty:
             return
         async for need in self.of_snapshots():
             yield need
@@ -178,7 +179,8 @@ class NeededData:
 
     async def _of_publications(self) -> AsyncIterator[Need]:
         folders: Sequence[Folder] = ()
-        with suppress(UnknownKindError):  # a node of capsa 0.1.0 publishes nothing
+        # A running node of capsa 0.1.0 has no published folders.
+        with suppress(UnknownKindError):
             folders = combine(await read_publications(self.link, self.contents.owner.network, own=True)).folders
         for page in (await ListingPages.read(self.link, [folder.listing for folder in folders])).users:
             yield Need(page, self.contents.owner.device)
