@@ -29,10 +29,10 @@ _SAMPLE: Final = 100
 
 
 async def find_clash(connection: CommandContext, folder: str, stored_path: str) -> RefusedError | None:
-    """Return an error if a stored path holds another folder's files; None if it is unused or belongs to this folder.
+    """Return an error if a stored path holds another folder's files; None if this folder may use it.
 
-    A folder that was moved, or restored to a successor, is recognised by the names in it. The output of a command has
-    an empty `folder`.
+    A folder that was moved, or restored to a replacement computer, is recognised by the file names in it. `folder` is
+    empty for the output of a command.
     """
     roster, here, path = await connection.roster(), connection.home.node, absolute(folder)
     own = roster.predecessors(here) | {here}

@@ -192,8 +192,9 @@ async def _fill_from_folder(connection: CommandContext, request: BackupRequest, 
 
 
 async def _fail_if_borrowing(connection: CommandContext, done: BackupSummary) -> None:
-    """Fail a backup that could update no target, if its snapshot depends on another computer's data on a shared
-    target.
+    """Fail a backup if its snapshot still depends on another computer's data on a shared target.
+
+    That happens if no target could be updated. The other computer could then damage the snapshot.
     """
     is_on_no_target = done.targets and all(one.state != "current" for one in done.targets)
     if is_on_no_target and await is_borrowing(connection, done.key):

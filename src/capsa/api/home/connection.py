@@ -215,9 +215,7 @@ async def _join_patiently(home: DataDirectory) -> tuple[Session, Greeted]:
 
 
 async def _settled(link: ControlClient, facts: Greeted, settle: float) -> Greeted:
-    """Poll the node until it has reached the other members or `settle` seconds have passed; return its last
-    greeting.
-    """
+    """Poll the node until it has reached the other members or the time is up; return its last greeting."""
     if settle and not facts.settled:
         async for _ in attempts(settle, _ADMISSION_POLL_SECONDS):
             if (facts := await link.ask(Greet(), Greeted)).settled:

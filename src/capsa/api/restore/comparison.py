@@ -86,8 +86,9 @@ class DiskComparison:
         self._tags = [CACHE_TAG, *map(os.fsdecode, self._filters.tags if self._filters else ())]
         self._tag_names = {tag.partition(":")[0] for tag in self._tags}
         self._tagged: list[tuple[str, Path]] = []
-        """The restored folders with a marker file such as CACHEDIR.TAG: the folder's stored path and the file's
-        path.
+        """The marker files in the backup, such as CACHEDIR.TAG.
+
+        Each pair has the stored path of the marked folder and the local path of the file.
         """
         self._flaws = {*plan.summary.unread, *plan.summary.changing}
         self._wanted = HashSet()
@@ -194,9 +195,7 @@ class DiskComparison:
             yield version
 
     def _only_encloses(self, folder: VersionEntry) -> bool:
-        """Whether a folder is restored only as a parent of selected files, or is a mount point that the backup
-        skipped.
-        """
+        """Whether a folder is restored only as a parent of selected files, or is a skipped mount point."""
         stored_path = full_path(folder)
         was_not_entered = stored_path in self._skipped and not folder.is_folder_metadata
         return was_not_entered or stored_path in self._shared or self._plan.only_encloses(stored_path)

@@ -83,9 +83,7 @@ class RestoreFilter:
                 self._unwanted_files.add(version.key)
 
     def take_totals(self, record: SnapshotRecord) -> None:
-        """Take the file count and size from a snapshot's record, which avoids a walk when the whole snapshot is
-        restored.
-        """
+        """Take the file count and size from a snapshot's record, instead of walking the whole snapshot."""
         self.entries, self.files, self.size, self.is_estimate = record.files, record.files, record.size, True
 
     @property
@@ -126,9 +124,7 @@ class RestoreFilter:
         return not self._include or any(path.startswith(start) or start.startswith(path) for start in self._starts)
 
     def _path_of(self, stored_path: str, *, is_folder: bool) -> str:
-        """Return the relative path against which patterns are matched; an empty string for the restored folder
-        itself.
-        """
+        """Return the relative path that patterns are matched against; empty for the restored folder itself."""
         return plain(stored_path[len(self.stored_path) + 1 :] or ("" if is_folder else last_part(stored_path)))
 
     def _is_excluded(self, stored_path: str, *, is_folder: bool) -> bool:
@@ -138,8 +134,7 @@ class RestoreFilter:
         return self._excluding.exclude(path, is_folder=is_folder) or any(found)
 
     async def _read(self, contents: CatalogView, given: str) -> list[str]:
-        """Return the possible interpretations of a pattern: as typed, and without a leading name of the restored
-        folder.
+        """Return a pattern's interpretations: as typed, and without a leading name of the restored folder.
 
         That name may be the folder's stored path, original location or destination. As in a backup, a subfolder of the
         same name takes precedence: in `shop`, `shop/x` means `shop/shop/x` if `shop/shop` exists.

@@ -333,9 +333,7 @@ def _describe(backup: ChosenBackup, chosen: RestoreFilter, done: RestoreSummary)
 
 
 async def _path_in(folder: Path, contents: CatalogView, stored_path: str, name: str) -> Path:
-    """Return the destination for `--into`: the given folder itself, or a path inside it if a single file is
-    restored.
-    """
+    """Return the destination for `--into`: the given folder, or a path inside it for a single file."""
     first = await anext(selected(contents, Selection(stored_path)), None)
     if first is not None and first.kind is not Kind.FOLDER and full_path(first) == stored_path:
         return folder / name

@@ -269,8 +269,9 @@ class _Writer:
         done.would_restore = done.files - done.unchanged - unwritten
 
     async def make_folders_above(self) -> None:
-        """Create the missing parent folders of an in-place restore with their stored permissions, which may be
-        restrictive.
+        """Create the missing parent folders of an in-place restore.
+
+        They get their stored permissions, which may keep other users out.
         """
         connection, options, path = self._connection, self._options, self._plan.path
         rules = AttributeRules(options.get("numeric_ids", False), options.get("privileged", False))
@@ -284,8 +285,9 @@ class _Writer:
                     await connection.workers.run(Lane.DISK, tree.make_folder, RestorePath((), folder.name, 0), outfit)
 
     async def make_way(self, opened: OpenedFolders) -> None:
-        """Back up the files to be replaced or deleted, then delete extra files and those that a rename cannot
-        replace.
+        """Back up the files that will be replaced or deleted, and clear the destination.
+
+        This deletes the extra files if that was requested, and the files that a rename cannot replace.
         """
         found, workers = self._found, self._connection.workers
         replaced = {

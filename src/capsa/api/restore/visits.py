@@ -122,8 +122,7 @@ class HolderVisits:
         await self.spool_in(await self._connection.workers.run(Lane.SEAL, _writable_beside, path))
 
     async def plan(self, read: Callable[[], Awaitable[tuple[_T, Choice]]]) -> _T:
-        """Call the planning function `read` until the catalog and snapshots that it needs are available; return its
-        result.
+        """Retry the planning function `read` until the catalog and snapshots are available; return its result.
 
         A restore that does not wait goes on with an incomplete catalog, as all readers do.
         """
@@ -226,9 +225,7 @@ class HolderVisits:
             await self._connection.link.ask(Gather(tuple(roots)), Gathered)
 
     async def _await_visit(self, before: Presence, problem: str) -> None:
-        """Wait until another node comes online or it is time to retry; raise `UnreachableError` if waiting is turned
-        off.
-        """
+        """Wait until another node comes online or a retry is due; `UnreachableError` if waiting is off."""
         presence = await ask_presence(self._connection)
         if set(before.online).issuperset(presence.online):
             names = self._awaited(presence)

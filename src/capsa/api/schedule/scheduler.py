@@ -149,9 +149,7 @@ class Scheduler:
         )
 
     def _adopt_later_runs(self) -> None:
-        """Merge newer results that a manual `capsa backup` has recorded, including those for a schedule it has just
-        added.
-        """
+        """Merge the newer results that a manual `capsa backup` has recorded, also for a newly added schedule."""
         folders, now = dict(self._records.folders), self._clock.now()
         for stored_path, noted in read_records(self._root).folders.items():
             is_current = (
@@ -164,9 +162,7 @@ class Scheduler:
         self._records = replace(self._records, folders=folders)
 
     def _next_run(self, job: BackupSettings) -> float | None:
-        """Return the event loop time of a folder's next unscheduled backup, such as after a change; None if none is
-        pending.
-        """
+        """Return the event loop time of a folder's next extra backup, such as after a change, or None."""
         pace = self._paces[job.key]
         return pace.next_look() if job.watch else pace.next_run()
 

@@ -30,9 +30,7 @@ from capsa.platform.status import read_status
 from capsa.platform.watches import HAS_FOLDER_WATCHES, LIMITS, FolderWatches, open_watches, watch_tree
 
 Report: TypeAlias = tuple[str, str]
-"""An event of a watched folder (`began`, `changed` or `alive`), and why changes may go unnoticed, or an empty
-string.
-"""
+"""A watched folder's event (`began`, `changed` or `alive`), and any reason why changes may go unnoticed."""
 Source: TypeAlias = Callable[[BackupSettings, Path, float], Generator[Report, None, None]]
 """A watching backend, which yields the events of a backup's folder.
 
@@ -49,17 +47,13 @@ _TICK_S: Final = 10.0
 _REST_FACTOR: Final = 10
 """The minimum pause after a walk of the folder tree, as a multiple of the walk's duration."""
 _REASON_MAX: Final = 100
-"""The maximum characters of an error text in a report, so that the line fits into an atomic pipe write of 4,096
-bytes.
-"""
+"""The maximum length of a report's error text, so that the line fits an atomic pipe write of 4,096 bytes."""
 
 
 def watch_folder(
     source: Source, job: BackupSettings, root: Path, tick_s: float = _TICK_S
 ) -> Generator[Report, None, None]:
-    """Yield the events of a backup's folder forever, restarting the watch if it fails or the folder appears or is
-    replaced.
-    """
+    """Yield a folder's events forever. The watch restarts if it fails, or if the folder appears or is replaced."""
     folder, pause_s = job.folder, tick_s
     while True:
         began = time.monotonic()

@@ -40,8 +40,9 @@ class FindArguments(TypedDict, total=False):
     """Conditions on the files to find, besides their names."""
 
     type: str
-    """The type of entry to find: `file`, `link`, `folder`, a media type such as `image/jpeg`, or half of one
-    (`pdf`).
+    """The type of entry to find: `file`, `link`, `folder`, or a media type such as `image/jpeg`.
+
+    Either half of a media type works too, such as `image` or `pdf`.
     """
     newer: str | datetime
     """Only files that were modified at or after this: a day, a time, or an age such as `7d`."""

@@ -1,6 +1,4 @@
-"""Report storage use by folder, like `du`, with the space taken locally and remotely and the space that can be
-freed.
-"""
+"""Report storage use by folder, like `du`, including the remote copies and the space that can be freed."""
 
 from __future__ import annotations
 

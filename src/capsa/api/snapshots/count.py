@@ -1,6 +1,4 @@
-"""Check the replication of files and snapshots while the keys are unlocked, so that later health checks need no
-keys.
-"""
+"""Check the replication of all data while the keys are unlocked, so that later health checks need no keys."""
 
 from __future__ import annotations
 

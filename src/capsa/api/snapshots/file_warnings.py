@@ -86,9 +86,7 @@ FILE_WARNINGS: Final = RecordKind("the files that a backup missed", "snapshots/w
 def note_file_warnings(
     root: Path, path: str, changing: Iterable[str], failed: Iterable[str], in_cloud: Iterable[str] = ()
 ) -> None:
-    """Record which files changed while being read, failed, or were cloud-only in this computer's last backup of a
-    folder.
-    """
+    """Record which files kept changing, failed or were cloud-only in this computer's last backup of a folder."""
     found = FileWarnings(path, frozenset(changing), frozenset(failed), in_cloud=frozenset(in_cloud))
     _update(root, _name_of(path, elsewhere=False), partial(_next_record, found))
     _update(root, _name_of(path, elsewhere=True), lambda _: None)

@@ -309,9 +309,7 @@ async def _remains_may_show(connection: CommandContext, snapshot: StoredSnapshot
 
 
 async def check_all_searched(connection: CommandContext) -> None:
-    """Raise `UnreachableError` if one of this computer's snapshots is temporarily unreadable, and so cannot be
-    searched.
-    """
+    """Raise `UnreachableError` if one of this computer's snapshots cannot be searched for files at the moment."""
     for one in await find_unreadable(connection):
         if isinstance(one, UnreadableSnapshot) and not one.lost:
             raise UnreachableError(

@@ -73,9 +73,7 @@ class _Series(Struct, frozen=True):
     backups: Sequence[StoredSnapshot]
 
     def vector(self, roster: Roster, note: _Folder | None = None) -> dict[NodeId, int]:
-        """Compute the folder's version vector from its backups and from the computer's saved record, if there is
-        one.
-        """
+        """Compute the folder's version vector from its backups and the computer's optional saved record."""
         return find_vector(self.computer, self.backups, roster.predecessors, self.noted(note))
 
     def noted(self, note: _Folder | None) -> Vector:

@@ -120,9 +120,7 @@ async def find_unreadable(connection: CommandContext) -> list[StoredSnapshot]:
 
 
 async def find_backed_up(connection: CommandContext) -> frozenset[str]:
-    """Return the stored folders that are backups: scheduled here or, if the keys are unlocked, known from a
-    snapshot.
-    """
+    """Return the stored paths of all backup folders. With locked keys, only those scheduled here are known."""
     scheduled = frozenset(job.key for job in settings_or_defaults(connection.home.root).keep or ())
     return scheduled | backed_up_by(await _read_all(connection)) if connection.opened else scheduled
 
@@ -222,9 +220,7 @@ async def allow_for_targets(
 
 
 async def check_snapshot(connection: CommandContext, made: Snapshot) -> Snapshot:
-    """Check the replication of a new snapshot, including data reused from earlier backups; return its updated
-    description.
-    """
+    """Check the replication of a new snapshot, including its reused data; return its updated description."""
     summary = await cached_summary(connection.link)
     if summary.is_all_replicated or (made.lacking and not summary.suspects_loss):
         return made

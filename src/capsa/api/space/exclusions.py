@@ -31,9 +31,7 @@ class SourceFolder:
 
     @classmethod
     def of(cls, root: Path, stored_path: str, last_run: RunRecord) -> SourceFolder:
-        """Describe a backup's source folder, with the exclusions of its schedule, or of its last run if it has no
-        schedule.
-        """
+        """Describe a backup's source folder, with the exclusions of its schedule or else of its last run."""
         path, filters = local(last_run.folder), last_run.filters
         try:
             for job in read_settings(root).keep or ():

@@ -50,9 +50,7 @@ class Reclamation(Struct, frozen=True):
 
 
 async def find_folder(connection: CommandContext, typed: str) -> SurveyedFolder:
-    """Return the space use of the stored folder that the user named; `NotFoundError` unless it is a backup or
-    top-level.
-    """
+    """Return the space use of a named backup or top-level folder. Raises `NotFoundError` for other names."""
     return (await _survey(connection, typed))[1]
 
 

@@ -250,9 +250,7 @@ class SpaceSurvey:
         return self._unless_protected(use, folder, snapshots)
 
     def _unless_protected(self, use: Use, folder: SurveyedFolder, snapshots: int) -> Use:
-        """Return a version's category unchanged, or pinned or protected if a snapshot that must be kept may contain
-        it.
-        """
+        """Reclassify a removable version as pinned or protected if a snapshot that must stay may contain it."""
         if snapshots & self._pinned:
             return Use.PINNED
         is_unsure = any(one.prefix in ("", folder.path) for one in self.needed.unreadable)

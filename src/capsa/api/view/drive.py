@@ -59,9 +59,7 @@ ExpectedVersion: TypeAlias = Expected
 
 
 def as_seen(item: Item | None) -> Expected:
-    """Return the precondition that a path still has the given file version, or still has no file if the item is
-    None.
-    """
+    """Return the precondition that a path still has the given file version, or for None still has no file."""
     seen = None if item is None or item.version is None else version_id(item.version)
     return lambda held: held == seen
 

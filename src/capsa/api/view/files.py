@@ -132,9 +132,7 @@ class FileView:
         return refused + [one if isinstance(one, FailedFile) else self._told(one) for one in stored]
 
     async def _stored_as(self, path: str) -> str:
-        """Return the path under which a name is already stored, since S3 or a backup may have used another Unicode
-        form.
-        """
+        """Return a name's existing stored path, since S3 or a backup may have used another Unicode form."""
         if not unicodedata.is_normalized("NFC", path):
             with suppress(NotFoundError):
                 return (await self._client.look_up(path)).key

@@ -61,9 +61,7 @@ class GatewayClient(AsyncClient):
         return ObjectView(self._guard(key), await self._look(), self._look, self._room)
 
     async def drive(self, key: AccessKey) -> DriveView:
-        """Return the WebDAV view of the files that an access key may use; `LockedError` if the owner's keys are
-        locked.
-        """
+        """Return the WebDAV view for an access key. Raises `LockedError` if the owner's keys are locked."""
         return DriveView(await self.objects(key), self._saves)
 
     def _guard(self, key: AccessKey) -> Guard:

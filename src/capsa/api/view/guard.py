@@ -60,9 +60,7 @@ Look: TypeAlias = Callable[[], Awaitable[Sight]]
 
 
 class BackedUpFolders:
-    """A cached set of the stored folders that are backups: scheduled here, or backed up by any of the owner's
-    computers.
-    """
+    """A cached set of the stored folders that any of the owner's computers backs up."""
 
     def __init__(self, root: Path) -> None:
         self._root = root

@@ -45,9 +45,7 @@ _BEYOND_NAMES: Final = PATH_SIZE_MAX + 2
 _UNKNOWN: Final = "It is not known whether this exists"
 
 Condition: TypeAlias = Callable[[VersionEntry | None], None]
-"""A precondition that is called with the affected version when a change is committed, and raises an error to refuse
-it.
-"""
+"""A precondition that receives the affected version at commit time, and raises an error to refuse the change."""
 
 
 class NoFolderError(NotFoundError):
@@ -162,9 +160,7 @@ class ObjectView:
     # --- writing
 
     async def destination(self, name: str, retain_until: int, condition: Condition | None = None) -> Destination:
-        """Check an upload before its data arrives, and return its storage parameters, such as the path and number of
-        copies.
-        """
+        """Check an upload before its data arrives; return its storage parameters, such as path and copies."""
         path = await self._check_write(name, retain_until)
         view = await self.sight.contents.look_up(path)
         _check_target(view, name, condition)
@@ -197,16 +193,12 @@ class ObjectView:
         return await self.record(name, arrival, condition)
 
     async def with_default_retention(self, name: str, to: Destination) -> Destination:
-        """Apply the bucket's default retention to an upload's storage parameters, unless they already have a
-        retention.
-        """
+        """Apply the bucket's default retention to an upload that has no retention of its own."""
         seconds = (await self.rules(name)).retention
         return replace_fields(to, retain_until=int(self.now) + 1 + seconds) if seconds and not to.retain_until else to
 
     async def arrive(self, name: str, intake: Intake, to: Destination, content: Content, labels: Labels) -> NewVersion:
-        """Build the uncommitted version of an object whose data has been received, after checking the permissions
-        again.
-        """
+        """Check the permissions again, and build the uncommitted version of a fully received object."""
         if _is_folder(name) and content.size:
             raise UsageError("A name that ends with a slash is a folder, and can have no content.")
         await self.refresh()
@@ -343,8 +335,9 @@ def _all_endings(view: PathView) -> Iterable[str]:
 
 
 def _layers(view: PathView, of_folder: bool) -> list[Layer]:
-    """Return a path's versions and delete markers of one type, file or folder; none if its current version is of
-    another.
+    """Return the versions and delete markers that a path has as a file, or as a folder.
+
+    The result is empty if the path's current version is of another type.
     """
     wanted = SEPARATOR if of_folder else ""
     if view.current is not None and _ending(view.current) != wanted:

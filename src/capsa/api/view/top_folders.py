@@ -109,9 +109,7 @@ async def remove_top_folder(view: ObjectView, name: str) -> None:
 
 @asynccontextmanager
 async def keeping_top_folder(view: ObjectView, name: str) -> AsyncIterator[None]:
-    """Wrap a deletion so that the bucket still exists afterwards, even if it existed only implicitly through its
-    files.
-    """
+    """Wrap a deletion so that the bucket survives it, even if the bucket existed only through its files."""
     await view.rules(name)
     path = stored_form(name)
     is_implied = not view.guard.key.folder and (await view.sight.contents.look_up(path)).current is None

@@ -105,8 +105,9 @@ def read_token(root: Path) -> str:
 
 
 def read_local_secret(root: Path) -> str:
-    """Return the secret that proves that a client runs on this computer, creating it on first use; empty on a disk
-    error.
+    """Return the secret with which a client proves that it runs on this computer.
+
+    It is created on first use. The result is empty after a disk error.
     """
     # The web UI can still be opened without this secret.
     with suppress(CapsaError):

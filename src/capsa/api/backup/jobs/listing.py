@@ -282,8 +282,7 @@ class _Computers(Struct, frozen=True):
         return FoundBackup(shown, folder, record, made, bool(run), pinned, warning)
 
     def _snapshots_of(self, device: NodeId) -> list[StoredSnapshot]:
-        """Return a computer's snapshots, the newest first regardless of its clock, followed by its predecessors'
-        snapshots.
+        """Return a computer's snapshots, newest first regardless of its clock, and then its predecessors'.
 
         They are selected by their original maker, since `bin restore --at` or compaction may have rewritten them
         elsewhere.

@@ -529,9 +529,7 @@ async def _drop_lost(connection: CommandContext, later: Later) -> list[Hint]:
 async def _check_restored(
     connection: CommandContext, contents: CatalogView, backup: FoundBackup, place: Path, lost: Collection[str]
 ) -> None:
-    """Raise `RefusedError` if a local folder lacks files of its backup, not counting files that are known to be
-    lost.
-    """
+    """Raise `RefusedError` if a local folder lacks files of its backup, other than files known to be lost."""
     stored_path, real, count, first = backup.shown.key, without_links(place), 0, ""
 
     order = RestoreOptions(Selection(stored_path), real.parent, False, lambda _: None, name=real.name)

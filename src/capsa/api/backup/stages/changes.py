@@ -198,9 +198,7 @@ class FolderChanges:
         return unchanged
 
     async def note_stored(self) -> None:
-        """Record the catalog's state for the scan cache, after the changes are stored and before the snapshot is
-        made.
-        """
+        """Record the catalog's state for the scan cache, between storing the changes and making the snapshot."""
         findings, stored_path = self.findings, self._settings.key
         if (scan := findings.scan) is None:
             return

@@ -82,9 +82,7 @@ class Deletions:
                 raise CopiesPendingError(len(waiting))
 
     async def _check_shown(self, views: Sequence[PathView]) -> None:
-        """Record whether any of these files has a current version that is in no snapshot, ignoring interim
-        snapshots.
-        """
+        """Record whether any given file's current version is in no snapshot, ignoring interim snapshots."""
         link, contents = self._connection.link, await self._connection.contents()
         lasting = [one for one in await read_snapshots(link, contents) if not one.interim]
         needed = await NeededData.open(link, contents, lasting)
