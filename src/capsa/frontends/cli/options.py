@@ -26,14 +26,16 @@ class VersionAsked(Exception):  # noqa: N818 - a question, not an error
 
 
 class _Version(argparse.Action):
-    """The argparse action of `--version`: alone, it asks for capsa's version; with a value, it selects a file's
-    version.
+    """The argparse action of `--version`.
+
+    Without a value it asks for capsa's version, and with a value it selects a file's version.
     """
 
     def __call__(
         self, parser: argparse.ArgumentParser, namespace: argparse.Namespace, values: object, option: Any = None
     ) -> None:
-        if values is None or values == []:  # an empty text is a mistake, as of a script whose variable is not set
+        # An empty string probably comes from an unset shell variable, so it does not count as a missing value.
+        if values is None or values == []:
             typed = getattr(namespace, "what", None) or next(iter(getattr(namespace, "keys", None) or ()), None)
             if typed is not None:
                 listing = "bin list" if getattr(namespace, "action", None) else "history"

@@ -91,7 +91,8 @@ def parse(argv: Sequence[str]) -> argparse.Namespace:
     except UsageError as error:
         name = _command_word(argv)
         if name in SUMMARIES and error.message.startswith(_MISSING_ARGUMENTS) and (word := _unknown_option(name, argv)):
-            raise _not_understood(word, name) from None  # it was meant to be what lacks
+            # The unknown option was probably intended as the missing argument.
+            raise _not_understood(word, name) from None
         raise
     if rest:
         if rest[0].startswith("-") and rest[0] in argv[argv.index("--") if "--" in argv else len(argv) :]:

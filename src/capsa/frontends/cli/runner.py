@@ -34,8 +34,8 @@ def run(work: Coroutine[None, None, T]) -> T:
 
 
 async def _interruptible(work: Coroutine[None, None, T]) -> T:
-    # The handler that asyncio.run itself installs can be too late: a signal that comes just before the loop starts
-    # to wait is seen when something else wakes the loop, and nothing may. One of the loop's own wakes it.
+    # The signal handler of asyncio.run can miss a signal that arrives just before the loop starts to wait, until
+    # something else wakes the loop. A handler that is registered with the loop always wakes it.
     task = asyncio.current_task()
     assert task is not None
     interrupted = False

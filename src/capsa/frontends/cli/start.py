@@ -40,7 +40,8 @@ async def connect_command(
     ) as context:
         if context.home.root != root:
             remark(f"capsa: {_READ_ONLY}")
-        if context.facts.shut_out and options.command not in ("status", "join"):  # these explain or end it
+        # `status` explains a lockout itself, and `join` ends it.
+        if context.facts.shut_out and options.command not in ("status", "join"):
             from capsa.core.health.diagnosis.network import RESCUE, SHUT_OUT  # here, since it is rarely needed
 
             remark(f"capsa: {SHUT_OUT} {RESCUE}")

@@ -83,8 +83,7 @@ def show_unreadable(durable: int) -> str:
 
 
 def show_away(away: Sequence[AwayLine], offline: int = 0) -> str:
-    """Format the names of offline nodes and their time offline: ` for 3 h (Ben, Cleo)`, or `: Ben for 3 h, Cleo for 5
-    min`.
+    """Format which nodes are offline and how long: ` for 3 h (Ben, Cleo)`, or `: Ben for 3 h, Cleo for 5 min`.
 
     `offline` is the number of offline copies. If there are more nodes than that, each has only some of the blocks, and
     the text is ` (Ben or Cleo)`.
@@ -107,9 +106,7 @@ def show_absent_holders(away: Iterable[AwayLine]) -> str:
 
 
 def away_as_json(line: AwayLine, now: float) -> Json:
-    """Convert an offline node to JSON, with the time it was last seen and how many of this computer's blocks it
-    holds.
-    """
+    """Convert an offline node to JSON: when it was last seen, and how many of this computer's blocks it holds."""
     return {
         "node": format_id(line.node),
         "name": line.name,

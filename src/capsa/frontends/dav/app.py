@@ -91,7 +91,8 @@ class DavApp:
         response.headers["date"] = formatdate(self._share.gateway.clock.now(), usegmt=True)
         response.headers["x-content-type-options"] = "nosniff"
         if response.status_code >= 400 and "expect" in request.headers:
-            response.headers["connection"] = "close"  # its body may never come: the next request would be taken for it
+            # The client may never send the body, and its next request would then be read as that body.
+            response.headers["connection"] = "close"
         try:
             await response(scope, receive, send)
         except CapsaError as error:  # the status was sent: only a closed connection shows it

@@ -78,9 +78,7 @@ class Call:
             await self.drive.check_name_forms(path)
 
     def exact_name(self, path: bytes) -> bytes | None:
-        """Return the last component of a path, or None for Apple's clients, which ignore Unicode normalisation
-        forms.
-        """
+        """Return a path's last component, or None for Apple's clients, which ignore Unicode normalisation."""
         return None if self._is_from_apple else path.rpartition(b"/")[2]
 
     async def look_up(self, path: bytes) -> tuple[str, ResourceInfo | None]:

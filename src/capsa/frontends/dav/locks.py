@@ -99,8 +99,9 @@ class Locks:
             self.release(lock)
 
     def check(self, path: str, principal: str, tokens: Container[str], *, inside: bool = False) -> None:
-        """Raise a 423 error unless the client has a token for the locks on a path, and with `inside` on its
-        descendants.
+        """Raise a 423 error unless the client has a token for the locks on a path.
+
+        With `inside`, the locks on all its descendants are checked too.
         """
         for one in {path, *(lock.path for lock in (self._inside(path) if inside else ()))}:
             locks = self.covering(one)  # several can only be shared ones, of which any will do

@@ -75,7 +75,8 @@ async def find_properties(call: Call) -> Response:
 
     if depth == "0" or not facts.is_folder:
         return Response(document("multistatus", told(facts, href)), 207, media_type=XML)
-    first = await call.drive.children(call.stored_path)  # before the status: a folder that cannot be read is an error
+    # The first batch is read before the status is sent, so that an unreadable folder gets an error status.
+    first = await call.drive.children(call.stored_path)
 
     async def pieces() -> AsyncIterator[bytes]:
         yield BEGIN + told(facts, href).encode()
@@ -141,7 +142,8 @@ async def put(call: Call) -> Response:
 
 
 async def make_folder(call: Call) -> Response:
-    if call.facts is not None:  # also outside the key's folder: programs make each folder on their way
+    # This check precedes the permission check, because clients also try to create the parents of their allowed folder.
+    if call.facts is not None:
         raise DavError(405, "This exists already.")
     await call.drive.check_write(call.stored_path, as_folder=True)
     if await read_body(call.request):

@@ -264,12 +264,14 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         **options: Any,
     ) -> Any:
         """Open a file; `options` are `version` for reading, and those of `Client.write` for writing."""
-        if looks_like_cap(path):  # it would be shown wherever the path is
+        # A cap is a secret, and would be exposed wherever the path is shown.
+        if looks_like_cap(path):
             raise UsageError("This is a cap, but the path of a stored file is needed.", "Read caps with capsa.Client.")
         if mode == "rb":
             version = options.get("version")
             if version is None and self.at is None and (file := self._file(path)) is not None:
-                version = file.version  # so that a pickled file goes on in the same one
+                # Pin the version, so that a pickled file continues to read the same content.
+                version = file.version
             cache = {"cache_type": options.get("cache_type") or "none", "cache_options": cache_options}
             with _as_os_errors():
                 return StoredFile(self, path, self._client, version, block_size, **cache)
@@ -277,7 +279,8 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
             raise ValueError(f"Files are opened to read, write, append or create them, not with mode {mode!r}.")
         options = self._put_options(path, options, "modified", "expected", exclusive=mode == "xb")
         earlier = self._file(path) if mode == "ab" else None
-        if mode != "wb":  # of two that do so at once, one fails
+        # If two programs create or append to the file at the same time, one of them must fail.
+        if mode != "wb":
             held, also = earlier and earlier.version, options.get("expected") or (lambda _: True)
             options["expected"] = lambda version: version == held and also(version)
         if earlier is not None:
@@ -312,9 +315,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         return {"private": details.private, "copies": details.copies, **options}
 
     def _check_change(self, path: Any, options: dict[str, Any], *known: str) -> None:
-        """Raise an error if a modifying call has unknown options, or if this file system is a read-only snapshot
-        view.
-        """
+        """Raise an error if a modifying call has unknown options, or if this is a read-only snapshot view."""
         check_keywords(self._options, _PUT_OPTIONS)
         check_keywords(_without_ignored(options), known)
         if self.at is not None:
@@ -534,7 +535,8 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
                 folders[one.source] = one.target
             if source != target or not self._is_same(one.source, one.target):
                 steps.append(one)
-        return steps[::-1]  # a file that goes elsewhere than its folder, first
+        # Reverse the order, so that a file with its own destination is handled before its folder.
+        return steps[::-1]
 
     def _is_same(self, one: str, other: str) -> bool:
         """Whether two paths name the same existing file or folder, and differ at most in Unicode normalisation."""
@@ -578,12 +580,11 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
             self._home.remove(stored_path, recursive=recursive)
 
     def _check_removal(self, given: Any, *, recursive: bool) -> list[str]:
-        """Validate all paths and patterns of a removal before anything is removed, and return them without the
-        protocol.
-        """
+        """Validate all paths and patterns before anything is removed, and return them without `capsa://`."""
         named = [self._strip_protocol(one) for one in paths.listed(given)]
         for path in named:
-            if not path:  # as of a program whose variable is empty
+            # An empty path probably comes from an unset variable, and must not remove all files.
+            if not path:
                 raise UsageError("The path is empty, or the top folder.", "Write * for everything in it.")
             if not paths.is_pattern(self, path):
                 if self.info(path)["type"] == "directory" and not recursive:

@@ -78,7 +78,8 @@ class StoredFile(AbstractBufferedFile):  # type: ignore[misc] # fsspec has no ty
         return self._fetch_range(self.loc, self.loc + max(size, 1))
 
     def __hash__(self) -> int:
-        return id(self)  # fsspec's asks for what the path holds now
+        # fsspec's own hash would look up the path's current content.
+        return id(self)
 
     def close(self) -> None:
         if not self.closed:

@@ -24,9 +24,7 @@ class Validators(Struct, frozen=True):
     is_date_strong: bool = False
     """Whether the time is a strong validator: no other version of the resource ever had it (RFC 9110, 8.8.2.2)."""
     may_go_back: bool = False
-    """Whether the modification time can decrease, as after a restore, so that `If-Modified-Since` must match
-    exactly.
-    """
+    """Whether the time can decrease, as after a restore, so that `If-Modified-Since` must match exactly."""
 
     def is_named(self, tags: frozenset[str]) -> bool:
         """Whether a set of ETags from a conditional header contains the resource's ETag or `*`."""

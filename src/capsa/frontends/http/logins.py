@@ -78,9 +78,7 @@ class Logins:
         return f"{cookie}{_LOCAL_PART}{_sign(self._read_local(), cookie)}" if local else cookie
 
     def is_local(self, shown: str) -> bool:
-        """Whether a session cookie is valid and has local privileges, because `capsa web` itself signed the browser
-        in.
-        """
+        """Whether a session cookie is valid and has the local privileges that only `capsa web` grants."""
         cookie, _, signature = shown.partition(_LOCAL_PART)
         if not (signature and self.is_cookie(cookie) and (secret := self._read_local())):
             return False
@@ -92,7 +90,8 @@ class Logins:
         if not (ends.isascii() and ends.isdecimal() and len(ends) < 20):
             return False
         is_ours = hmac.compare_digest(signature.encode(), _sign(self._read_token(), ends).encode())
-        return is_ours and 0 < int(ends) - self._clock.now() <= SESSION_SECONDS  # else the clock was wrong meanwhile
+        # An expiry time that is too far ahead means that the clock was wrong, and is rejected too.
+        return is_ours and 0 < int(ends) - self._clock.now() <= SESSION_SECONDS
 
 
 def _sign(secret: str, ends: str) -> str:

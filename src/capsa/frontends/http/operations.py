@@ -63,7 +63,7 @@ class Call:
 
     @property
     def stored_path(self) -> str:
-        """Return the key in the path."""
+        """Return the stored path that the request's URL names."""
         return str(self.request.path_params["key"])
 
     @property
@@ -119,9 +119,7 @@ class Operation(Struct, frozen=True):
     for_programs: bool = False
     """Whether access keys may use the operation. Its handler must then access files only through `Call.files`."""
     local: bool = False
-    """Whether only a local browser session may use the operation, because it names local paths or changes this
-    computer.
-    """
+    """Whether the operation needs a local browser session, since it names local paths or changes this computer."""
 
 
 class Routes(list[Operation]):
@@ -175,7 +173,8 @@ def _route(path: str, operations: tuple[Operation, ...], client: AsyncClient) ->
         )
 
     route = Route(path, answer, methods=methods)
-    route.path_regex = re.compile(route.path_regex.pattern, re.DOTALL)  # else a key with a line break is no path
+    # Without DOTALL, the route would not match a stored path that contains a line break.
+    route.path_regex = re.compile(route.path_regex.pattern, re.DOTALL)
     return route
 
 

@@ -84,7 +84,8 @@ class Phones:
                     await asyncio.wait([self._serving])  # what the last phone did may take a moment to end
                 self._endpoint = await asyncio.to_thread(open_endpoint, self._root)
                 self._serving = self._tasks.create_task(self._serve(self._endpoint))
-                await asyncio.sleep(0)  # it has begun, and closes the socket at its end
+                # Let the task start, so that it closes the socket even if it is cancelled immediately.
+                await asyncio.sleep(0)
             if self._end is not None:
                 self._end.cancel()
             self._end = asyncio.get_running_loop().call_later(seconds, self.close)

@@ -37,7 +37,8 @@ class BoundedProtocol(HttpToolsProtocol):
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
-        self._connections_max, self.limit_concurrency = self.limit_concurrency, None  # uvicorn says it in plain text
+        # This class enforces the connection limit, because uvicorn's error response is plain text.
+        self._connections_max, self.limit_concurrency = self.limit_concurrency, None
         self._header_timeout: asyncio.TimerHandle | None = None
         self._in_head = False
         self._head_size = 0
@@ -47,7 +48,8 @@ class BoundedProtocol(HttpToolsProtocol):
         super().connection_made(transport)
         if (line := transport.get_extra_info("socket")) is not None:
             line.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, UNSENT_MAX)
-            # asyncio does so only where a socket names its protocol. Else each answer's body waits 40 ms for an ACK.
+            # asyncio sets this option only if the socket names its protocol. Without it, each response body waits 40 ms
+            # for an ACK.
             line.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             line.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
             set_tcp_options(line, _PROBES)

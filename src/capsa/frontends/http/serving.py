@@ -25,7 +25,8 @@ class _Server(uvicorn.Server):
     """A uvicorn server that installs no signal handlers, and does not wake up ten times a second."""
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
-        await super().startup([])  # it would use asyncio's server, which a failed accept ends on Windows
+        # uvicorn gets no sockets, because it would use asyncio's server, which stops on Windows if an accept fails.
+        await super().startup([])
         factory = partial(BoundedProtocol, self.config, self.server_state, self.lifespan.state)
         for one in sockets or ():
             server = await serve_socket(factory, one, backlog=ACCEPTED_MAX, at_once=ACCEPTED_MAX, tls=self.config.ssl)
@@ -52,7 +53,8 @@ async def answer(
         ws="none",
         lifespan="off",
         log_config=None,
-        log_level="critical",  # `problems` tells of failures; uvicorn would of each client that leaves, too
+        # The module `problems` logs failures. uvicorn would also log every client that disconnects.
+        log_level="critical",
         access_log=False,
         server_header=False,
         date_header=False,

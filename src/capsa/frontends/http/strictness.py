@@ -56,13 +56,12 @@ def joined_headers(request: Request) -> dict[str, str]:
 
 
 def conditions_of(request: Request) -> Conditions:
-    """Parse a request's conditional headers; raise `UsageError` for an empty ETag list or a malformed write
-    precondition.
-    """
+    """Parse a request's conditional headers; raise `UsageError` for an empty or malformed precondition."""
     headers, changes = joined_headers(request), request.method not in SAFE_METHODS
     conditions = Conditions.parse(headers, reads=not changes)
     for name, tags in (("if-match", conditions.match), ("if-none-match", conditions.none_match)):
-        if tags is not None and not tags:  # a script without the ETag that it was to insist on
+        # An empty header probably comes from a script whose ETag variable is unset.
+        if tags is not None and not tags:
             raise UsageError(f"The header {name} names no version.", "Give an ETag, or leave the header out.")
     if changes and not all(map(_TAG.fullmatch, conditions.none_match or ())):  # it would always hold
         raise UsageError("The header if-none-match has no ETag.", 'Write "ID" with its quotes, or *.')

@@ -33,15 +33,17 @@ def trust_own(root: Path, url: str) -> ssl.SSLContext | None:
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     try:
         first, end, _ = Path(certificate).read_text().partition("-----END CERTIFICATE-----")
-        context.load_verify_locations(cadata=first + end)  # those behind it signed other certificates, too
+        # Trust only the first certificate, because the rest of the chain has also signed other certificates.
+        context.load_verify_locations(cadata=first + end)
     except (OSError, ValueError) as error:
         raise UsageError(f"The certificate {certificate} cannot be used: {error}.", "See tls_certificate.") from None
     return context
 
 
 def certificate_of(root: Path, settings: HomeSettings) -> tuple[str, str | None]:
-    """Return the paths of the configured TLS certificate and key, or else of a self-signed certificate with its key
-    inside.
+    """Return the paths of the TLS certificate and its key.
+
+    If none is configured, a self-signed certificate is used, whose file also contains the key.
     """
     if settings.tls_certificate is not None:
         return settings.tls_certificate, settings.tls_key

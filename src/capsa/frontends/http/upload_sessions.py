@@ -152,7 +152,8 @@ class Upload:
         if self.outcome is None:
             self._settle(reason)
             if self.offset < self.wanted.size:
-                self._pieces.put_nowait(reason)  # the put fails of it, and frees what it stored
+                # The store operation raises this error, and frees the data that it has stored.
+                self._pieces.put_nowait(reason)
             elif self._putting is not None:
                 self._putting.cancel()
 
@@ -262,7 +263,8 @@ class Uploads(TaskOwner):
             raise BusyError("The node is stopping.", "Try again when it runs.")
         tasks = self._tasks
         upload.was_sent_to = True
-        if upload.wanted.size:  # an empty file is stored at once: only when no bytes came for it
+        # An empty file would be stored immediately, so it starts only after the request has proved to be empty.
+        if upload.wanted.size:
             upload.begin(tasks, self._client)
         self._cancel_expiry(upload)
         upload.requests += 1

@@ -193,9 +193,7 @@ class Operations:
     # --- the way to the event loop
 
     def _keep_thread(self) -> None:
-        """Keep Python's thread state for this libfuse thread alive, to avoid recreating it with an `mmap` on each
-        call.
-        """
+        """Keep this libfuse thread's Python thread state, which each call would recreate with an `mmap`."""
         if len(self._threads) < _THREADS_KEPT_MAX and (thread := threading.get_ident()) not in self._threads:
             self._threads.add(thread)
             ctypes.pythonapi.PyGILState_Ensure()

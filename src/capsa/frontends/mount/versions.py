@@ -34,8 +34,7 @@ class Versions:
         return self._open.get(path)
 
     def tell(self, path: str, status: Stat) -> Stat:
-        """Return the attributes to report to the kernel for a changeable file, and remember that the kernel caches
-        them.
+        """Return the attributes to report for a changeable file, and remember that the kernel caches them.
 
         For an open file, these are the attributes of the pinned version.
         """

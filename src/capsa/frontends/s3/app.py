@@ -66,7 +66,8 @@ class S3App:
         if response.pieces is None and response.status not in (204, 304):
             headers.setdefault("content-length", str(len(response.body)))
         if request is None or (not request.is_read and "expect" in request.headers):
-            headers["connection"] = "close"  # its body may never come: the next request would be taken for it
+            # The client may never send the body, and its next request would then be read as that body.
+            headers["connection"] = "close"
         encoded = [(name.encode(), value.encode("latin-1")) for name, value in headers.items()]
         await send({"type": "http.response.start", "status": response.status, "headers": encoded})
         await send({"type": "http.response.body", "body": response.body, "more_body": response.pieces is not None})

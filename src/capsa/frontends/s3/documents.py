@@ -12,8 +12,9 @@ from capsa.core.xml_reader import Element, XmlError, XmlLimits, parse_xml
 from capsa.frontends.s3.errors import S3Error
 
 SIZE_MAX: Final = 4 * 1024 * 1024
-"""The maximum size in bytes of a request's XML: enough for 10,000 parts with checksums, or 1,000 of the longest
-keys.
+"""The maximum size of a request's XML, in bytes.
+
+It is enough for 10,000 parts with checksums, or for 1,000 of the longest keys.
 """
 _LIMITS: Final = XmlLimits(elements=60_000, attributes=60_000, depth=8, names_length=SIZE_MAX)
 _NAMESPACE: Final = "http://s3.amazonaws.com/doc/2006-03-01/"

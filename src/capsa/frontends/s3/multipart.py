@@ -167,9 +167,7 @@ def _checked(named: Sequence[_ListedPart], parts: Sequence[PartRecord]) -> Seque
 
 
 def _labels_of(request: Request, upload: Upload, parts: Sequence[PartRecord]) -> Labels:
-    """Compute a multipart object's metadata from its parts; raise `S3Error` if the announced size or checksum
-    differs.
-    """
+    """Compute a multipart object's metadata from its parts, and verify the announced size and checksum."""
     record, header = upload.record, checksum_header(request)
     if request.headers.get("x-amz-mp-object-size") not in (None, str(sum(part.size for part in parts))):
         raise S3Error("InvalidRequest", "The parts do not have the size that was announced.")
@@ -225,7 +223,8 @@ async def list_uploads(call: Call) -> Response:
         name = upload.record.name
         end = name.find(page.delimiter, len(prefix)) if page.delimiter else -1
         found |= {(name, upload.id): upload} if end < 0 else {(name[: end + len(page.delimiter)], ""): None}
-    after = f"{request.bucket}/{key}", marker or "~"  # without an id: behind all uploads to that key
+    # Without an upload id, the listing continues after all uploads of that key.
+    after = f"{request.bucket}/{key}", marker or "~"
     places = [place for place in found if place > after]
     shown, last = places[: page.limit], places[page.limit - 1] if len(places) > page.limit > 0 else None
     return xml_response(

@@ -58,7 +58,8 @@ async def get_object(call: Call) -> Response:
     headers["content-length"] = str(len(wanted))
     if request.method == "GET" and wanted:
         pieces: AsyncGenerator[Buffer, None] = (await call.view.open(version)).pieces(wanted, PIECE_SIZE)
-        response.body = await anext(pieces)  # before the status: a file that cannot be read is an error
+        # The first piece is read before the status is sent, so that an unreadable file gets an error status.
+        response.body = await anext(pieces)
         if len(response.body) < len(wanted):
             response.pieces = pieces
         else:
@@ -195,9 +196,7 @@ async def _delete_one(call: Call, wanted: Element, condition: Condition | None) 
 
 
 def _reported_layer(edit: Edit, version: str | None) -> Layer | None:
-    """Return the entry that a delete response reports: the deleted version if one was named, else the new delete
-    marker.
-    """
+    """Return the entry that a delete response reports: the named version, or else the new delete marker."""
     return next(iter(edit.ended), None) if version is not None else edit.marker
 
 

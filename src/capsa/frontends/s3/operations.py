@@ -112,9 +112,7 @@ class Table:
             self._operations.setdefault((one.method, one.level), []).append(one)
 
     def find(self, request: Request) -> Handler:
-        """Return the handler for a request; raise `NotImplemented` if a header or parameter would have to be
-        ignored.
-        """
+        """Return a request's handler; raise `NotImplemented` for an unsupported header or parameter."""
         for name, value in request.headers.items():
             if name.startswith(_UNSUPPORTED_HEADERS) or value not in _USUAL_VALUES.get(name, (value,)):
                 raise not_implemented(f"this use of the header {name}")

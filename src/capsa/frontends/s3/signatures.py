@@ -57,9 +57,7 @@ class ChunkSigner:
         self._check(f"{ALGORITHM}-PAYLOAD\n{self._place}\n{self._previous}\n{_EMPTY}\n{digest}", signature)
 
     def check_trailer(self, digest: str, signature: str) -> None:
-        """Verify the signature of the trailing headers, given their hexadecimal SHA-256; raise `S3Error` on a
-        mismatch.
-        """
+        """Verify the trailers' signature, given their hexadecimal SHA-256; raise `S3Error` on a mismatch."""
         self._check(f"{ALGORITHM}-TRAILER\n{self._place}\n{self._previous}\n{digest}", signature)
 
     def _check(self, text: str, signature: str) -> None:
@@ -196,8 +194,9 @@ class Signatures:
 
 
 def _paths(request: Request) -> Iterator[bytes]:
-    """Yield the paths that the client may have signed, raw and canonically encoded, since clients and proxies
-    differ.
+    """Yield the paths that the client may have signed: the raw path, and then its canonical encoding.
+
+    Clients and proxies differ in what they escape.
     """
     yield request.raw_path
     yield quote(request.path).encode()
@@ -213,9 +212,7 @@ def _replay_id(request: Request) -> int | None:
 
 
 def _move_query_to_headers(request: Request, *others: str) -> None:
-    """Move the `x-amz-*` query parameters of a presigned URL, and those named in `others`, into the request's
-    headers.
-    """
+    """Turn a presigned URL's `x-amz-*` query parameters, and those named in `others`, into headers."""
     for name in [one for one in request.query if one.lower().startswith("x-amz-") or one.lower() in others]:
         header = name.lower(), request.query.pop(name).encode().decode("latin-1")
         if header != _CHECKSUM_OF_NOTHING:

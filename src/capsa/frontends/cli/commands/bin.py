@@ -348,7 +348,8 @@ def _paths_to_restore(options: Namespace) -> list[Spellings]:
         )
     for path in typed:
         Selection.check_named(path)
-    if any(looks_like_cap(path) for path in typed):  # a secret: it is not repeated
+    # A cap is a secret, so the message must not repeat it.
+    if any(looks_like_cap(path) for path in typed):
         raise UsageError("This is a cap, but the path of a stored file is needed.", "'capsa bin list' shows the paths.")
     if len(set(typed)) > 1 and (options.key is not None or options.version is not None or options.recursive):
         raise UsageError("--as, --version and -r are for one file or prefix.", "Restore them one at a time.")

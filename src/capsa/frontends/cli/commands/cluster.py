@@ -108,7 +108,8 @@ def _check_options(options: Namespace) -> None:
 
 
 def _folder(options: Namespace) -> Path:
-    if options.dir == "":  # a script's variable is not set: the default cluster is not meant
+    # This probably comes from an unset shell variable, so the default cluster must not be used.
+    if options.dir == "":
         raise UsageError("--dir is empty.", "Name a folder, or leave out --dir.")
     return default_folder() if options.dir is None else Path(expanded(options.dir)).absolute()
 

@@ -304,9 +304,7 @@ class FolderReport(Report):
             self._screen.warn(f"{describe_renamed(self._renamed)} The first is {self._first_renamed}.")
 
     def print_summary(self, target: Path, seconds: float) -> None:
-        """Print the warnings about attributes, and a summary line with the numbers of files, their size and the
-        time.
-        """
+        """Print the warnings about attributes, and a summary line for all downloaded files."""
         self.warn_of_unrestored()
         counts = ", ".join(f"{count:,} {what}" for what, count in self._files.items())
         self._screen.say(f"{target}: {counts}; {show_size(self._size)} in {seconds:.1f} s")

@@ -189,7 +189,8 @@ def _mirror_limit(options: Namespace) -> MirrorLimit | None:
 def _sources(options: Namespace) -> PutSources:
     """Return the local files and streams to store, with their stored paths; raise `UsageError` for invalid options."""
     paths, stored_path = options.paths, options.key
-    if "" in paths:  # to the file system it would be the folder that we are in
+    # The file system would treat an empty path as the current folder.
+    if "" in paths:
         raise UsageError("A path is empty.", "Write . for the current folder.")
     if stored_path is not None and len(paths) > 1:
         raise UsageError("--as is for one file or folder, but several were given.", "Put them one at a time.")

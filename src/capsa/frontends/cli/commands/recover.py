@@ -340,9 +340,7 @@ def _read_words_and_optional_card(options: Namespace, screen: Screen) -> tuple[b
 
 
 def _card_text(given: str | None) -> str:
-    """Return the text that contains the contact card: the argument itself, a file's content, or stdin for `-` or
-    None.
-    """
+    """Return the contact card's text: the argument itself, a file's content, or stdin for `-` or None."""
     if given in (None, STDIN):
         return read_or_paste(STDIN, "the contact card")
     if given.lower().startswith("s3://"):
@@ -367,9 +365,7 @@ def _mentioning_disks() -> Iterator[None]:
 
 
 def _card(text: str) -> ContactCard:
-    """Parse a contact card or an invite, and return the card; raise `UsageError` if it is missing or has no
-    addresses.
-    """
+    """Parse a contact card, which may be part of an invite; raise `UsageError` if it is missing or unusable."""
     with _mentioning_disks():
         card = parse_card_or_invite(text)
         if not any(contact.addresses for contact in card.members):

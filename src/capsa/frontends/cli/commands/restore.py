@@ -157,7 +157,8 @@ async def main(options: Namespace, screen: Screen) -> Exit:
         overwrite=options.overwrite,
         overwrite_all=options.overwrite_all,
         delete=options.delete,
-        allow_unmatched=options.allow_unmatched or not options.yes,  # otherwise the question asks for that
+        # Without --yes, the confirmation prompt mentions unmatched patterns instead.
+        allow_unmatched=options.allow_unmatched or not options.yes,
         backup=not options.no_backup,
         dry_run=options.dry_run,
         wait=options.wait,

@@ -121,7 +121,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
 
 async def _resume_named(dialogue: ScheduleDialogue, options: Namespace, screen: Screen) -> Exit:
     connection = dialogue.connection
-    # A script takes success to mean that the schedule runs again, unless it says that a restore is enough.
+    # A script would take success to mean that the schedule runs again, so a restore alone requires --yes.
     any_computer = options.restore and (options.yes or is_interactive(screen))
     backup = await find_named_backup(connection, options.key, any_computer=any_computer)
     if options.folder is None:

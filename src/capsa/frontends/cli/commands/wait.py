@@ -90,7 +90,8 @@ async def main(options: Namespace, screen: Screen) -> Exit:
             async for copies in list_under_replicated(context):
                 show(copies)
                 versions += 1
-            short = max(versions, 1)  # a page of the catalog is no file, and counts all the same
+            # Report a shortage even if only catalog pages, and no files, lack copies.
+            short = max(versions, 1)
     screen.document({"short": short})
     if short and targets:
         screen.note("The time is up: no target has everything. 'capsa status' says why.")

@@ -114,7 +114,8 @@ def _open(options: Namespace, screen: Screen) -> None:
         try:
             run(server.run())
         finally:
-            save_address(root, "")  # the node itself has no page
+            # The running node does not serve the web UI itself.
+            save_address(root, "")
     elif DataDirectory.exists(root):
         _run_node(root, screen, code, show)
     else:
@@ -137,8 +138,9 @@ async def _start_service(root: Path) -> str | None:
 
 
 def _start_at_logon(root: Path) -> None:
-    """Install a service that starts the node at the next logon, as the installer does for an existing data
-    directory.
+    """Install a service that starts the node at the next logon.
+
+    The installer does that only if a data directory already exists.
     """
     from capsa.frontends.service.homes import service_of
     from capsa.platform.services.managers import manager_of
@@ -177,9 +179,7 @@ def _serve_phones(root: Path, screen: Screen, time: str, *, runs: bool) -> None:
 
 
 def _run_setup(root: Path, screen: Screen, code: str, show: Callable[[str], object]) -> None:
-    """Serve the web UI's first-time setup until it has created a data directory, then run the node on the same
-    socket.
-    """
+    """Serve the web UI's first-time setup, and then run the new node on the same socket."""
     from capsa.frontends.http.first_steps import serve_setup
 
     listener, url = listen_for_http(root, None)
@@ -189,7 +189,8 @@ def _run_setup(root: Path, screen: Screen, code: str, show: Callable[[str], obje
         _start_at_logon(root)
 
     async def unlock() -> None:
-        with suppress(CapsaError):  # else the page asks for it
+        # If unlocking fails, the web UI asks for the passphrase.
+        with suppress(CapsaError):
             async with AsyncClient(root) as client:
                 await client.unlock(passphrase)
 

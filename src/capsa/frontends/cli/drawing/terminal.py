@@ -132,8 +132,9 @@ class Region:
             self._drawn = []
 
     def _back(self) -> str:
-        """Return the escape sequence that moves the cursor to the region's start, allowing for lines wrapped by a
-        resize.
+        """Return the escape sequence that moves the cursor to the region's start.
+
+        It allows for lines that wrapped when the window became narrower.
         """
         columns, lines = self._terminal.size()
         rows = sum(max(1, -(-width // columns)) for width in self._drawn)

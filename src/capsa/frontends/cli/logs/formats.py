@@ -52,8 +52,9 @@ class JournalFormat(logging.Formatter):
 
 
 class JsonFormat(logging.Formatter):
-    """Formats a log record as a line of JSON: `at`, `level`, `logger`, `message`, `fields`, and a traceback in
-    `error`.
+    """Formats a log record as one line of JSON.
+
+    The fields are `at`, `level`, `logger`, `message` and `fields`, and `error` if there is a traceback.
     """
 
     def format(self, record: logging.LogRecord) -> str:

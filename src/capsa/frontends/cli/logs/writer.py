@@ -133,7 +133,8 @@ class RepeatLimiter:
 
     def is_new(self, record: logging.LogRecord, now: float) -> bool:
         """Whether a log record should be written. A repeated or excess record is only counted."""
-        kind = (record.name, record.levelno, str(record.msg))  # by level: many members must not hide a failed disk
+        # Each level is limited separately, so that notices about many members cannot suppress a disk error.
+        kind = (record.name, record.levelno, str(record.msg))
         if kind not in self._windows and len(self._windows) >= _KINDS_MAX:
             kind = (record.name, record.levelno, "")
         window = self._windows.setdefault(kind, _Window(now))

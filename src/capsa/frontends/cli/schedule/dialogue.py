@@ -117,9 +117,7 @@ class ScheduleDialogue:
                 self._screen.warn("The service is not installed, because it would find the keys locked.")
 
     async def finish(self, root: Path) -> None:
-        """Install the service if the user agreed to that; otherwise warn if no node is running the scheduled
-        backups.
-        """
+        """Install the service if the user agreed; otherwise warn if no node runs the scheduled backups."""
         if self._wants_service:
             try:
                 await install_service(root, manager_of(service_of(root)), self._screen)

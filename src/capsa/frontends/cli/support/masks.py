@@ -105,9 +105,7 @@ class Masker:
         )
 
     def foreign_text(self, text: str) -> str:
-        """Redact a line of another program's output, which also hides long numbers and all words of the user's
-        hooks.
-        """
+        """Redact a line of another program's output, including long numbers and the words of hook commands."""
         return _LONG_NUMBER.sub(HIDDEN, _LETTERS_OR_DIGITS.sub(self._unless_in_command, self.text(text)))
 
     def _unless_in_command(self, found: re.Match[str]) -> str:
@@ -140,9 +138,7 @@ class Masker:
         return host if host in _PLAIN_HOSTS else self._hosts.setdefault(host, f"host-{len(self._hosts) + 1}")
 
     def _token(self, token: str) -> str:
-        """Return a word if it is known to be harmless, such as a number or one of capsa's own words; otherwise
-        `***`.
-        """
+        """Return a word if it is harmless, such as a number or one of capsa's own words; otherwise `***`."""
         bare = token.strip(".,:;!?'\"()[]<>")
         if bare in self._ids:
             return token.replace(bare, self._ids[bare])

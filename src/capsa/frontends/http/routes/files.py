@@ -166,7 +166,7 @@ async def get_file(call: Call, query: Which) -> Response:
         raise SurpriseError(call.stored_path)
     if conditions.is_known(current):
         return Response(status_code=304, headers={name: headers[name] for name in ("etag", "cache-control")})
-    # A newer version may come before it is opened.
+    # Open the version that was looked up, since a newer version may be stored in the meantime.
     same = partial(call.files.open, call.stored_path, version=file.version if query.at is None else None, at=query.at)
     return await send_content(
         call.request,
@@ -345,7 +345,8 @@ def content_headers(name: str, media_type: str, *, download: bool) -> dict[str, 
     if not _MEDIA_TYPE.fullmatch(media_type):  # another member may have written anything there
         media_type = "application/octet-stream"
     shown = media_type.startswith(_INLINE_TYPES) and not media_type.startswith(_SCRIPTABLE_TYPES) and not download
-    plain = _NO_PLAIN_NAME.sub("_", name)  # for those that do not read the other, such as curl
+    # This ASCII name is for clients that ignore `filename*`, such as curl.
+    plain = _NO_PLAIN_NAME.sub("_", name)
     names = f"filename=\"{plain}\"; filename*=UTF-8''{quote(name, safe='')}"
     return {
         "accept-ranges": "bytes",

@@ -53,7 +53,8 @@ async def log_in(call: Call, query: Code) -> Response:
         return HTMLResponse(_FORWARDING_PAGE, 200 if _logins(call).is_code(query.code) else 403, headers=_HEADERS)
     value = _logins(call).use_code(query.code)
     if value is None:
-        if "text/html" in call.request.headers.get("accept", ""):  # a person: the page opens, or tells the way in
+        # A browser is sent on to the web UI, which opens if it has a session, and otherwise explains how to sign in.
+        if "text/html" in call.request.headers.get("accept", ""):
             return HTMLResponse(_FORWARDING_PAGE, 403, headers=_HEADERS)
         return problem(403, "This link was used before, or is too old.", "Run 'capsa web' for a new one.")
     response = HTMLResponse(_FORWARDING_PAGE, headers=_HEADERS)

@@ -115,8 +115,9 @@ async def _sync_targets(call: Call, *, check: bool) -> RemedyOutcome:
 
 
 async def _acknowledge_late_backups(call: Call, confirmed: Collection[str]) -> RemedyOutcome:
-    """Clear the warnings of the first folder with a late backup: a replaced computer's backup that arrived after a
-    restore.
+    """Clear the warnings of the first folder that has a late backup.
+
+    That is a replaced computer's backup which arrived after an earlier one was restored.
 
     The health status is made without the keys, so its remedy has a placeholder instead of that folder's name.
     """

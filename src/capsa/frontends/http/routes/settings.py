@@ -183,7 +183,8 @@ async def make_program_key(call: Call, body: WantedKey) -> MadeKey:
     """
     if not body.can or Right.LOCK in body.can:
         raise UsageError("An access key needs at least one permission: to read, to add or to remove files.")
-    connection = await call.connection()  # a key may open what the passphrase protects
+    # The owner's keys must be unlocked, because an access key can read files that the passphrase protects.
+    connection = await call.connection()
     key = new_access_key(body.name, body.folder, body.can, now=connection.clock.now(), entropy=connection.entropy)
     warnings = await add_access_key(connection, key)
     s3, dav = (saved_address(call.root, frontend) or None for frontend in ("s3", "dav"))

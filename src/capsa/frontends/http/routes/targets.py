@@ -39,9 +39,7 @@ class TargetPlace(Struct, frozen=True):
     """For a bucket, the absolute path of a file with its access key."""
 
     def read(self) -> tuple[str, BucketArguments]:
-        """Return the normalised location and its bucket options for `capsa.api`; raise `UsageError` for a relative
-        path.
-        """
+        """Return the normalised location and its bucket options; raise `UsageError` for a relative path."""
         bare = self.place.strip().strip("'\"“”")
         if not looks_remote(bare) or bare.startswith("file:"):
             place = str(typed_folder(self.place))
