@@ -26,7 +26,7 @@ class SharedPath(Struct, frozen=True):
     """Whether the path is a folder."""
 
     def __repr__(self) -> str:
-        return f"SharedPath(key={self.path!r})"
+        return f"SharedPath(path={self.path!r})"
 
 
 async def share(

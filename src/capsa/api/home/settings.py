@@ -534,7 +534,7 @@ def add_folder(
     return _replace(path, f"{document.as_string().rstrip()}\n\n{tomlkit.dumps(tables)}", folder.folder, dry_run=dry_run)
 
 
-def change_folder(root: Path, key: str, changes: Mapping[str, object]) -> None:
+def change_folder(root: Path, stored_path: str, changes: Mapping[str, object]) -> None:
     """Change the settings of the scheduled backup with a given stored path. A value of None removes its setting.
 
     Raises `UsageError`, and writes nothing, if the file would be invalid.
@@ -545,12 +545,12 @@ def change_folder(root: Path, key: str, changes: Mapping[str, object]) -> None:
     text = _read(path) or ""
     document: Any = tomlkit.parse(text)
     for job, table in zip(_parse(text, path).keep or (), document.get("keep", ()), strict=True):
-        for name, value in _inline(changes).items() if job.key == key else ():
+        for name, value in _inline(changes).items() if job.key == stored_path else ():
             if value is None:
                 table.pop(name, None)
             elif table.get(name) != value:
                 table[name] = value
-    _replace(path, document.as_string(), key)
+    _replace(path, document.as_string(), stored_path)
 
 
 def _inline(table: Mapping[str, object]) -> dict[str, object]:

@@ -28,14 +28,14 @@ _STEPS_MAX: Final = 80
 """The latest message at which a command is killed. A snapshot of a few files takes about fifty messages."""
 
 
-def _keys(folder: str, *, ending: bool) -> Iterator[str]:
+def _paths(folder: str, *, ending: bool) -> Iterator[str]:
     """Yield paths that do, or do not, end a page of a snapshot's listing, so that small listings have several pages."""
     names = (f"{folder}/kanarie {number}" for number in count())
     return (name for name in names if (crc32(name.encode()) % 128 == 0) is ending)
 
 
 PATHS: Final = tuple(
-    sorted(key for folder in "abc" for ending in (True, False) for key in islice(_keys(folder, ending=ending), 3))
+    sorted(path for folder in "abc" for ending in (True, False) for path in islice(_paths(folder, ending=ending), 3))
 )
 
 

@@ -81,7 +81,7 @@ class HealthChecks:
 
         health = await cast.command(Command(home, locked=locked), work)
         if not isinstance(health, Health) and cast.has_run(home, since=begun):
-            violated(Invariant.ALIVE, f"{home} gives no verdict: {health!r}")
+            violated(Invariant.ALIVE, f"{home} gives no health status: {health!r}")
         return health if isinstance(health, Health) else None
 
     async def drill(self, how: Command, chance: random.Random) -> bool:
