@@ -168,7 +168,8 @@ class Node:
                 group.create_task(maintenance.run())
             if context.storage.bucket is not None and not config.read_only:
                 group.create_task(NetworkStateWriter(context, peers).run())
-            if peers.members.admitted:  # an invite made now has to say where this node listens
+            # Wait until the node has announced its addresses, so that an invite that is made next contains them.
+            if peers.members.admitted:
                 await wait_at_most(config.timing.ask, peers.listeners.announced)
             ready(Ready(config.node, peers.listeners.addresses()))
 

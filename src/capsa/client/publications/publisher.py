@@ -166,7 +166,8 @@ class Publisher:
         """Write the listing of a folder's current files incrementally; return its root page, or None if it is empty."""
         contents.check_whole("Published folders cannot be changed now")
         graded = await ask_replication(self._link, await self.claims())
-        own = {claim for claim, one in graded.items() if not one.is_lost_at_nodes}  # lost pages are written again
+        # Lost pages are not reused, so that they are written again.
+        own = {claim for claim, one in graded.items() if not one.is_lost_at_nodes}
         noted, seen = self._noted(path)
         base = noted if noted is not None and noted.claim in own else before
         indexes = await open_indexes(self._link, contents)
@@ -180,7 +181,9 @@ class Publisher:
             nonlocal now_seen
             async for entries in current_in(contents, path, paths):
                 if (thumbnails := await find_thumbnails(indexes, entries)) is None:
-                    thumbnails, now_seen = {}, b""  # the next renewal looks again
+                    # The thumbnail index is unreadable. Clearing the cached state makes the next update compare
+                    # everything.
+                    thumbnails, now_seen = {}, b""
                 yield [attach(entry, thumbnails.get(entry.digest)) for entry in entries]
 
         stale = (

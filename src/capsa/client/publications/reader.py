@@ -59,7 +59,7 @@ def path_of(publisher: PublishingMember, names: Iterable[str]) -> str:
 def find_publishers(asked: str, members: Mapping[OwnerId, str]) -> tuple[str, list[OwnerId]]:
     """Parse the member at the start of a path such as `@Ann/films`; return that prefix and the matching members.
 
-    Raises `NotFoundError` if no member is.
+    Raises `NotFoundError` if no member matches.
     """
     rest = asked.removeprefix(SIGN)
     first = rest.partition(SEPARATOR)[0]
@@ -69,7 +69,8 @@ def find_publishers(asked: str, members: Mapping[OwnerId, str]) -> tuple[str, li
     called = [name for name in members.values() if name and _begins(rest, name)]
     if not called:
         raise NotFoundError(f"No member is called {first!r}.", at_terminal("`capsa ls @` lists who publishes what."))
-    length = max(map(len, called))  # a name may have a slash
+    # A member's name may contain a slash, so the longest matching name is taken.
+    length = max(map(len, called))
     exact = [owner for owner, name in members.items() if name == rest[:length]]
     alike = [owner for owner, name in members.items() if len(name) == length and _begins(rest, name)]
     return SIGN + rest[:length], exact or alike

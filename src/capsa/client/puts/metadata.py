@@ -60,7 +60,7 @@ class MetadataUpdater:
     async def store(self, changes: Sequence[MetadataChange]) -> dict[str, Stored]:
         """Add versions with the new metadata; return the outcomes by path, except for files with a missing block."""
         stored: dict[str, Stored] = {}
-        # The root pages of a batch, which hold small files whole, are to fit into a little memory.
+        # The batches are limited by size, because the root page of a small file contains the whole file.
         for some in batched(changes, size_max=ROOTS_SIZE, size=lambda one: min(one.version.size, INLINE_SIZE_MAX)):
             stored |= await self._store(some)
         return stored

@@ -170,8 +170,11 @@ class Mover:
         while found := await self._carry_next(route, rest, expected, make_way, begun=bool(begun)):
             steps, carried, known_by, whole = found
             claims.update(one.claim.id for one in carried)
-            claims.update(step.there.claim for step in steps if step.there)  # an earlier attempt may have failed
-            if carried:  # once a part is visible, the rest must follow, even if the holders have gone
+            # Files that are already at the destination are checked too, because an earlier attempt may have failed
+            # before it gave them separate copies.
+            claims.update(step.there.claim for step in steps if step.there)
+            # Once some files are visible at the destination, the rest must follow, even if the holders go offline.
+            if carried:
                 route, make_way = replace(route, needs_holder=False, replaces=False), None
             if not whole:
                 begun += len(carried)
@@ -182,7 +185,8 @@ class Mover:
                 done = True
                 yield replace(moved, versions=moved.versions + begun)
             rest, begun = [paths.after(steps[-1].source) for paths in rest], 0
-        if not done:  # another command was first
+        if not done:
+            # Another command has moved or removed the source since it was checked.
             raise nothing_under(route.source)
         await self.require_separate_copies(f"{route.source} was {route.done}", claims)
 
@@ -242,7 +246,8 @@ class Mover:
             for one in carried:
                 if one.new.key == route.target:
                     one.new = with_name_form(one.new, route.name_form)
-                if route.move and one.old.kind is Kind.FILE:  # only files can be shared
+                # Former root pages are kept so that caps stay valid, and only files have caps to hand out.
+                if route.move and one.old.kind is Kind.FILE:
                     one.formers = [one.old.root, *former_roots(by_path[one.old.key], one.old)]
                     one.shared = is_shared(by_path[one.old.key], one.old)
             try:
@@ -386,13 +391,15 @@ class Mover:
             await parts.add_all(one.claim, self._blocks(route, one), elsewhere=elsewhere)
         await parts.finish()
         for one in carried:
-            if one.claim.durable < 1:  # its new claim keeps nothing anywhere
+            if one.claim.durable < 1:
+                # At least one block of the new claim was confirmed by no node.
                 raise _missing(route, one.old.key, lost=False)
 
     async def require_separate_copies(self, done: str, claims: Set[ClaimId]) -> None:
-        """Copy the data that recorded claims have borrowed from another computer's store on a target, or raise.
+        """Ensure that copied or moved files do not depend on another computer's backup on a shared target.
 
-        `done` begins the sentence of an error, as in "a was copied".
+        The borrowed data of the committed `claims` is copied; if that fails, an error is raised. `done` begins the
+        error's message, as in "a was copied".
         """
 
         async def is_borrowing() -> bool:
@@ -432,7 +439,8 @@ class Mover:
                 blocks += 1
                 if info.block not in one.roots:
                     yield info
-            one.new = replace(one.new, blocks=blocks)  # a new root page is in another pack
+            # The number of blocks can change, because the new root page of a packed file is in another pack.
+            one.new = replace(one.new, blocks=blocks)
 
     # --- the catalog
 
@@ -453,14 +461,16 @@ class Mover:
 
         async def record(transaction: CatalogTransaction) -> HeadReplication | None:
             before = transaction.before
-            if route.move:  # before any claim is retired
+            # Check for gaps before the release of any old claim is scheduled.
+            if route.move:
                 before.check_whole(_NOT_NOW)
             if expected is not None:
                 before.check_whole(CONDITION_UNKNOWN)
             if carried:
                 view = await before.look_up(carried[0].new.key)
                 if any(one.claim == carried[0].new.claim for one in (*view.versions, *view.removed, *view.metadata)):
-                    return None  # committed before the connection was lost
+                    # An earlier attempt was committed just before its connection was lost.
+                    return None
             views = await before.look_up_all(step.source for step in steps)
             if _steps_for_one_commit(await self._plan(before, route, views.values(), expected))[0] != list(steps):
                 raise ChangedError(f"{route.source} changed while it was {route.done}.", "Run the command again.")
@@ -491,7 +501,9 @@ class Mover:
             for version in step.ended:
                 if (new := successors.get(version.claim)) is None:
                     transaction.ended.append(version.claim)
-                else:  # nodes that are off keep their copies under the old claim, until the new one has all of its own
+                else:
+                    # The old claim keeps the copies on offline nodes, so it stays until the new claim has all its
+                    # copies.
                     transaction.replace_claim(version.claim, new.id, at_once=new.is_complete)
         views = await transaction.before.look_up_all(step.source for step in steps)
         emptied = {step.source for step in steps if set(views[step.source].versions) <= set(step.ended)}

@@ -167,7 +167,8 @@ class PutPipeline:
 
     async def _begin(self, jobs: Sequence[Job]) -> _Batch:
         batch = await self._compare(jobs)
-        if 2 * len(batch.plan.to_send) > len(jobs):  # a few are left to the backlog
+        # If few files have changed, they are not sent yet, but wait in the backlog for those of later batches.
+        if 2 * len(batch.plan.to_send) > len(jobs):
             batch.due = await self._with_policies(batch.plan.to_send)
             batch.sent = await self._encode(batch.due)
         return batch
@@ -180,7 +181,8 @@ class PutPipeline:
         await self._catalog.journal.remember(
             [one.seen for one in statuses if one.seen and one.what is ChangeKind.UNCHANGED]
         )
-        if self._options.private:  # a stream is not compared before it is sent: it counts as new
+        # Files that count as new may have a stored version too, because a stream is not compared before it is sent.
+        if self._options.private:
             held = [
                 one.version for one in statuses if one.version and one.what in (ChangeKind.UNCHANGED, ChangeKind.NEW)
             ]

@@ -60,7 +60,8 @@ class AttributeReader:
     def _extras(self, path: str, found: Status) -> Extras:
         try:
             names = list_extended(path)
-        except OSError:  # then its content cannot be read either
+        except OSError:
+            # The file's content cannot be read either, and that error is reported instead.
             names = []
         mode = found.st_mode
         is_linked = found.st_nlink > 1 and not stat.S_ISDIR(mode)

@@ -64,7 +64,8 @@ class ExcludeFiles:
             raise UsageError(f"An exclude file names files through a link in {os.environ['PWD']}.", hint)
         if extended != patterns:
             _check_patterns(extended, source)
-        return tuple(reversed(dict.fromkeys(reversed(extended))))  # of equal patterns, only the last one can decide
+        # Duplicates are removed from the front, because the last matching pattern decides.
+        return tuple(reversed(dict.fromkeys(reversed(extended))))
 
     def forget_regular_files(self) -> None:
         """Read all files but pipes again when they are next needed, since a command may have rewritten them."""
@@ -131,7 +132,8 @@ def _parse(text: str, path: str, warn: Callable[[str], None], *, for_node: bool)
     lines = [line for line in map(str.strip, text.split("\n" if "\n" in text else "\r")) if line and line[0] != "#"]
     for line in lines:
         if not is_utf8(line):
-            # Only a file with Unix line ends may mean names with these very bytes. A code page would be a guess.
+            # Only in a file with Unix line ends can these bytes be meant literally. For any other file, the code page
+            # would have to be guessed.
             if "\r" in text or "\n" not in text or HAS_WINDOWS_NAMES:
                 raise UsageError(f"{path}: {shown_pattern(line)} is not UTF-8 text.", "Save the file again in UTF-8.")
             warn(describe_other_encoding(path, line))

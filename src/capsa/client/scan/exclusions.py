@@ -64,7 +64,7 @@ class _Level(Struct, frozen=True):
         return cls(start, patterns, plain, tuple(reversed(wild)))
 
     def decide(self, path: bytes, *, is_folder: bool) -> bool | None:
-        """Return whether it excludes this path; None if no pattern fits."""
+        """Return whether these patterns exclude a path; None if no pattern matches it."""
         last = self.last_match(path, is_folder=is_folder)
         return None if last < 0 else self.patterns[last].excludes
 
@@ -175,7 +175,8 @@ class Exclusions:
         self.warnings: list[str] = []
         """The first few warnings about patterns that are probably mistakes."""
         self._tops = {folder: _folder_spellings(folder) for folder in folders} if patterns else {}
-        for folder in self._tops:  # an invalid one is refused before anything is stored
+        # Parse all patterns now, so that an invalid pattern is refused before anything is stored.
+        for folder in self._tops:
             self.of(folder)
 
     @property
@@ -227,8 +228,10 @@ class Exclusions:
         if rest := below[folder]:
             yield f"{sign}/{_escape_existing(folder, rest)}{'/' * path.endswith('/')}"
         elif path.startswith(_HERE) and not any(rest is not None for rest in below.values()):
-            yield f"{sign}/{_escape_existing(folder, path.removeprefix(_HERE))}"  # so `./` means the stored folder
-        if path.startswith("/"):  # in gitignore(5) it begins at that folder
+            # From the working directory, the path leads into none of the folders, so `./` must mean this folder.
+            yield f"{sign}/{_escape_existing(folder, path.removeprefix(_HERE))}"
+        # An absolute path may also be a gitignore pattern, in which a leading slash stands for this folder.
+        if path.startswith("/"):
             yield from (sign + one for one in _interpretations(folder, path))
 
 
@@ -282,7 +285,8 @@ def _escape_existing(folder: str, pattern: str) -> str:
 
 
 def _escape(name: str) -> str:
-    if HAS_WINDOWS_NAMES:  # a schedule reads the pattern again, and would take a backslash for a separator
+    # A backslash cannot escape on Windows: a schedule parses the pattern again, and would read it as a separator.
+    if HAS_WINDOWS_NAMES:
         return name.replace("[", "[[]")
     return _SPECIAL.sub(r"\\\g<0>", name)
 
@@ -320,7 +324,8 @@ def _encoded(text: str) -> bytes:
 
 def _parse_given(pattern: str) -> IgnorePattern | None:
     try:
-        return parse_line(_encoded(re.sub("/+$", "/", pattern)))  # as from `"$folder/"`
+        # Repeated final slashes count as one. A shell produces them from `"$folder/"`.
+        return parse_line(_encoded(re.sub("/+$", "/", pattern)))
     except (MalformedPatternError, UnicodeError):
         hint = "Write it as gitignore(5) describes, or remove it."
         raise UsageError(f"--exclude {pattern!r} is not a valid pattern.", hint) from None
@@ -337,7 +342,8 @@ def decode_patterns(content: bytes, where: str) -> str:
     if not is_marked and b"\0" not in content:
         return content.removeprefix(codecs.BOM_UTF8).decode("utf-8", "surrogateescape")
     text = decode_text(content, where)
-    if not is_marked and text.count("\n") != content.count(b"\n"):  # as after PowerShell's `>>`
+    # A file has mixed encodings after PowerShell's `>>` has appended UTF-16 to it.
+    if not is_marked and text.count("\n") != content.count(b"\n"):
         raise UsageError(f"{where} is partly in UTF-16.", "Save it again as plain text in UTF-8.")
     return text
 
@@ -376,7 +382,8 @@ def _parse_file(content: bytes, where: str, warn: Callable[[str], None]) -> Iter
 
 def _why_futile(line: str, folder: Path) -> str:
     """Return why a line of a `.capsaignore` file cannot match what its author probably intended; empty if it can."""
-    top = "/".join(folder.parts[1:3])  # such as home/ann
+    # A line is probably an absolute path if it begins like this folder's own path, for example with `/home/ann/`.
+    top = "/".join(folder.parts[1:3])
     is_absolute = bool(top) and line.startswith(f"/{top}/") and not os.path.lexists(folder / top)
     if is_absolute or line.startswith(("~/", "$HOME", "${")):
         return "paths begin at this folder, and nothing is expanded. 'backup --exclude-file' reads restic's patterns"

@@ -201,7 +201,7 @@ class Preview(Struct, frozen=True):
     size: int = 0
     """The size of the file in bytes; 0 if unknown."""
     what: str | None = None
-    """How the file compares with its stored version: "new", "unchanged" or "changed"."""
+    """How the file compares with its stored version, as the value of a `ChangeKind`; None after an error."""
     error: CapsaError | None = None
     metadata_changed: bool = False
     """Whether the content is the same as before, but the time or permission bits differ."""
@@ -213,7 +213,8 @@ def check_put_path(path: str) -> None:
     name = last_part(path)
     try:
         if len(unspell(name)) > NAME_SIZE_MAX:
-            check_name(name)  # raises the right error
+            # The name is too long, and `check_name` raises the error that says so.
+            check_name(name)
         check_name(name_on_page(name))
     except FormatError as error:
         raise UsageError(

@@ -75,7 +75,8 @@ class Scan:
             if self.changes is not None:
                 self.changes.append(found)
                 self._note_changed(() if isinstance(found, Skipped) else [found.path])
-        for folder, row in self._cached.items() if self.is_incremental else ():  # the walk did not enter these
+        # The remaining cached folders were not entered by the walk, so their entries may have been deleted.
+        for folder, row in self._cached.items() if self.is_incremental else ():
             self._note_changed(_path_of(folder, part) for part in _decode(row))
         self._cached = {}
 
@@ -118,12 +119,15 @@ class Scan:
         selected = self._doubted.pop(folder, set()) & statuses.keys()
         if stamps != before:
             selected.update(part for part in statuses if stamps[part] != before.get(part))
-            if stamps.keys() != before.keys():  # it may have become empty, or ceased to be
+            if stamps.keys() != before.keys():
+                # The folder itself is compared too, because it may have become empty, or may no longer be empty.
                 selected.add(ITSELF)
                 self._note_changed(_path_of(folder, part) for part in before.keys() - stamps.keys())
-        if len(folder) + max(map(len, statuses)) >= _LONG_PATH:  # rows do not have shortened paths
+        # Files whose stored paths are shortened are always compared, because the cache has only their full paths.
+        if len(folder) + max(map(len, statuses)) >= _LONG_PATH:
             selected.update(part for part in statuses if is_deep(f"{folder}{SEPARATOR}{part}"))
-        if is_shortened(folder):  # its name only looks like a shortened path, but it is stored as a deep folder is
+        # A folder whose name merely looks like a shortened path is stored like a deeply nested folder.
+        if is_shortened(folder):
             selected.add(ITSELF)
         for part in selected:
             self._note_time(folder, part, Fingerprint.of(statuses[part]))

@@ -1,4 +1,7 @@
-"""The sources of a put (files, links, folders, streams), and their fingerprints. Synchronous; read on a lane."""
+"""The sources of a put (files, links, folders and streams), and their fingerprints.
+
+This code blocks, and runs in worker threads.
+"""
 
 from __future__ import annotations
 
@@ -75,7 +78,9 @@ class Fingerprint(Struct, frozen=True, gc=False):
 
     def has_mtime(self, mtime_ns: int) -> bool:
         """Whether the file was modified at that time, within the precision of its file system."""
-        coarse = self.mtime_ns % _SECOND_NS == self.ctime_ns % _SECOND_NS == 0  # programs cannot set the change time
+        # A program may set the modification time to a whole second, so the change time must confirm a coarse file
+        # system.
+        coarse = self.mtime_ns % _SECOND_NS == self.ctime_ns % _SECOND_NS == 0
         return abs(self.mtime_ns - mtime_ns) < (_COARSE_NS if coarse else 1)
 
 
@@ -241,11 +246,12 @@ class FileSource(Source):
         return from_os_error(error, f"{self._path} cannot be read")
 
     def _check_unchanged(self) -> None:
-        """Compare size and times of the open file, check that the path still leads to it, and that nothing follows.
+        """Detect whether the file has grown, changed or been replaced while it was read.
 
-        The change time covers everything: container files set the other one back.
+        The change time is compared too, because programs that write container files set the modification time back.
         """
-        before, more = self._before, self._file.read(1)  # files in /proc have more bytes than their size says
+        # Try to read past the end, because files in /proc have more bytes than their size says.
+        before, more = self._before, self._file.read(1)
         after = read_status(self._file.fileno())
         there = read_status(self._path, follow=self._follow)
         whole = self._read == before.st_size and (there.st_dev, there.st_ino) == (before.st_dev, before.st_ino)
@@ -356,6 +362,7 @@ def _read_some(stream: Readable, buffer: memoryview) -> int:
         piece = stream.read(len(buffer))
         count = None if piece is None else len(piece)
         buffer[:count] = piece or b""
-    if count is None:  # a non-blocking stream has nothing *yet*; this is not its end
+    if count is None:
+        # A non-blocking stream has no data yet, which must not be mistaken for its end.
         raise BlockingIOError(errno.EAGAIN, os.strerror(errno.EAGAIN))
     return count

@@ -205,7 +205,8 @@ class _Walk:
         self._select = select
         self._only_folders = only_folders
         self._attributes = attributes
-        self._open: list[_Folder] = []  # not recursion: trees may be deeper than Python's stack
+        # An explicit stack replaces recursion, because a tree may be deeper than Python's stack.
+        self._open: list[_Folder] = []
 
     def run(self, path: str, stored_path: str, rules: Rules) -> Iterator[Found]:
         yield from self._enter(path, stored_path, rules, None)
@@ -284,7 +285,7 @@ class _Walk:
             entries, here.rules, status = listing
             if self._known:
                 self._known.note(here.path, status)
-            # A cache is skipped by default, and not at the user's request. So one that was named is stored.
+            # Cache folders are skipped only by default, so a cache folder that the user has named is stored.
             tags = [tag for tag in self._borders.tags if not (follow and tag == CACHE_TAG)]
             if tag := find_tag(here.path, entries, tags):
                 reported.append(Skipped(here.stored_path, tag.reason))
@@ -297,7 +298,8 @@ class _Walk:
 
     def _is_excluded(self, here: _Folder, name: str, entry: Entry) -> bool:
         within = plain(here.stored_path_of(part_of(name))[self._start :])
-        is_needed = self._borders.specials and name == IGNORE_FILE  # by a restore, to spare what it excludes
+        # A backup always stores `.capsaignore`, because a restore needs it to leave the excluded files alone.
+        is_needed = self._borders.specials and name == IGNORE_FILE
         return here.rules.exclude(within, is_folder=entry.is_dir(follow_symlinks=False)) and not is_needed
 
     def _statuses(
@@ -309,9 +311,11 @@ class _Walk:
             try:
                 status = entry.stat(follow_symlinks=False)
                 if len(name) >= short and not is_placeholder(status):
-                    read_status(here.path_of(entry.name), follow=False)  # raises if the path is too long
+                    # This raises an error if the full path is too long for the operating system.
+                    read_status(here.path_of(entry.name), follow=False)
             except FileNotFoundError:
-                continue  # removed meanwhile
+                # The entry was deleted after the folder was listed.
+                continue
             except OSError as error:
                 hint = "Rename it, or exclude it." if error.errno == errno.ENAMETOOLONG else ""
                 failure = from_os_error(error, f"{shown(here.path_of(name))} cannot be read", hint)
@@ -354,7 +358,8 @@ def _is_target(folder: Path) -> bool:
         with suppress(CapsaError):
             layout.Descriptor.parse(read_start(folder.parent / name, layout.DESCRIPTOR_SIZE_MAX))
             return True
-    with suppress(OSError):  # the walk reports a folder that cannot be read
+    # An error is ignored here, because the walk reports an unreadable folder when it enters it.
+    with suppress(OSError):
         notes = (one / layout.README_NAME for one in folder.iterdir() if layout.is_target_id(one.name))
         return any(_begins_with(note, layout.README.splitlines()[0]) for note in notes)
     return False
@@ -434,7 +439,8 @@ def job_at(path: str, stored_path: str, reader: AttributeReader) -> Job:
 def named_exactly(job: Job) -> Job:
     """Shorten a job's stored path if it is too long, and keep the original name in its attributes if it differs."""
     stored_path = job.path
-    if job.local_path.isascii() and stored_path.isascii() and len(stored_path) <= PATH_SIZE_MAX:  # as nearly all are
+    # This is the fast path for short ASCII paths, which nearly all files have.
+    if job.local_path.isascii() and stored_path.isascii() and len(stored_path) <= PATH_SIZE_MAX:
         return job
     names = Path(job.local_path).parts or ("",)
     if (short := shorten(stored_path)) != stored_path:
@@ -484,7 +490,7 @@ def _path_error(stored_path: str, name: str, start: int) -> UsageError | None:
     ):
         return None
     try:
-        # An anchor must lie in the tree.
+        # A long path can be shortened only if its anchor, the part that is kept, lies within the walked folder.
         check_put_path(shorten(stored_path) if len(anchor_of(stored_path)) >= start else stored_path)
     except UsageError as error:
         return UsageError(error.message, "Rename it, or exclude it.")
@@ -522,13 +528,15 @@ def open_folder(
 def _rules_within(rules: Rules, descriptor: int, path: str, within: str) -> Rules:
     where = shown(f"{path.rstrip(os.sep)}{os.sep}{IGNORE_FILE}")
     try:
-        if not stat.S_ISREG(read_status(IGNORE_FILE, folder=descriptor).st_mode):  # opening a device may have effects
+        # The type is checked first, because opening a device may have side effects.
+        if not stat.S_ISREG(read_status(IGNORE_FILE, folder=descriptor).st_mode):
             raise UsageError(f"{where} is not a file.", "Rename it: only a list of patterns may have this name.")
         with os.fdopen(files.open_file(IGNORE_FILE, folder=descriptor, keep_access_time=True), "rb") as file:
             content = file.read(IGNORE_SIZE_MAX + 1)
     except OSError as error:
         failure = from_os_error(error, f"{where} cannot be read")
-        if isinstance(failure, NotFoundError):  # callers would take the whole folder for deleted
+        # Callers would take a `NotFoundError` to mean that the whole folder was deleted.
+        if isinstance(failure, NotFoundError):
             failure = RefusedError(failure.message, "If it is a broken link, repair or remove it.")
         raise failure from error
     return rules.within(within, content, where)

@@ -131,7 +131,8 @@ class NameIndex:
             lines = Lines(None if ref is None else await self._workers.run(Lane.READ, self._open, ref))
             while change and (end is None or change[0] < end):
                 change = await self._with_implied_removals(change, is_whole=not table.leaves)
-                if lines.merge(*change, types.place_of) >= 2 * PART_PATHS:  # what lies before will not change any more
+                # Changes arrive in path order, so the rows before this path are final, and can be written out.
+                if lines.merge(*change, types.place_of) >= 2 * PART_PATHS:
                     yield lines.cut(PART_PATHS)
                 change = await self._contents.drive(unread.next_entries())
             while lines.paths:

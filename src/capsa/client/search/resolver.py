@@ -94,7 +94,8 @@ class Resolver:
             if version is not None and version.dot in shown:
                 found.append(ResolvedHit(hit, VersionState.SNAPSHOT, version, snapshot=shown[version.dot]))
             elif hit.removed and version is not None and views[hit.path].has_moved(version):
-                continue  # it is found under its new path
+                # A moved version is not reported as removed, because it is listed under its new path.
+                continue
             elif hit.removed:
                 found.append(self._removed(hit, version, None if version is None else left[version.root]))
             else:
@@ -127,7 +128,8 @@ class Resolver:
         wanted, shown = {version.dot: version for version in versions}, dict[Dot, str]()
         if wanted and self._snapshots is None:
             self._snapshots = (await read_snapshots(self._link, self._contents))[::-1]
-        pages: dict[BlockId, Page] = {}  # most of which snapshots share
+        # The snapshots use one page cache, because they share most of their pages.
+        pages: dict[BlockId, Page] = {}
         last = None
         for snapshot in self._snapshots or ():
             if not wanted:
@@ -164,7 +166,8 @@ def _version_of(hit: Hit, view: PathView | None) -> VersionEntry | None:
 
 def _rank_of(version: VersionEntry, view: PathView) -> int | None:
     """Return the index of a snapshot's version among its path's versions in the catalog; None if it is not there."""
-    repacked = {one.id for one in view.removed if one.dot == version.dot}  # compaction gives a version another dot
+    # Compaction gives a version a new entry with another dot, but keeps its id.
+    repacked = {one.id for one in view.removed if one.dot == version.dot}
     return next((rank for rank, one in enumerate(view.versions) if one.dot == version.dot or one.id in repacked), None)
 
 

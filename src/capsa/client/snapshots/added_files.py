@@ -75,7 +75,8 @@ async def _find_reasons_to_keep(
     today: CurrentContents, past: CatalogView, before: float, added: Sequence[PathView]
 ) -> dict[str, str]:
     """Return the seemingly added files that may have been stored before the time `before`, each with the reason."""
-    known = past.roots.keys() - {head.device for head in today.branches}  # `past` has only one branch of a fork
+    # A device with a forked catalog counts as unknown, because `past` has only one of its branches.
+    known = past.roots.keys() - {head.device for head in today.branches}
     digests = {one.digest for view in added for one in view.versions if one.size}
     moved = set[bytes]()
     async for view in today.scan_removed():

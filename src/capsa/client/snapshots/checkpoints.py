@@ -34,7 +34,8 @@ async def write_checkpoint(recorder: Recorder, folder: str) -> None:
     """Record in the catalog that everything this device has stored in a folder so far belongs to finished backups."""
 
     async def add(transaction: CatalogTransaction) -> None:
-        countdown = _LAMPORT_MAX - transaction.lamport  # so that the newest checkpoint sorts first
+        # The number counts down, so that the newest checkpoint sorts first.
+        countdown = _LAMPORT_MAX - transaction.lamport
         path = f"{_prefix_of(recorder.owner.device, folder)}{countdown:016x}"
         transaction.entries.append(make_note(path, _MARK, b"", transaction.next_dot, transaction.lamport))
         await transaction.publish()

@@ -140,7 +140,8 @@ class SnapshotDraft(ListingPatch):
         await self._enqueue(leaf)
 
     async def _rewrite(self, leaf: Place | None, before: Sequence[VersionEntry], versions: Versions) -> None:
-        # With the root: after a rewrite of packs, one dot may stand for two places.
+        # The dot alone does not identify a claim's blocks, because compaction may have moved the version to another
+        # pack.
         claims = {(entry.dot, entry.root): entry.claim for entry in before if entry.claim != UNCLAIMED}
         self._count(before, -1)
         kept = 0
@@ -149,7 +150,8 @@ class SnapshotDraft(ListingPatch):
             is_same = len(claims) == len(before) and [(one.dot, one.root) for one in entries] == list(claims)
             is_same = is_same and [*map(attributes_of, entries)] == [*map(attributes_of, before)]
             if leaf is not None and self._ends.reached and is_same:
-                await self._enqueue(leaf.child)  # a leaf has few, so these are all
+                # No further batch follows, because every batch but the last has more entries than a leaf holds.
+                await self._enqueue(leaf.child)
                 return
             for entry in entries:
                 if (claim := claims.get((entry.dot, entry.root))) is None:
@@ -183,7 +185,8 @@ class SnapshotDraft(ListingPatch):
             await self._recorder.release(sorted(failed := claimed.failed))
             is_revised = self._revision.without or self._revision.moved
             if is_revised and claimed.lacking and await self._would_lose_copies(requests, failed):
-                raise rewrite_refused_error()  # only the claims of the old snapshot keep these files
+                # Only the old snapshot's claims keep the copies of these files, so it must not be replaced.
+                raise rewrite_refused_error()
         for one in waiting:
             if isinstance(one, Child):
                 self._writer.take_over(one)

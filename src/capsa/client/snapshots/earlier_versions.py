@@ -55,8 +55,10 @@ def superseded(view: PathView, dots: Collection[Dot], now: float) -> list[Versio
 
     The current version stays, as do versions that are retained, shared or written through S3.
     """
-    moved = {one.id for one in view.removed if one.dot in dots}  # to other packs, and the snapshot did not follow
-    uses = Counter(one.dot for one in view.versions)  # after a fork, the removal of a dot may end two versions
+    # Compaction may have given a version a new dot without rewriting the snapshot. Its id is unchanged.
+    moved = {one.id for one in view.removed if one.dot in dots}
+    # After a fork, two versions may share a dot. They both stay, because removing one would remove the other.
+    uses = Counter(one.dot for one in view.versions)
     shown = (one for one in view.versions[1:] if (one.dot in dots or one.id in moved) and uses[one.dot] == 1)
     return [
         one for one in shown if one.retain_until <= now and labels_of(one) is NO_LABELS and not is_shared(view, one)

@@ -53,7 +53,8 @@ class Forgetter:
         """Hide these snapshots at once, and release the versions that only they show as soon as possible."""
         await self.check_whole()
         if unreadable := [one for one in snapshots if isinstance(one, UnreadableSnapshot)]:
-            await self._files.remove(unreadable)  # their claims are unknown: reconciliation finds them
+            # The claims of unreadable snapshots are unknown. Garbage collection finds and releases them later.
+            await self._files.remove(unreadable)
         for some in batched([one for one in snapshots if not isinstance(one, UnreadableSnapshot)], TOGETHER):
             await self._hide(some)
         await self.release_pending()
@@ -101,7 +102,8 @@ class Forgetter:
         contents = await self._recorder.contents()
         found = await read_snapshots(self._recorder.link, contents, *SnapshotState)
         contents.check_whole(NOT_FORGOTTEN)
-        # A hidden snapshot of a revoked device shares claims with those before it: they wait for its holders.
+        # A revoked device may have a later snapshot in unreachable catalog pages, which shares claims with its
+        # forgotten snapshots. These are therefore not released until the holders of those pages answer.
         waiting = contents.awaited - {self._recorder.owner.device}
         return [one for one in found if one.device not in waiting or not _is_pending(one)]
 
@@ -139,7 +141,9 @@ class Forgetter:
         """Release the claims of an unfinished snapshot whose process died; return whether none is left."""
         knows_all = await self._knows_all_claims_of(snapshot.device)
         claims = {claim async for some in claims_in(self._recorder, snapshot.record.batch) for claim in some}
-        if claims:  # in a disk image, a snapshot may seem abandoned that was finished, and built on
+        # After an old disk image was restored, a finished snapshot may seem abandoned, although later snapshots use its
+        # claims.
+        if claims:
             claims -= {need.claim async for need in needed.of_snapshots() if need.claim in claims}
             if _may_share_with_unreadable(snapshot, needed):
                 return False

@@ -152,7 +152,8 @@ class SnapshotService:
             in_catalog, now_seen = await find_changed(contents, seen)
             changed = in_catalog if seen else None
         if changed and (await cached_summary(self._recorder.link)).suspects_loss:
-            changed = None  # no leaf is taken over unread
+            # Data may be lost, so no leaf of the previous snapshot is reused without being read.
+            changed = None
         begun = await self._files.write(record)
         try:
             whole = await self._write(record, contents, before, changed, shown=shown)
@@ -164,7 +165,8 @@ class SnapshotService:
             await self._forgetter.release_pending()
             begun = await self._files.write(record := replace(record, batch=self._begin(prefix, name, found).batch))
             whole = await self._write(record, contents, None, None, shown=shown)
-        if before and before.record.lacking:  # this one may show the same
+        # The new snapshot may have inherited versions with too few copies, so these are counted again.
+        if before and before.record.lacking:
             [counted] = await recount(self._recorder.link, [StoredSnapshot(begun.entry, whole)], record.device)
             whole = counted.record
         made = await self._files.write(whole, begun)
@@ -186,7 +188,8 @@ class SnapshotService:
         series = {(one.device, one.prefix) for one in snapshots}
         showing = {one.id for one in snapshots}
         some = [one for one in found if (one.device, one.prefix) in series]
-        some = [one for one in some if one.name != SHARED or one.id in showing]  # rewriting ends a shared cap
+        # Rewriting a shared snapshot invalidates its cap, so this is done only if it contains the paths.
+        some = [one for one in some if one.name != SHARED or one.id in showing]
         spared = await self._rewrite_snapshots(some, found, Revision(without=PathRanges(paths)), showing)
         await self._forgetter.release_pending()
         left = await read_snapshots(self._recorder.link, await self._recorder.contents())
@@ -237,7 +240,7 @@ class SnapshotService:
         leaves, known = await contents.drive(pages_of(base.listing if base else None))
         forms = await self._recorder.forms()
         compact = forms.for_members if record.name == SHARED else forms.for_owner
-        # The note has the folder's last listing that claims all its versions. A record does not tell that.
+        # This note names the folder's last listing in which all versions are claimed, which its record does not show.
         note = f"claimed-{note_name(self._recorder, record.prefix)}"
         is_claimed = bool(base and base.listing and self._notes.read(note) == base.listing.id)
         draft = SnapshotDraft(
@@ -281,11 +284,13 @@ class SnapshotService:
                 for old, begun in zip(olds, await self._begin_again(olds, numbered, revision), strict=True):
                     if old.id not in rewrite.spared and (new := await self._replace(old, begun, rewrite)):
                         finished.append((new, old))
-            except UnreachableError:  # the cause may last, so a repeat would get no further
+            except UnreachableError:
+                # Commit the finished snapshots. Otherwise, if the cause persists, no repeat would ever make progress.
                 await self._files.switch(finished)
                 raise
             if not await self._files.switch(finished):
-                rewrite.last.clear()  # the claims of a snapshot that stayed unfinished may have been released
+                # The next snapshots must not build on an unfinished replacement, whose claims may have been released.
+                rewrite.last.clear()
         return rewrite.spared
 
     async def _replace(self, old: StoredSnapshot, begun: StoredSnapshot, rewrite: _Rewrite) -> StoredSnapshot | None:
@@ -331,11 +336,13 @@ class SnapshotService:
         contents, changed = open_snapshot(self._recorder.link, old), None
         old_before, new_before = before or (None, None)
         try:
-            if old_before is not None and SHARED not in (old.name, old_before.name):  # a shared one has no attributes
+            # A shared snapshot has no file attributes, so it cannot be compared with its neighbours leaf by leaf.
+            if old_before is not None and SHARED not in (old.name, old_before.name):
                 changed = await find_different(open_snapshot(self._recorder.link, old_before), contents)
             return StoredSnapshot(begun.entry, await self._write(begun.record, contents, new_before, changed, revision))
         except (IntegrityError, NotFoundError):
-            if old.device == self._recorder.owner.device:  # another's would count as forgotten then (`was_forgotten`)
+            # Another device's snapshot would count as forgotten if its record were replaced (see `was_forgotten`).
+            if old.device == self._recorder.owner.device:
                 await self._files.write_all([(replace(old.record, lacking=max(1, old.record.files)), old)])
             return None
 

@@ -47,7 +47,8 @@ class ReadBack:
         changed = [one for one in candidates.values() if shown[one.key][one.cap] != all_older]
         replication, needed = await ask_replication(self._link, (one.claim for one in changed)), 0
         for version in changed:
-            if not replication[version.claim].remote and needed != all_older:  # audits check the copies at members
+            # Versions with copies on other nodes are not read, because audits check those copies.
+            if not replication[version.claim].remote and needed != all_older:
                 needed |= await self._find_unaffected(version, shown[version.key], all_older & ~needed)
         return [older[place] for place in indexes_of(needed)]
 
@@ -85,7 +86,8 @@ class ReadBack:
                 await self._link.fetch(block)
             except LostConnectionError:
                 raise
-            except CapsaError:  # also if the block is only on a disk that is unplugged
+            except CapsaError:
+                # A block that is only on an unplugged disk counts as unreadable too.
                 self._is_readable[block] = False
             else:
                 self._is_readable[block] = True

@@ -126,7 +126,8 @@ class SnapshotFiles:
             there = await _current_records(transaction, paths)
             claims = {entry.claim: entry for some in there.values() for entry in some}
             done = {entry.key: claims[entry.claim] for entry in entries if entry.claim in claims}
-            if done:  # committed before the connection was lost
+            if done:
+                # An earlier attempt was committed just before its connection was lost.
                 return done, True
             old = {path: [entry for entry in there[path] if entry.dot in dots] for path, dots in seen.items()}
             for unit in (unit for unit in together if not all(old[path] for path in unit)):

@@ -78,7 +78,8 @@ class Renewal:
             for need, replication in (pair for pair in graded if pair[1].grade >= Grade.UNKNOWN):
                 has_ended = replication.released or need.claim == UNCLAIMED
                 if not (has_ended or replication.is_lost_at_nodes):
-                    continue  # a member that was not asked yet may have it
+                    # The claim is not known to be lost, because a member that was not asked yet may have it.
+                    continue
                 is_uncounted = not replication.claimed or need.device != self._owner.device
                 if not has_ended and is_uncounted and await self._sign_again(need):
                     continue
@@ -120,9 +121,11 @@ class Renewal:
     async def _sign_again(self, need: Need) -> bool:
         """Sign a lost claim again if all its blocks can be had; return whether it is signed."""
         link, owner, shape = self._link, self._owner, self._files.shape
-        if need.claim in self._signed:  # snapshots share claims
+        # The same claim can come up several times, because snapshots share claims.
+        if need.claim in self._signed:
             return True
-        if not await is_own(link, need.device, home=owner.device):  # that computer knows better, and renews it itself
+        # Another active computer has better records of its own claims, and renews them itself.
+        if not await is_own(link, need.device, home=owner.device):
             return False
         with if_possible():
             is_wanted_here = need.version is None or need.device == owner.device
@@ -210,7 +213,8 @@ def _stand_in(lost: VersionEntry, intact: Mapping[object, VersionEntry]) -> Vers
     if same is not None and same.media_type == lost.media_type:
         return replace(same, dot=lost.dot) if lost.kind is Kind.FOLDER else same
     other = intact.get(content_of(lost))
-    if other is None or read_attributes(lost) is None:  # without attributes, the permissions were on the lost page
+    # If the entry has no attributes, its permissions were only on the lost root page, and cannot be restored.
+    if other is None or read_attributes(lost) is None:
         return None
     place = replace(lost, root=other.root, root_key=other.root_key, claim=other.claim, blocks=other.blocks)
     return with_packing(place, other.packing and replace(other.packing, first=b""))

@@ -58,7 +58,8 @@ class Revival:
             except LostConnectionError:
                 raise
             except (IntegrityError, NotFoundError, UnreachableError) as error:
-                right += twins  # they are better than nothing
+                # If the old snapshot cannot be recreated, its current variants are kept rather than forgotten.
+                right += twins
                 yield Stored(f"snapshot of {show_moment(old.created)}", error=error)
             else:
                 outdone += twins

@@ -75,7 +75,8 @@ class IndexWriter:
         except (IntegrityError, NotFoundError):
             if not self._roots.get(self._device) or await self._entries_of(self._device) is not None:
                 raise
-            await self._point(self._device, None)  # a page of the index is lost
+            # A page of this device's index is lost, so the index is rebuilt from scratch.
+            await self._point(self._device, None)
             missing = await self._compare(catalog)
         for device in self._roots.keys() - {self._device} if missing else ():
             self._foreign |= {one.digest: one for one in await self._entries_of(device) or ()}
@@ -99,7 +100,8 @@ class IndexWriter:
             self._stale.update(indexed)
         self._is_dirty = bool(missing or self._stale or not seen)
         if self._is_dirty:
-            self._notes.write(self._note, b"")  # the next update compares all and sweeps, if this one is killed
+            # If this update is killed, the empty note makes the next one compare all photos and release unused claims.
+            self._notes.write(self._note, b"")
             self._own = {view.versions[0].digest: view.versions[0] async for view in index.scan()}
         return missing
 

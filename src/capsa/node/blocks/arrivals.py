@@ -51,7 +51,8 @@ class IncomingBlocks(TaskOwner):
         may still be uploading when this returns. That keeps the connection busy while the put prepares its next batch;
         their claims wait for those uploads.
         """
-        if self._tasks is None:  # `run` owns what is on its way
+        # Transfers are tasks of `run`, so none can start unless `run` is active.
+        if self._tasks is None:
             raise LostConnectionError("This node is stopping.", "Run the command again.")
         loop = asyncio.get_running_loop()
         done: asyncio.Future[None] = loop.create_future()

@@ -101,9 +101,11 @@ class Fetcher(Component):
             return found
         except IntegrityError:
             found = await self.fetch_remote(block, size, among=among)
-            await self._keep([(block, found)])  # the part that claims it is still here
+            # This replaces the damaged copy for good, because the local claim on the block still exists.
+            await self._keep([(block, found)])
             return found
-        except DiskError:  # this machine is overstrained; others need not be
+        except DiskError:
+            # The local disk fails or is overloaded, but another node may still supply the block.
             with suppress(NotFoundError, UnreachableError):
                 return await self.fetch_remote(block, size, among=among)
             raise
@@ -141,7 +143,8 @@ class Fetcher(Component):
                         began, among = now(), set(self._links.within_reach()) if are_some_offline else None
                         await store.put(claim, [(block, await self.fetch_remote(block, among=among))])
                         await asyncio.sleep((now() - began) * (1 / share - 1))
-                except CapsaError as error:  # if it were raised here, it could hide that the group is cancelled
+                except CapsaError as error:
+                    # The error is only collected, because raising it here could hide a cancellation of the task group.
                     (skipped if isinstance(error, skipping) else failures).append(error)
                     are_some_offline |= isinstance(error, UnreachableError)
 
@@ -163,7 +166,8 @@ class Fetcher(Component):
         here = await self._store.get_several(blocks, PAYLOAD_SIZE_MAX)
         asked: defaultdict[NodeId, list[BlockId]] = defaultdict(list)
         if left := [block for block in blocks if block not in here]:
-            with suppress(DiskError):  # a store that cannot tell has none of them
+            # If the local store cannot say which blocks it lacks, all of them are requested.
+            with suppress(DiskError):
                 left = await self._store.missing(left)
             for block in left:
                 for node in self._placement.readers(block)[:1]:
@@ -215,7 +219,8 @@ class Fetcher(Component):
                 await self._keep([(block, found)])
                 return
             left.append(block)
-            for node in set(having) - without:  # the next blocks are not to wait for it again
+            # These nodes failed to deliver, so the following blocks do not wait for them again.
+            for node in set(having) - without:
                 answered.discard(node)
                 finders.pop(node, None)
 
@@ -236,8 +241,10 @@ class Fetcher(Component):
         with self._state.copies.asking() as asking:
             if (found := await self._search(block, size, among, without)) is not None:
                 return found
-            if self.on_lacking is not None and among is None:  # a drill reports by the counts that it began with
-                with suppress(DiskError, NoSpaceError):  # the next audit finds the loss again
+            # A restricted search records no loss, because a test restore reports by the copy counts that it began with.
+            if self.on_lacking is not None and among is None:
+                # If the loss cannot be recorded now, the next audit finds it again.
+                with suppress(DiskError, NoSpaceError):
                     await self.on_lacking({node: {block} for node in sorted(without)}, asking)
         if or_targets and (found := await self.read_targets(block)) is not None:
             return found
@@ -296,7 +303,9 @@ class Fetcher(Component):
                         if (found := task.result()) is not None:
                             for outrun in asked.values():
                                 if nodes.index(outrun) < nodes.index(node):
-                                    self._links.distrust(outrun)  # the next block is not to wait for it again
+                                    # A node that was asked later has answered first, so this slow node is asked last
+                                    # from now on.
+                                    self._links.distrust(outrun)
                             return found
             finally:
                 for task in asked:
@@ -309,7 +318,8 @@ class Fetcher(Component):
             with self._transfers.under_way(node):
                 timeout = self._timing.transfer
                 reply = await session.call(Get(block), timeout=timeout, while_moving=True, answer_size=size)
-        except (IntegrityError, NotFoundError):  # a copy there that has rotted is none
+        except (IntegrityError, NotFoundError):
+            # A damaged copy counts as a missing copy.
             without.add(node)
             return None
         except DeadlineError:
@@ -343,7 +353,8 @@ class Fetcher(Component):
             given = unpack(reply.body.ids, reply.body.sizes, reply.payload) if reply.body.ids else []
         except (DeadlineError, TimeoutError):
             _log.debug("node %s did not send blocks in time", node.hex()[:8])
-            self._links.distrust(node)  # the next ones are not to wait for it again
+            # The slow node is asked last from now on, so that the following blocks do not wait for it.
+            self._links.distrust(node)
             return []
         except CapsaError as error:
             _log.debug("node %s did not send blocks: %s", node.hex()[:8], error.message)

@@ -75,7 +75,7 @@ class Pause(Component):
         await self._poll_conditions()
 
     def seconds_left(self) -> float:
-        """Return how long the owner's pause lasts; 0 if there is none."""
+        """Return the remaining seconds of a manual pause; 0 if there is none."""
         return max(0.0, min(self._ends_at - loop_time(), self._span.until - self._clock.now()))
 
     @property
