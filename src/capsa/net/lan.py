@@ -116,7 +116,8 @@ class LanDiscovery:
 
 def own_interfaces() -> list[IPv4Interface]:
     """Return this computer's private addresses, with their networks; none if the system does not tell."""
-    import ifaddr  # comes with zeroconf
+    # This optional package is installed as a dependency of zeroconf.
+    import ifaddr
 
     try:
         adapters = list(ifaddr.get_adapters())

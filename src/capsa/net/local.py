@@ -62,7 +62,8 @@ class CommandServer(Server):
             session.abort()
         else:
             serving = self._tasks.create_task(self._serve(session))
-            serving.add_done_callback(lambda _: session.abort())  # it may be cancelled before it begins
+            # A task that is cancelled before it starts runs no cleanup, so this callback closes the session.
+            serving.add_done_callback(lambda _: session.abort())
         return session.channel
 
     async def _serve(self, session: Session) -> None:

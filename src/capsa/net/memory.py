@@ -18,7 +18,8 @@ SIZE_MAX: Final = 4 * 1024 * 1024
 _MISFITS_MAX: Final = 2
 """How many idle buffers of unsuitable sizes are kept when a new buffer is allocated."""
 _ROUNDING: Final = 64 * 1024
-_FREE_REFERENCES: Final = 2  # the list's, and that of the call that counts them
+_FREE_REFERENCES: Final = 2
+"""The reference count of an unused buffer: one for the pool's list, and one for the call to `sys.getrefcount`."""
 
 
 class BulkMemory:

@@ -39,7 +39,8 @@ def secret_of(message: Buffer, secrets: Sequence[bytes], prologue: bytes) -> byt
     and an empty payload.
     """
     ephemeral, tag = bytes(message[:KEY_SIZE]), bytes(message[KEY_SIZE:])
-    name = PATTERN.encode()  # 32 bytes, so it is not hashed
+    # Noise only hashes a protocol name that is longer than 32 bytes, and this name has exactly 32.
+    name = PATTERN.encode()
     begun = sha256(name + prologue).digest()
     for secret in secrets:
         chaining, mixed = _hkdf(name, secret)
@@ -87,8 +88,8 @@ class Handshake:
         noise.set_prologue(prologue)
         noise.set_keypair_from_private_bytes(Keypair.STATIC, static_private)
         noise.start_handshake()
-        # Set directly, not by the library's setter, which warns that ephemeral keys are for tests only, because
-        # it would otherwise draw them itself; ours come from the injected source.
+        # The ephemeral key must come from the injected source of entropy. It is assigned directly, because the
+        # library's setter warns that supplying such a key is meant only for tests.
         self._state: Any = noise.noise_protocol.handshake_state
         self._state.e = noise.noise_protocol.keypair_class.from_private_bytes(ephemeral_private)
         self._noise = noise

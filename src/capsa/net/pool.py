@@ -298,7 +298,8 @@ class Pool(Server):
         finally:
             if self._dials.get(node) is dial:
                 del self._dials[node]
-            fail(dial, LostConnectionError("This node is stopping."))  # has no effect after one of the above
+            # This releases the callers after a cancellation, and does nothing if they already have an outcome.
+            fail(dial, LostConnectionError("This node is stopping."))
 
     def can_dial(self, address: str) -> bool:
         """Whether there is a transport for the scheme of an address."""
@@ -323,7 +324,8 @@ class Pool(Server):
             return session.channel
         self._accept_limiter.enter(session)
         welcoming = self._tasks.create_task(self._serve_accepted(session))
-        welcoming.add_done_callback(lambda _: session.abort())  # it may be cancelled before it begins
+        # A task that is cancelled before it starts runs no cleanup, so this callback closes the session.
+        welcoming.add_done_callback(lambda _: session.abort())
         return session.channel
 
     async def _serve_accepted(self, session: Session) -> None:

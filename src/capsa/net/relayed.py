@@ -47,7 +47,8 @@ Spawn: TypeAlias = Callable[[Coroutine[Any, Any, None]], None]
 
 async def notify_connection_end(session: Session, number: bytes) -> None:
     """Tell the other side of a session that a relayed connection ended, if it can still be told."""
-    with suppress(CapsaError):  # its session is over
+    # A failure means that the session has ended, which also ends its relayed connections.
+    with suppress(CapsaError):
         await session.call(EndRelayed(number), timeout=PIECE_SECONDS)
 
 
@@ -78,7 +79,8 @@ class RelayedConnection:
         self._spawn = spawn
         self._on_end = on_end
         self._loop = asyncio.get_running_loop()
-        self._left = memoryview(b"")  # of the last write
+        self._left = memoryview(b"")
+        """The bytes of the last write that have not been sent yet."""
         self._clogged = False
         self._sent = 0
         self._unanswered = 0
@@ -149,7 +151,8 @@ class RelayedConnection:
         self._unanswered_bytes -= len(piece)
         self._adapt(len(piece), self._loop.time() - began_at)
         self._send()
-        if self._clogged and self._may_send():  # so that the next small write does not clog it
+        # Backpressure ends only once the window has space, or the next small write would cause it again.
+        if self._clogged and self._may_send():
             self._clogged = False
             self._loop.call_soon(self._tell_writable)
         self._close_if_sent()

@@ -1,6 +1,6 @@
-"""Calls: their types, their limits, and the limiter that keeps a caller within them.
+"""The types of replies in a session's remote procedure calls, and the flow control for these calls.
 
-A session limits what it does for the other side, and callers wait so that they never exceed these limits.
+A session limits the work that it does for the other side, and callers wait so that they never exceed these limits.
 """
 
 from __future__ import annotations
@@ -77,7 +77,8 @@ class RequestLimiter:
             await turn
         except asyncio.CancelledError:
             if turn.done() and not turn.cancelled() and turn.exception() is None:
-                self.leave(size)  # cancelled in the very moment in which it was admitted
+                # The cancellation came just after the slot was granted, so the slot must be released.
+                self.leave(size)
             elif entry in self._waiting:
                 self._waiting.remove(entry)
                 self._admit()

@@ -39,7 +39,7 @@ class SecretChooser:
         self._authenticator = authenticator
         self._make = make
         self._first: dict[str, bytes] = {}
-        """The secret to begin with at an address, where that is not the newest."""
+        """The network secret to try first at each address where that is not the newest secret."""
 
     async def open(self, transport: Transport, address: str) -> Session:
         """Dial an address with one secret after another, and return the session once the peer is authenticated.
@@ -89,12 +89,14 @@ class SecretChooser:
             case Standing.CURRENT:
                 return ours
             case Standing.OUTDATED if session.hello is not None and not session.outdated:
-                return ours  # a repeated hello only asks for the clock: its sender goes on using the session
+                # A repeated hello only asks for the time, and its sender continues to use the session.
+                return ours
             case Standing.ENDED:
                 session.retire()
                 raise _too_old()
         session.outdated, session.hello = True, theirs
-        session.retire()  # it ends once nothing is asked
+        # The retired session closes by itself once the secrets have been exchanged.
+        session.retire()
         return replace(ours, features=(*ours.features, HAS_NEWER))
 
     def check(self, session: Session, message: Message) -> None:

@@ -33,12 +33,16 @@ from capsa.net.noise import Handshake, secret_of, static_public
 from capsa.net.throttle import LimitedConnection
 
 _KEY: Final = 32
-# The limits of the messages: e + empty payload; e, s + proof; s + proof (each AEAD adds a tag).
 _MESSAGE_SIZES_MAX: Final = (
     _KEY + TAG_SIZE,
     _KEY + _KEY + TAG_SIZE + PROOF_SIZE_MAX + TAG_SIZE,
     _KEY + TAG_SIZE + PROOF_SIZE_MAX + TAG_SIZE,
 )
+"""The maximum size of each of the three handshake messages. Every encrypted field adds a tag.
+
+The first has an ephemeral key and an empty payload. The second has an ephemeral key, a static key and a proof of
+identity. The third has a static key and a proof.
+"""
 _BUFFER_SIZE_MIN: Final = 16 * 1024
 _BUFFER_SIZE_MAX: Final = 256 * 1024
 _READ_AHEAD_SIZE: Final = 8 * 1024
@@ -128,7 +132,8 @@ class SecureChannel(Channel):
                 self._owner.worn()
 
     def _next_bytes(self) -> memoryview:
-        if (outbound := self._outbound) is None:  # the last write ended the connection
+        # The previous write may have ended the connection, which drops the encryptor.
+        if (outbound := self._outbound) is None:
             return memoryview(b"")
         data = outbound.next(self._loop.time())
         if outbound.sealer.used >= RECORDS_WORN:
@@ -179,7 +184,8 @@ class SecureChannel(Channel):
 
     def _handshake_for_older_secret(self, message: memoryview) -> Handshake | None:
         """Return a handshake with the older secret that the other side began with; None if it took the newest."""
-        begin, self._begin_again = self._begin_again, None  # it holds the ephemeral key
+        # The factory is dropped after this use, because it holds the ephemeral private key.
+        begin, self._begin_again = self._begin_again, None
         others = [secret for secret in self._authenticator.secrets if secret != self.secret]
         secret = secret_of(message, (self.secret, *others), self._prologue) if others else None
         if begin is None or secret is None or secret == self.secret:

@@ -36,7 +36,8 @@ LIFETIME_SECONDS: Final = 24 * 3600.0
 """The age at which a session is retired, so that it is replaced by a session with new keys."""
 RETIRE_GRACE_SECONDS: Final = 30.0
 """How long a retired session may take to finish what is under way."""
-_LINGER_SECONDS: Final = 1.0  # requests that are already on their way still get answers
+_LINGER_SECONDS: Final = 1.0
+"""How long a retired session stays open after becoming idle, so that requests in transit still get answers."""
 
 _log = logging.getLogger(__name__)
 
@@ -267,7 +268,8 @@ class Session:
                     for task in self._handlers.values():
                         task.cancel()
                 finally:
-                    self._tasks = None  # a group that is ending accepts no more tasks
+                    # A task group that is shutting down accepts no new tasks.
+                    self._tasks = None
         finally:
             self.abort()
 
@@ -316,7 +318,8 @@ class Session:
                     "It may belong to another network, or not admit this node.",
                 )
             )
-            self._opened.exception()  # marks it as retrieved, if no caller waits
+            # Retrieving the exception keeps asyncio from logging it if no caller is waiting.
+            self._opened.exception()
         for call in self._calls.values():
             if not call.reply.done():
                 call.reply.set_exception(lost)
@@ -358,7 +361,8 @@ class Session:
             self._forget(request, outgoing)
             raise
         finally:
-            del reply  # its error's traceback refers to this frame, and so to the payload
+            # This breaks a reference cycle through the error's traceback, which would keep the payload in memory.
+            del reply
 
     def _forget(self, request: int, outgoing: Outgoing) -> None:
         """Withdraw a cancelled request. If its transmission has begun, it keeps its slot until it is answered."""
@@ -373,7 +377,8 @@ class Session:
         if call is None:
             raise ProtocolError("The other side sent an answer without a request.")
         if not call.reply.done():
-            self._resolve_reply(envelope, call.reply)  # a malformed answer ends the session, and so this call
+            # The call is still registered here, so that it fails with the session if the answer is malformed.
+            self._resolve_reply(envelope, call.reply)
         del self._calls[envelope.request]
         self._call_limits.leave(call.size, call.answer_size)
         self._close_if_retired()

@@ -48,12 +48,17 @@ class LimitedConnection:
         self._download = download
         self._loop = asyncio.get_running_loop()
         self._inner: Connection
-        self._left = memoryview(b"")  # of the last write
-        self._clogged = False  # the inner connection is
-        self._sending: asyncio.TimerHandle | None = None  # runs until what was sent is paid for
+        self._left = memoryview(b"")
+        """The bytes of the last write that have not been sent yet."""
+        self._clogged = False
+        """Whether the wrapped connection has signalled backpressure."""
+        self._sending: asyncio.TimerHandle | None = None
+        """The timer that ends the pause which the upload limit requires; None while there is no such pause."""
         self._reading: asyncio.TimerHandle | None = None
-        self._awaited = False  # the receiver waits for `writable`
-        self._paused = False  # by the receiver
+        self._awaited = False
+        """Whether the receiver is waiting for a call to `writable` before it writes again."""
+        self._paused = False
+        """Whether the receiver has paused reading, as opposed to a pause for the download limit."""
         self._closing = False
 
     @property

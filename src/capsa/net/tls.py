@@ -110,10 +110,12 @@ def _client_context(authorities: str, bundle: str, _versions: tuple[object, ...]
     `_versions` only serves as part of the cache key.
     """
     context = ssl.create_default_context()
-    # The same in every Python. From 3.13 on, the default refuses an authority that plain `openssl req -x509` made.
+    # The flags are set so that all Python versions behave alike. From 3.13 on, the default would refuse an authority
+    # that plain `openssl req -x509` has made.
     context.verify_flags = context.verify_flags & ~ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN
     if bundle:
-        with suppress(OSError):  # as OpenSSL treats its own: the given authorities must still count
+        # An unreadable bundle is ignored, as OpenSSL does with its own, so that the configured authorities still work.
+        with suppress(OSError):
             context.load_verify_locations(bundle)
     if authorities:
         try:
@@ -151,7 +153,8 @@ def read_authorities(files: TlsFiles) -> bytes:
         paths.append(Path(files.authorities))
     read = [stored] if (stored := stored_authorities()) else []
     for path in paths:
-        with suppress(OSError):  # systems keep links to certificates that were removed
+        # Some systems keep dangling links to certificates that were removed.
+        with suppress(OSError):
             read.append(path.read_bytes())
     return b"\n".join(read)
 

@@ -106,7 +106,8 @@ class Inbox:
             self._size -= len(delivery.payload)
             self._moved_at = loop_time()
             self._fill()
-            if delivery.purpose is Purpose.REQUEST and delivery.outcome.done():  # its sender has given up
+            # A request that is settled before it was read has been cancelled by its sender.
+            if delivery.purpose is Purpose.REQUEST and delivery.outcome.done():
                 continue
             try:
                 return IncomingMessage(delivery)
@@ -154,7 +155,10 @@ class Inbox:
         return Accepted(), (outcome,)
 
     async def _wait_unless_stalled(self, delivery: _Delivery) -> None:
-        """Refuse a broadcast if the application has stopped reading, or each one would take its whole timeout."""
+        """Wait until a broadcast is queued, but raise `BusyError` if the application has stopped reading its inbox.
+
+        Otherwise, one stalled receiver would make every broadcast wait for its whole timeout.
+        """
         while not delivery.outcome.done():
             if (patience := self._moved_at + STALL_SECONDS - loop_time()) <= 0:
                 raise BusyError("The receiver does not read its messages.")

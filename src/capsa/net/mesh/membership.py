@@ -36,7 +36,7 @@ _STALL_SECONDS: Final = 5.0
 _ANSWER_SECONDS: Final = 10.0
 _GOODBYE_SECONDS: Final = 2.0
 _REPORT_SECONDS: Final = 0.8
-"""A failed bootstrap is logged once its backoff is this long. A busy peer ends some handshakes at first."""
+"""The backoff from which a failed bootstrap is logged. Early failures are normal, as a busy peer drops handshakes."""
 _DIALS_MAX: Final = 32
 
 _log = logging.getLogger(__name__)
@@ -173,13 +173,19 @@ class Membership(TaskOwner):
     # --- joining
 
     async def _bootstrap(self, address: str) -> None:
-        """Dial an address whenever its peer is not a member. That heals a partition that has outlasted all records."""
+        """Keep dialling a bootstrap address whenever the peer there is not connected.
+
+        This reunites the mesh after a network partition that has lasted so long that the peers have forgotten each
+        other.
+        """
         pause, reported = 0.0, ""
         while not self.is_stopped:
             try:
                 session = await self.pool.meet(address, may_replace=False)
                 await self._introduce(session)
-            except OwnAddressError:  # all peers may have one list, and a host name may lead to another peer next time
+            # Reaching ourselves is no error, because all peers may share one list of addresses. The address is tried
+            # again, since a host name may lead to another peer next time.
+            except OwnAddressError:
                 pass
             except CapsaError as error:
                 self.bootstrap_failure = _explain(address, error)
@@ -241,7 +247,8 @@ class Membership(TaskOwner):
             raise ProtocolError("A peer has introduced itself with the record of another one.")
         if self.is_stopped:
             raise UnreachableError("The peer has stopped.")
-        if (member := self.members.get(node)) is not None and member.record != record:  # it has restarted
+        # A different record means that the peer has restarted.
+        if (member := self.members.get(node)) is not None and member.record != record:
             self._remove(member)
         if node in self.members:
             self.on_reconnect(self.members[node])
@@ -266,7 +273,8 @@ class Membership(TaskOwner):
     async def _ask_for_peers(self, session: Session) -> None:
         try:
             reply = (await session.call(GetPeers(tuple(self.members)), timeout=_ANSWER_SECONDS)).body
-        except CapsaError:  # the next round asks another peer
+        # A failure needs no retry, because the next gossip round asks a random peer again.
+        except CapsaError:
             return
         verified = self._directory.by_signed()
         for signed in reply.records if isinstance(reply, PeerList) else ():
@@ -315,10 +323,12 @@ class Membership(TaskOwner):
         if now - member.connected_at > RECONNECT_SECONDS:
             self._give_up(member)
         elif self.pool.current(node) is None:
-            self._start_dial(member.record)  # without backoff, and not behind the dials of dead peers
+            # A member is redialled directly, so that it waits neither for a backoff nor for the dials of dead peers.
+            self._start_dial(member.record)
 
     async def _ping(self, session: Session) -> None:
-        with suppress(CapsaError):  # the failure detector judges the silence
+        # A failed ping needs no handling, because the failure detector notices the peer's silence.
+        with suppress(CapsaError):
             await session.call(Ping(), timeout=_ANSWER_SECONDS)
 
     async def _answer_ping(self, session: Session, message: Ping, payload: memoryview) -> Answer:

@@ -52,7 +52,8 @@ class Outbox:
 
     async def _deliver(self, member: Member, message: Deliver, payload: bytes) -> memoryview:
         if (limiter := self._limiters.get(member)) is None:
-            await self._membership.session_with(member)  # nothing must be kept for a member that has left
+            # This raises if the member has left, in which case a new limiter would never be removed.
+            await self._membership.session_with(member)
             limiter = self._limiters.setdefault(member, RequestLimiter(DELIVERIES_MAX, DELIVERIES_SIZE_MAX))
         await limiter.enter(len(payload))
         session = None
@@ -60,7 +61,8 @@ class Outbox:
             session = await self._membership.session_with(member)
             return (await session.call(message, (payload,), timeout=None)).payload
         except asyncio.CancelledError:
-            if session is not None:  # this task starts before the one that gets the free place
+            # The withdrawal is spawned before the slot is released, so that it is sent before the next message.
+            if session is not None:
                 self._membership.spawn(_withdraw(session, message.number))
             raise
         finally:
@@ -68,5 +70,6 @@ class Outbox:
 
 
 async def _withdraw(session: Session, number: int) -> None:
-    with suppress(CapsaError):  # the end of a session withdraws all its messages
+    # A failure does no harm, because the end of a session withdraws all its messages.
+    with suppress(CapsaError):
         await session.call(Withdraw(number), timeout=None)

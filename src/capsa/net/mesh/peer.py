@@ -129,7 +129,8 @@ class Peer:
             await self._stop()
             if isinstance(error, CapsaError) and error.hint:
                 error.hint = error.hint.replace("--listen", "listen=")
-                error.add_note(error.hint)  # so that a traceback shows it
+                # The note makes the hint appear in tracebacks.
+                error.add_note(error.hint)
             raise
         return self
 

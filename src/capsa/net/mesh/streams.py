@@ -57,7 +57,8 @@ class Stream:
         except CapsaError:
             raise
         except BaseException:
-            self._state.abort()  # the caller cannot know how much was sent
+            # The stream cannot continue, because the caller does not know how much was sent.
+            self._state.abort()
             raise
         finally:
             self._is_writing = False
@@ -191,7 +192,9 @@ class StreamState:
     async def read(self) -> bytes:
         while self._read not in self._unread:
             if self._read == self._end:
-                await self._finish_calls()  # the program may exit next, and the writer waits for the last credit
+                # The last credit must be delivered first, because the writer waits for it and this program may exit
+                # next.
+                await self._finish_calls()
                 return b""
             if self._is_closed:
                 raise UsageError("This stream is closed.")
@@ -244,7 +247,8 @@ class StreamState:
 
     def take_reset(self) -> None:
         self.fail(f"{self.member.peer.name} has aborted the stream.")
-        self._is_aborted = not self._is_closed  # after a close, a writer over there aborts for lack of a reader
+        # If this side has already closed, the other side aborts only because it has lost its reader.
+        self._is_aborted = not self._is_closed
 
     def fail(self, reason: str) -> None:
         """Mark the stream as failed on this side, and drop its buffers. A completed direction is not affected."""

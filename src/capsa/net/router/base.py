@@ -63,7 +63,7 @@ class Lease(Struct, frozen=True):
 
 
 class MappingError(RefusedError):
-    """The router forwards no port: `outcome` says why, and `code` is UPnP's number for that."""
+    """The router has not forwarded the port. `outcome` says why, and `code` is the UPnP error code, if there is one."""
 
     def __init__(self, outcome: Outcome, code: str = "") -> None:
         super().__init__(*WORDS[outcome][1:])

@@ -14,7 +14,8 @@ from capsa.runtime import Lane, Workers
 
 ANSWER_SIZE_MAX: Final = 128 * 1024
 _DATAGRAM_SIZE_MAX: Final = 2048
-_WAIT_SECONDS: Final = (0.25, 0.5, 1.0)  # RFC 6886, section 3.1; the next attempt stands for its later tries
+_WAIT_SECONDS: Final = (0.25, 0.5, 1.0)
+"""The timeouts of successive UDP requests (RFC 6886, section 3.1). Later retries are left to the next refresh."""
 _HTTP_SECONDS: Final = 5.0
 
 
@@ -25,14 +26,18 @@ class SystemRouterLink:
         self._workers = workers
 
     async def find(self) -> Gateway | None:
-        from capsa.net.router.gateway import find_gateway  # here, since most nodes map no port
+        # This import is deferred, because most nodes map no port.
+        from capsa.net.router.gateway import find_gateway
 
-        return await self._workers.run(Lane.CIPHER, find_gateway)  # a node has no other work on that lane
+        # The lookup may block for a second, so it runs on the lane for which a node has no other work.
+        return await self._workers.run(Lane.CIPHER, find_gateway)
 
     async def ask(self, hop: Hop, port: int, data: bytes, fits: Callable[[bytes], bool], group: str = "") -> bytes:
         loop = asyncio.get_running_loop()
         with _socket_to(hop, port, socket.SOCK_DGRAM) as (line, router):
-            if not group:  # a closed port is then noticed at once; the answer to a search may come from any port
+            # A connected socket notices a closed port at once. A multicast search cannot use one, because its answer
+            # may come from any port.
+            if not group:
                 line.connect(router)
             for seconds in _WAIT_SECONDS:
                 if group:
@@ -48,7 +53,8 @@ class SystemRouterLink:
                             answer, sender = await loop.sock_recvfrom(line, _DATAGRAM_SIZE_MAX)
                             if (not group or sender[0] == hop.router) and fits(answer):
                                 return answer
-                            await asyncio.sleep(0)  # else a flood would hold the loop
+                            # Without this, a flood of datagrams would block the event loop.
+                            await asyncio.sleep(0)
         raise MappingError(Outcome.SILENT)
 
     async def http(self, hop: Hop, port: int, path: str, headers: Mapping[str, str], body: bytes) -> tuple[int, str]:

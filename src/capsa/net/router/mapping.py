@@ -27,9 +27,11 @@ class PortMapping:
 
     async def refresh(self, request: Request, ipv4: Hop) -> None:
         """Renew the lease, or else try all protocols: a router that restarted may answer at other ports."""
-        from capsa.net.router import pcp, upnp  # here, since most nodes map no port
+        # This import is deferred, because most nodes map no port.
+        from capsa.net.router import pcp, upnp
 
-        if (terms := (request.hop, request.has_public_host)) != self._terms:  # a lease renews itself on its old terms
+        # A renewal would repeat the old request, so a changed request needs a new mapping.
+        if (terms := (request.hop, request.has_public_host)) != self._terms:
             await self.remove()
             self._terms = terms
         ways: list[Callable[[], Awaitable[Lease]]] = [self.lease.renew] if self.lease else []

@@ -33,7 +33,8 @@ async def map_by_pcp(link: RouterLink, request: Request) -> Lease:
     result, seconds, port, outer = await _ask_pcp(link, request, LEASE_SECONDS)
     ipv4 = outer.ipv4_mapped
     if result or not port or not seconds:
-        if ipv4 is not None and not ipv4.is_unspecified:  # miniupnpd names the address that it will not map
+        # miniupnpd reports its external address even in a refusal, and a private address explains the failure.
+        if ipv4 is not None and not ipv4.is_unspecified:
             check_public(ipv4.packed)
         raise MappingError(_PCP_FAILURES.get(result, Outcome.REFUSED))
     remove = partial(_remove_by_pcp, link, request)
@@ -52,7 +53,8 @@ async def map_by_pcp(link: RouterLink, request: Request) -> Lease:
 
 async def _remove_by_pcp(link: RouterLink, request: Request) -> None:
     result, *_ = await _ask_pcp(link, replace(request, outer_port=0), 0)
-    if result == _NOT_AUTHORIZED and request.hop.is_ipv6:  # miniupnpd 2.3.1 keeps a pinhole, but shortens its lease
+    # miniupnpd 2.3.1 refuses to delete a pinhole, but accepts shortening its lease to one second.
+    if result == _NOT_AUTHORIZED and request.hop.is_ipv6:
         await _ask_pcp(link, request, 1)
 
 
@@ -81,7 +83,8 @@ async def map_by_pmp(link: RouterLink, request: Request) -> Lease:
 
     async def ask(data: bytes, size: int) -> bytes:
         def fits(answer: bytes) -> bool:
-            is_whole = len(answer) >= size and answer[8:].startswith(data[4:6])  # with the port that was asked for
+            # A complete answer to a mapping request must repeat the request's internal port.
+            is_whole = len(answer) >= size and answer[8:].startswith(data[4:6])
             return answer[:2] == bytes((_PMP, _ANSWER | data[1])) and (is_whole or any(answer[2:4]))
 
         answer = await link.ask(request.hop, PORT, data, fits)

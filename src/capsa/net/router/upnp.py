@@ -19,7 +19,8 @@ from capsa.net.router.base import Hop, Lease, MappingError, Request, RouterLink,
 _GROUP, _PORT = "239.255.255.250", 1900
 _SEARCH: Final = (
     f'M-SEARCH * HTTP/1.1\r\nHOST: {_GROUP}:{_PORT}\r\nMAN: "ssdp:discover"\r\nMX: 1\r\n'
-    "ST: urn:schemas-upnp-org:device:InternetGatewayDevice:1\r\n\r\n"  # later versions must answer this, too
+    # Devices of later versions must answer a search for version 1, too.
+    "ST: urn:schemas-upnp-org:device:InternetGatewayDevice:1\r\n\r\n"
 ).encode()
 _ENVELOPE: Final = (
     '<?xml version="1.0"?>\r\n<s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/" '
@@ -30,7 +31,8 @@ _LOCATION: Final = rb"(?im)^location:[ \t]*([!-~]+)"
 _ELEMENT: Final = r"<(?:\w{1,32}:)?(\w{1,64})(?:\s[^<>]{0,256})?>([^<]{0,512})(?=</)"
 _SERVICES_MAX: Final = 4
 _TCP: Final = 6
-_WANTS_PERMANENT: Final = ("725", "402")  # OnlyPermanentLeasesSupported, or Invalid Args in its place
+_WANTS_PERMANENT: Final = ("725", "402")
+"""The UPnP error codes by which routers refuse a timed lease: OnlyPermanentLeasesSupported, and Invalid Args."""
 
 
 def _values_of(xml: str) -> dict[str, str]:
@@ -143,7 +145,8 @@ async def _look_up(service: _Service, request: Request) -> bool | None:
 
 
 async def _delete(service: _Service, request: Request) -> None:
-    if await _look_up(service, request) is not False:  # a router that restarted may have given the port away
+    # The mapping is checked first, because a restarted router may have given the port to another computer.
+    if await _look_up(service, request) is not False:
         await service.call("DeletePortMapping", **_key(request))
 
 

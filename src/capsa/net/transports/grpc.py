@@ -32,38 +32,49 @@ SILENCE_SECONDS: Final = 20.0
 """The interval between empty keep-alive messages. Proxies end calls after a silent minute, despite HTTP/2 pings."""
 _WELCOME: Final = b""
 """The first message of the listening side, which tells the dialler that it has reached a capsa node."""
-_FIELD: Final = 0x0A  # the first field, of bytes
-_HEAD_SIZE: Final = 4  # of the longest message
-_HEAD_SIZE_MAX: Final = 6  # others may write the length with zeros in front
+_FIELD: Final = 0x0A
+"""The protobuf tag of field 1 with the wire type for bytes."""
+_HEAD_SIZE: Final = 4
+"""The size of the protobuf tag and length that precede the data of the largest message."""
+_HEAD_SIZE_MAX: Final = 6
+"""The largest accepted size of a protobuf tag and length. Other encoders may pad the length with zeros."""
 _OPTIONS: Final = {
     "grpc.max_receive_message_length": DATA_SIZE_MAX + _HEAD_SIZE,
     "grpc.max_send_message_length": -1,
     "grpc.max_metadata_size": 16 * 1024,
-    "grpc.compression_enabled_algorithms_bitset": 1,  # none: all is encrypted
+    # Compression is off, because encrypted data does not compress.
+    "grpc.compression_enabled_algorithms_bitset": 1,
     "grpc.per_message_decompression": 0,
     "grpc.http2.write_buffer_size": 256 * 1024,
-    "grpc.keepalive_time_ms": 30_000,  # a vanished peer is noticed within two minutes, as over TCP
+    # With these two values, a vanished peer is noticed within two minutes, as over TCP.
+    "grpc.keepalive_time_ms": 30_000,
     "grpc.keepalive_timeout_ms": 90_000,
 }
 _CLIENT_OPTIONS: Final = {
-    "grpc.use_local_subchannel_pool": 1,  # or two calls to an address share a connection
+    # Without this, two calls to the same address would share a connection.
+    "grpc.use_local_subchannel_pool": 1,
     "grpc.enable_retries": 0,
     "grpc.service_config_disable_resolution": 1,
 }
 _SERVER_OPTIONS: Final = {
-    "grpc.so_reuseport": 0,  # or several nodes share a port
+    # Without this, several nodes could listen on the same port.
+    "grpc.so_reuseport": 0,
     "grpc.max_concurrent_streams": 64,
     "grpc.server_handshake_timeout_ms": int(1000 * HANDSHAKE_SECONDS),
-    "grpc.max_connection_idle_ms": int(1000 * HANDSHAKE_SECONDS),  # without a call
+    # A connection that starts no call is closed.
+    "grpc.max_connection_idle_ms": int(1000 * HANDSHAKE_SECONDS),
     "grpc.http2.min_ping_interval_without_data_ms": 10_000,
 }
 _FOREVER: Final = 1e9
 _LINGER_SECONDS: Final = 1.0
 """How long a closing listener waits for calls that are ending: a peer that reads nothing can hold up its call."""
 _ENVIRONMENT: Final = {
-    "GRPC_VERBOSITY": "NONE",  # it writes to the terminal
-    "GRPC_DNS_RESOLVER": "native",  # its own knows no names of the local network
-    "GRPC_EXPERIMENTS": "tcp_frame_size_tuning,tcp_rcv_lowat",  # half the CPU time on slow lines: it reads whole frames
+    # gRPC would write its log to the terminal.
+    "GRPC_VERBOSITY": "NONE",
+    # gRPC's own resolver does not know the names of the local network.
+    "GRPC_DNS_RESOLVER": "native",
+    # These experiments make gRPC read whole frames, which halves its CPU time on slow connections.
+    "GRPC_EXPERIMENTS": "tcp_frame_size_tuning,tcp_rcv_lowat",
 }
 
 
@@ -169,7 +180,8 @@ class _GrpcConnection(QueuedConnection):
 
     def __init__(self, receiver: Receiver, remote: str, stream: Any, silence_seconds: float) -> None:
         super().__init__(receiver, remote)
-        self._stream = stream  # of the library; its methods are the same at both ends
+        self._stream = stream
+        """gRPC's object for the streaming call, which has the same `read` and `write` on the client and the server."""
         self._silence_seconds = silence_seconds
         self._loop = asyncio.get_running_loop()
         self._aborted = False
@@ -192,7 +204,8 @@ class _GrpcConnection(QueuedConnection):
                 self._tasks = (tasks.create_task(self._send()), tasks.create_task(self._receive()))
                 if self._aborted:
                     self.abort()
-        except asyncio.CancelledError:  # by the library, when the other side vanished
+        # gRPC cancels this task when the other side has vanished.
+        except asyncio.CancelledError:
             self._fault = None if self._ended else ConnectionResetError("The other side ended the connection.")
             raise
         finally:
@@ -208,7 +221,8 @@ class _GrpcConnection(QueuedConnection):
             await self._send_written()
             await self._finish()
         except (grpc.RpcError, grpc.aio.BaseError, asyncio.InvalidStateError):
-            return  # `_receive` learns why
+            # `_receive` gets the same failure, and reports it.
+            return
 
     async def _send_piece(self, data: memoryview) -> None:
         await self._stream.write(encode(data))
@@ -280,7 +294,8 @@ class _Dialled(_GrpcConnection):
     async def _begin(self) -> None: ...
 
     async def _finish(self) -> None:
-        await self._stream.done_writing()  # the other side ends the call when it has taken all
+        # The server ends the call once it has read all the data.
+        await self._stream.done_writing()
 
 
 _Calls: TypeAlias = dict[asyncio.Task[Any], _Accepted]
@@ -317,10 +332,12 @@ def _load(address: str) -> Any:
     for name, value in _ENVIRONMENT.items():
         os.environ.setdefault(name, value)
     try:
-        import grpc  # here, so that only those wait for it who use it
+        # This import is deferred, because it is slow and the package is optional.
+        import grpc
     except ImportError:
         raise UsageError(f"{address} needs a package that is not installed.", how_to_add("grpc")) from None
-    # It would warn of each call that a stop ends, and show a traceback if descriptors run out. We get the errors, too.
+    # gRPC would log a warning for each call that a shutdown ends, and a traceback if file descriptors run out. These
+    # errors also reach capsa as exceptions.
     logging.getLogger("grpc._cython.cygrpc").setLevel(logging.CRITICAL)
     return grpc
 

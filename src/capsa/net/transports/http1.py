@@ -68,7 +68,8 @@ def parse_head(data: bytes, *, answer: bool) -> Head:
     parser = h11.Connection(h11.CLIENT if answer else h11.SERVER)
     parser.receive_data(data + HEAD_END)
     event = None
-    has_one_length = b"," not in b",".join(_LENGTH.findall(data))  # h11 takes a repeated one
+    # h11 accepts a repeated Content-Length, which is refused here.
+    has_one_length = b"," not in b",".join(_LENGTH.findall(data))
     if has_one_length and _HEAD_LINES.fullmatch(data + _LINE_END):
         with suppress(h11.RemoteProtocolError):
             event = parser.next_event()
@@ -111,11 +112,14 @@ class MessageStream(ABC):
         """Whether the underlying connection cannot accept a write now."""
         self._stream: Connection
         self._data = bytearray(HEAD_SIZE_MAX)
-        self._start = self._end = 0  # of what was read and not taken yet
+        self._start = self._end = 0
+        """The start and end of the bytes in `_data` that were received, but are not parsed yet."""
         self._next = _Part.HEAD
-        self._left = 0  # of the body, or of its chunk
+        self._left = 0
+        """The number of bytes that remain of the current body, or of its current chunk."""
         self._chunked = False
-        self._direct = False  # the buffer last given was that for the body
+        self._direct = False
+        """Whether `get_buffer` last returned the body's own buffer, so that the bytes need no copying."""
         self._held = False
         self._unwritten = b""
         self._closing = False
@@ -214,7 +218,8 @@ class MessageStream(ABC):
             self._next = _Part.HEAD
             self._on_message_end()
         self.over = True
-        self._data = bytearray()  # at once: this is in a reference cycle, and stays until the garbage collector comes
+        # The buffer is freed now, because this object is in a reference cycle and outlives its connection.
+        self._data = bytearray()
 
     # --- inside ----------------------------------------------------------------------------------
 
@@ -259,7 +264,8 @@ class MessageStream(ABC):
 
     def _parse_head(self) -> bool:
         start = bytes(self._data[self._start : min(self._end, self._start + 7)])
-        if not (b"HTTP/1.".startswith(start) if self._answers else start[:1].isupper()):  # TLS, SSH: no head will end
+        # Other protocols, such as TLS, are recognised by their first bytes, because they would never complete a head.
+        if not (b"HTTP/1.".startswith(start) if self._answers else start[:1].isupper()):
             raise ProtocolError("The other side does not speak HTTP/1.")
         data = self._read_until(HEAD_END, HEAD_SIZE_MAX - len(HEAD_END))
         if data is None:
@@ -276,7 +282,8 @@ class MessageStream(ABC):
         if self._answers and head.status in {"204", "304"}:
             self._chunked = False
             return 0
-        if length is not None:  # h11 has checked it, and knows no coding but chunked
+        # h11 has already validated the length, and has refused every transfer coding but chunked.
+        if length is not None:
             if self._chunked or len(length) > _LENGTH_DIGITS_MAX:
                 raise ProtocolError("The other side sent an HTTP body of an unclear length.")
             return int(length)
@@ -308,10 +315,13 @@ class HttpConnection(ABC):
         self.over = False
         self._receiver: Receiver
         self._loop = asyncio.get_running_loop()
-        self._left = memoryview(b"")  # the rest of a write
-        self._waiting = False  # the receiver waits until it may write again
+        self._left = memoryview(b"")
+        """The bytes of the last write that have not been sent yet."""
+        self._waiting = False
+        """Whether the receiver is waiting for a call to `writable` before it writes again."""
         self._paused = False
-        self._closing = False  # it ends once all is sent
+        self._closing = False
+        """Whether `close` was called, so that the connection ends once its remaining data is sent."""
 
     def write(self, data: memoryview) -> bool:
         if self.ended:

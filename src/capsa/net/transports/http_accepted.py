@@ -87,10 +87,13 @@ class RequestStream(MessageStream):
         super().__init__()
         self.remote = self.local = ""
         self._site = site
-        self._connection: AcceptedHttp | None = None  # that of the request under way
+        self._connection: AcceptedHttp | None = None
+        """The tunnelled connection to which the current request belongs; None between requests."""
         self._order = ""
-        self._last = False  # the stream ends after this request
-        self._chunks = False  # the answer under way is in chunks
+        self._last = False
+        """Whether the TCP connection is to be closed after the current request."""
+        self._chunks = False
+        """Whether the client understands chunked responses, which HTTP/1.0 does not have."""
         self.on_lost: Callable[[], None] | None = None
         """Called when the other side ends this stream between two requests."""
 
@@ -100,7 +103,8 @@ class RequestStream(MessageStream):
         """Send the headers of a streamed response."""
         if self._chunks:
             self.write(f"{_ANSWER}Transfer-Encoding: chunked\r\n\r\n1\r\n".encode() + GREETING + b"\r\n")
-        else:  # an old proxy, which takes everything up to the end of the stream
+        # An HTTP/1.0 proxy knows no chunks, and reads the body until the TCP connection closes.
+        else:
             self.write(f"{_ANSWER}Connection: close\r\n\r\n".encode() + GREETING)
 
     def write_piece(self, data: memoryview) -> None:
@@ -209,15 +213,21 @@ class AcceptedHttp(HttpConnection):
     def __init__(self, forget: Callable[[], object], remote: str, local: str) -> None:
         super().__init__(remote, local)
         self._forget = forget
-        self._answer: RequestStream | None = None  # where to write
-        self._whole = False  # an answer must be complete before the other side gets any of it
-        self._answered: RequestStream | None = None  # where the last answer was written, until the next request
-        self._asked = 0  # how often the other side asked for data
-        self._written = False  # the other side was sent data
-        self._inflow: RequestStream | None = None  # where data comes from
+        self._answer: RequestStream | None = None
+        """The TCP connection of the open poll request, to which outgoing data is written; None between polls."""
+        self._whole = False
+        """Whether the client has asked for complete responses, because a proxy buffers streamed ones."""
+        self._answered: RequestStream | None = None
+        """The TCP connection of the last finished poll. Until the next poll, its loss shortens the timeout."""
+        self._asked = 0
+        """The number of poll requests so far, which is also the sequence number of the next one."""
+        self._written = False
+        """Whether any data was sent to the client. After that, it may not repeat its first poll."""
+        self._inflow: RequestStream | None = None
+        """The TCP connection of the upload request that is being received; None between uploads."""
         self._received = 0
-        # The number of bytes at the start of a repeated upload that were already received.
         self._skipped = 0
+        """The number of bytes at the start of a repeated upload that were already received."""
         self._alarm: asyncio.TimerHandle | None = None
 
     def open(self, receiver: Receiver) -> None:
@@ -252,7 +262,8 @@ class AcceptedHttp(HttpConnection):
         if not whole:
             stream.begin_answer()
         self._await(ANSWER_SECONDS, self._end_answer)
-        if whole and self._asked == 1:  # at once, since the other side waits for it
+        # The first poll is answered at once, because the client's dial waits for that response.
+        if whole and self._asked == 1:
             self._end_answer()
         self.flush()
 
@@ -299,7 +310,8 @@ class AcceptedHttp(HttpConnection):
         if self.over or number > self._received:
             return False
         if self._inflow is not None and self._inflow is not stream:
-            self._inflow.abort()  # it was cut, or given up: this is its repetition
+            # The client is repeating an upload that broke off, so the old request is dropped.
+            self._inflow.abort()
         self._inflow = stream
         self._skipped = self._received - number
         return True

@@ -103,7 +103,8 @@ class DialledHttp(HttpConnection):
             self._loop.call_soon(self._receiver.disconnected, error)
         elif not self._opened.done():
             self._opened.set_exception(self._explain(error))
-            self._opened.exception()  # marks it as retrieved: a cancelled dial does not wait for it
+            # Retrieving the exception keeps asyncio from logging it if the dial was cancelled.
+            self._opened.exception()
 
     def _explain(self, error: Exception | None) -> UnreachableError:
         if isinstance(error, UnreachableError):
@@ -244,7 +245,8 @@ class _Pipeline(ABC):
             return
         finally:
             self._connecting = None
-        self._reconnect()  # the stream may have ended already
+        # The new TCP connection may have ended already, in which case another is needed.
+        self._reconnect()
         self.writable()
 
 
@@ -256,9 +258,11 @@ class PollPipeline(_Pipeline):
     def __init__(self, end: DialledHttp) -> None:
         super().__init__(end)
         self._order = "receive"
-        self._first: _Stream | None = None  # that of a request which was given up
+        self._first: _Stream | None = None
+        """The TCP connection of an abandoned first poll, which stays open until the repeated poll is answered."""
         self._count = 0
-        self._greeted = False  # the first byte of the answer under way has come
+        self._greeted = False
+        """Whether the marker byte (`GREETING`) at the start of the current response has arrived."""
         self._greeting = memoryview(bytearray(len(GREETING)))
 
     async def start(self) -> None:
@@ -318,10 +322,12 @@ class PollPipeline(_Pipeline):
             self.send(self._next())
 
     def _may_repeat(self, stream: _Stream) -> bool:
-        return self._count > 1 and not stream.answering  # the rest of an answer does not come again
+        # A poll cannot be repeated once its response has begun, because the server does not send that data again.
+        return self._count > 1 and not stream.answering
 
     def fail(self, error: Exception | None) -> None:
-        if self._end.ended:  # after that, only the answer to the last request with data counts
+        # After `close`, a failed poll does not matter. Only the final upload still needs its response.
+        if self._end.ended:
             self._unanswered.clear()
             self.leave()
         else:
@@ -360,7 +366,8 @@ class UploadPipeline(_Pipeline):
             self._end.flush()
 
     def _may_repeat(self, stream: _Stream) -> bool:
-        return True  # the other side passes over what it has
+        # Repeating an upload is safe, because the server skips the bytes that it already has.
+        return True
 
 
 class _Stream(MessageStream):
@@ -372,7 +379,8 @@ class _Stream(MessageStream):
         super().__init__()
         self.answering = False
         """Whether a response has begun to arrive, and is not complete yet."""
-        self._last = False  # the other side takes no more requests on this stream
+        self._last = False
+        """Whether the server accepts no more requests on this TCP connection."""
         self._pipeline = pipeline
 
     @property

@@ -90,7 +90,7 @@ class IrohTransport:
                 f"{address} has no key.", advise("Copy the whole address: `capsa status --json` shows it there.")
             )
         load(address)
-        # Through the relay first: in this network, another node may have the same private address.
+        # The relay is tried first, because the node's private address may belong to another node in our own network.
         for through in dict.fromkeys((relay, "")):
             dialler = self._diallers.setdefault(through, _Dialler(through))
             connection = await dialler.connect(bytes.fromhex(url.path[1:]), [] if through else await _places_of(url))
@@ -167,8 +167,10 @@ class _IrohConnection(QueuedConnection):
 
     def __init__(self, receiver: Receiver, remote: str, connection: Any) -> None:
         super().__init__(receiver, remote)
-        self._connection = connection  # of the library, which keeps its sockets open while this is here
-        self._stream: Any  # on which this end sends
+        self._connection = connection
+        """iroh's connection object. It is dropped at the end, because it keeps its sockets open while it exists."""
+        self._stream: Any
+        """The unidirectional QUIC stream on which this end sends."""
         receiver.connected(self)
 
     def abort(self) -> None:
@@ -189,7 +191,8 @@ class _IrohConnection(QueuedConnection):
                         tasks.create_task(self._send())
                         tasks.create_task(self._receive(guards))
                 finally:
-                    self._connection.close(0, b"")  # which ends the guards
+                    # Closing the connection ends the tasks in `guards`, which wait for unexpected streams.
+                    self._connection.close(0, b"")
         finally:
             self._ended = True
             self._connection = None
@@ -199,11 +202,13 @@ class _IrohConnection(QueuedConnection):
     async def _send(self) -> None:
         import iroh
 
-        with suppress(iroh.IrohError):  # `_receive` learns why
+        # `_receive` gets the same failure, and reports it.
+        with suppress(iroh.IrohError):
             self._stream = await self._connection.open_uni()
             await self._send_written()
             await self._stream.finish()
-            await self._stream.stopped()  # the other side has it all
+            # This returns once the other side has received all the data.
+            await self._stream.stopped()
 
     async def _send_piece(self, data: memoryview) -> None:
         await self._stream.write_all(bytes(data))
@@ -282,7 +287,8 @@ class _IrohListener:
         import iroh
 
         try:
-            with suppress(iroh.IrohError, TimeoutError):  # a stranger, or one that went away
+            # Failed handshakes are normal: the client may be a stranger, or may have gone away.
+            with suppress(iroh.IrohError, TimeoutError):
                 if self._closed or self._handshakes >= _HANDSHAKES_MAX:
                     await incoming.refuse()
                     return
@@ -339,7 +345,8 @@ def choose_bind_addresses(port: int, hosts: dict[int, str]) -> tuple[int, list[s
             places.append(format_socket_address(host, port))
         for family, host in _LOOPBACK.items():
             if family not in hosts:
-                with suppress(OSError):  # there is no such family here
+                # This computer may not support the address family.
+                with suppress(OSError):
                     _try_port(probes, family, host, 0)
                     places.append(format_socket_address(host, 0))
     return port, places
@@ -359,10 +366,11 @@ def format_socket_address(host: str, port: int) -> str:
 
 def load(address: str) -> Any:
     """Import and return the `iroh` package. Raises `UsageError` if it is not installed."""
-    # Where RUST_BACKTRACE is set, it would read debug symbols for errors that we expect, and keep them: up to 35 MiB.
+    # If RUST_BACKTRACE is set, iroh would load up to 35 MiB of debug symbols for expected errors, and keep them.
     os.environ.setdefault("RUST_LIB_BACKTRACE", "0")
     try:
-        import iroh  # here, so that only those wait for it who use it
+        # This import is deferred, because it is slow and the package is optional.
+        import iroh
     except ImportError:
         raise UsageError(f"{address} needs a package that is not installed.", how_to_add("iroh")) from None
     patch_buffer_copy(iroh.iroh_ffi)

@@ -139,7 +139,8 @@ class _GuardedConnection:
 
     def connected(self, connection: Connection) -> None:
         self._inner = connection
-        with suppress(Exception):  # they are only for people, but other code takes them for URLs
+        # Invalid addresses are left empty. They are only informational, but other code parses them as URLs.
+        with suppress(Exception):
             self.remote, self.local = _checked(connection.remote), _checked(connection.local)
         self._receiver.connected(self)
 
@@ -166,18 +167,21 @@ def _checked(address: str) -> str:
 
 def find_plugins(reserved: Collection[str]) -> dict[str, Plugin]:
     """Return the transports of the installed packages by their schemes, without importing any of them."""
-    from importlib.metadata import distributions  # here, since only the users of plug-ins should pay for it
+    # This import is deferred, because it is slow and only plug-ins need it.
+    from importlib.metadata import distributions
 
     offers: dict[str, dict[str, EntryPoint]] = {}
     for package in distributions():
         try:
             entries = package.entry_points.select(group=GROUP)
-        except (OSError, TypeError, ValueError):  # one package with malformed metadata must not hide the others
+        # One package with malformed metadata must not hide the others.
+        except (OSError, TypeError, ValueError):
             continue
         for entry in entries:
             if entry.name in reserved or not SCHEME.fullmatch(entry.name):
                 _log.debug("ignored the transport %s: it cannot have the scheme %r", entry.value, entry.name)
-            else:  # a package is found twice if its folder is on the path twice
+            # Entries are deduplicated, because a package is found twice if its folder is on the path twice.
+            else:
                 offers.setdefault(entry.name, {})[entry.value] = entry
     return {scheme: Plugin(scheme, partial(_load, [*entries.values()])) for scheme, entries in sorted(offers.items())}
 

@@ -44,7 +44,8 @@ def proxy_for(url: Url) -> Proxy | None:
 
     Raises `UnreachableError` if the proxy's own address is malformed.
     """
-    from urllib.request import getproxies, proxy_bypass  # here: it takes long to import, and few commands connect
+    # This import is deferred, because it is slow and few commands open a connection.
+    from urllib.request import getproxies, proxy_bypass
 
     kind = _KINDS[url.scheme]
     proxies = getproxies()
@@ -52,9 +53,8 @@ def proxy_for(url: Url) -> Proxy | None:
     if not text or _is_loopback(url.host):
         return None
     exempt = proxies.get("no", "").lower().replace(",", " ").split()
-    if any(_matches_no_proxy(entry, url) for entry in exempt) or proxy_bypass(
-        url.authority
-    ):  # which knows macOS's settings, too
+    # `proxy_bypass` also knows the exceptions in the system settings of macOS.
+    if any(_matches_no_proxy(entry, url) for entry in exempt) or proxy_bypass(url.authority):
         return None
     variable = f"{kind.upper()}_PROXY"
     try:
@@ -63,7 +63,8 @@ def proxy_for(url: Url) -> Proxy | None:
     except ValueError:
         host = None
     if host is None or parts.scheme != "http":
-        raise UnreachableError(  # without the text, and its login
+        # The message does not quote the variable's value, which may contain a password.
+        raise UnreachableError(
             f"Cannot connect to {url}: {variable} is no address of an HTTP proxy.", "Write it as http://host:port."
         )
     login = f"{unquote(parts.username)}:{unquote(parts.password or '')}" if parts.username is not None else ""
@@ -98,7 +99,8 @@ async def open_tunnel(url: Url, proxy: Proxy) -> socket.socket:
     """Open a CONNECT tunnel through a proxy to the URL's host and port, and return its socket."""
     try:
         tunnel = await _connect(proxy)
-    except (OSError, ValueError) as error:  # names that cannot be encoded raise ValueError
+    # A host name that cannot be encoded raises ValueError.
+    except (OSError, ValueError) as error:
         raise UnreachableError(
             f"Cannot connect to {url}: {proxy} does not answer ({socket_error_reason(error)}).",
             f"Check {proxy.variable}.",
@@ -139,7 +141,8 @@ async def _connect(proxy: Proxy) -> socket.socket:
 
 async def _request_tunnel(tunnel: socket.socket, authority: str, login: str) -> str:
     """Send a CONNECT request to a proxy, and return the status code of its response."""
-    from capsa.net.transports.http1 import HEAD_END, HEAD_SIZE_MAX, parse_head  # here, as above
+    # This import is deferred, because it is slow and few commands open a connection.
+    from capsa.net.transports.http1 import HEAD_END, HEAD_SIZE_MAX, parse_head
 
     loop = asyncio.get_running_loop()
     lines = [f"CONNECT {authority} HTTP/1.1", f"Host: {authority}"]
@@ -155,9 +158,11 @@ async def _request_tunnel(tunnel: socket.socket, authority: str, login: str) -> 
             raise ProtocolError("The proxy ended the connection, or does not end its answer.")
         head += data
     head, _, rest = head.partition(HEAD_END)
-    # Only the first line: a tunnel's answer may say anything of its length (RFC 9110, 9.3.6).
+    # Only the status line is parsed, because a client must ignore the length headers of a successful response to
+    # CONNECT (RFC 9110, section 9.3.6).
     status = parse_head(head.partition(b"\r\n")[0], answer=True).status
-    if rest and status[:1] == "2":  # a node says nothing before it was asked
+    # A node never speaks first, so any further bytes must come from the proxy.
+    if rest and status[:1] == "2":
         raise ProtocolError("The proxy sent more than an answer.")
     return status
 

@@ -23,12 +23,15 @@ class QueuedConnection(ABC):
         self.remote = remote
         self._receiver = receiver
         self._outgoing: list[bytes | memoryview] = []
-        self._unsent = 0  # bytes in it, and in the library's hands
+        self._unsent = 0
+        """The number of written bytes that are still queued, or that the library is sending."""
         self._written = asyncio.Event()
-        self._waiting = False  # the receiver waits until it may write again
+        self._waiting = False
+        """Whether the receiver is waiting for a call to `writable` before it writes again."""
         self._readable = asyncio.Event()
         self._readable.set()
-        self._ended = False  # nothing more is taken from either side
+        self._ended = False
+        """Whether the connection accepts no more data in either direction."""
         self._fault: Exception | None = None
 
     # --- Connection ------------------------------------------------------------------------------
@@ -52,7 +55,8 @@ class QueuedConnection(ABC):
     def close(self) -> None:
         self._ended = True
         self._written.set()
-        self._readable.set()  # what still comes is dropped
+        # A paused read is woken, so that it can discard any further data.
+        self._readable.set()
 
     # --- for the library -------------------------------------------------------------------------
 

@@ -38,9 +38,12 @@ class StreamConnection(asyncio.BufferedProtocol):
         self._prepare = prepare
         self._transport: asyncio.Transport
         self._clogged = False
-        self._ended = False  # nothing more is written
-        self._lost = False  # the transport is gone
-        self._resuming = False  # the transport is about to check its write buffer
+        self._ended = False
+        """Whether the connection was closed, aborted or lost, so that further writes are dropped."""
+        self._lost = False
+        """Whether asyncio has reported the connection's end, after which its transport must not be used."""
+        self._resuming = False
+        """Whether `resume_writing` is running, during which the transport must not be closed."""
         self.remote = ""
         self.local = ""
 
@@ -71,7 +74,9 @@ class StreamConnection(asyncio.BufferedProtocol):
     def _end(self, end: Callable[[], None]) -> None:
         if self._lost:
             return
-        if self._resuming:  # asyncio would end the transport twice, and print a traceback
+        # asyncio checks its write buffer after `resume_writing`. If the transport were closed during that call, asyncio
+        # would end it a second time, and print a traceback.
+        if self._resuming:
             asyncio.get_running_loop().call_soon(self._end, end)
         else:
             end()
@@ -80,10 +85,12 @@ class StreamConnection(asyncio.BufferedProtocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
-        with contextlib.suppress(OSError):  # macOS sets no options (EINVAL) once the other side has gone
+        # On macOS, setting a socket option fails with EINVAL once the other side has gone.
+        with contextlib.suppress(OSError):
             self._prepare(self._transport)
-        # If the socket does not take everything at once, it is clogged: only the sender has a queue.
-        # (Below TLS, asyncio counts what is left after each write, and pauses as soon as it reaches the limit.)
+        # Backpressure begins as soon as the socket does not accept a whole write, so that data queues only in the
+        # sender. With TLS the limit is 1, because asyncio then pauses when the limit is reached, and not when it is
+        # exceeded.
         self._transport.set_write_buffer_limits(high=0 if transport.get_extra_info("sslcontext") is None else 1, low=0)
         self.remote = self._describe(transport.get_extra_info("peername"))
         self.local = self._describe(transport.get_extra_info("sockname"))

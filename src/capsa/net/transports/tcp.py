@@ -174,12 +174,15 @@ async def connect_to(
         if tunnel is not None:
             await connect(sock=tunnel, server_hostname=None if tls is None else url.host)
         elif isinstance(loop, asyncio.BaseEventLoop):
-            # Not for a single address: asyncio leaks the socket if it is cancelled just when the race is won.
+            # Happy Eyeballs is only used for names, which may have several addresses, because asyncio leaks the socket
+            # if it is cancelled just as an attempt wins.
             delay = None if _is_numeric(url.host) else _HAPPY_EYEBALLS_SECONDS
             await connect(url.host, url.port, happy_eyeballs_delay=delay)
-        else:  # uvloop, which tries a name's addresses one after the other
+        # uvloop has no Happy Eyeballs, and tries a name's addresses one after the other.
+        else:
             await connect(url.host, url.port)
-    except (OSError, ValueError) as error:  # names that cannot be encoded raise ValueError
+    # A host name that cannot be encoded raises ValueError.
+    except (OSError, ValueError) as error:
         reason, hint = explain(error) if isinstance(error, ssl.SSLError) else (socket_error_reason(error), "")
         if isinstance(error, OSError) and error.errno == errno.EHOSTUNREACH:
             hint = local_network_hint()
@@ -216,7 +219,8 @@ def socket_error_reason(error: BaseException) -> str:
         return error.strerror or str(error)
     if isinstance(error, OSError) and error.errno:
         return describe_error(error)
-    return str(error) or "the other side ended the connection"  # asyncio gives no text during a TLS handshake
+    # asyncio raises an error without any text if the connection ends during a TLS handshake.
+    return str(error) or "the other side ended the connection"
 
 
 class TlsAcceptor:
@@ -260,7 +264,7 @@ class _Accepted(asyncio.Protocol):
         self._transport = cast(asyncio.Transport, transport)
         self.remote = acceptor.describe(transport.get_extra_info("peername"))
         handshake = loop.create_future()
-        # What `loop.create_server` does for `ssl`.
+        # This sets up TLS in the same way as `loop.create_server` does when it is given `ssl`.
         protocol = SSLProtocol(
             loop,
             acceptor.accept(),
@@ -279,5 +283,6 @@ class _Accepted(asyncio.Protocol):
         self._transport.abort()
 
     def _finished(self, handshake: asyncio.Future[None]) -> None:
-        handshake.exception()  # marks it as retrieved: strangers fail in many ways
+        # Retrieving the exception keeps asyncio from logging every failed handshake of a stranger.
+        handshake.exception()
         self._acceptor.limiter.leave(self)

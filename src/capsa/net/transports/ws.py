@@ -39,7 +39,8 @@ _STATUS_END: Final = len(_HTTP) + 3
 _SWITCHING: Final = 101
 
 _library_log = logging.getLogger(f"{__name__}.websockets")
-_library_log.setLevel(logging.WARNING)  # it would log each connection of a stranger, and each message
+# The library would otherwise log every message, and every connection from a stranger.
+_library_log.setLevel(logging.WARNING)
 
 
 class WebSocketTransport:
@@ -100,18 +101,27 @@ class _WebSocket:
         self._loop = asyncio.get_running_loop()
         self._stream: Connection
         self._buffer = memoryview(bytearray(_READ_SIZES[0]))
-        self._head = bytearray()  # what came of the other side's part of the handshake
-        self._open = False  # the handshake is done
-        self._incoming: deque[memoryview] = deque()  # decoded, and not taken yet
-        self._left = memoryview(b"")  # the rest of a write
-        self._control = b""  # the latest pong, which waits until the stream is writable
-        self._clogged = True  # nothing can be written now
-        self._waiting = False  # the receiver waits until it may write again
+        self._head = bytearray()
+        """The bytes of the other side's HTTP handshake that have arrived so far."""
+        self._open = False
+        """Whether the WebSocket handshake has succeeded."""
+        self._incoming: deque[memoryview] = deque()
+        """The decoded data that the receiver has not read yet."""
+        self._left = memoryview(b"")
+        """The bytes of the last write that have not been sent yet."""
+        self._control = b""
+        """The latest control frame, such as a pong, that waits for the TCP connection to become writable."""
+        self._clogged = True
+        """Whether writes must wait, either for the handshake or because of backpressure."""
+        self._waiting = False
+        """Whether the receiver is waiting for a call to `writable` before it writes again."""
         self._paused = False
-        self._ended = False  # nothing more is taken from either side
-        self._closing = False  # it ends once all is sent
-        # Whether the WebSocket was closed normally. A later error of the TCP connection is then ignored.
+        self._ended = False
+        """Whether the connection accepts no more data in either direction."""
+        self._closing = False
+        """Whether `close` was called, and the close frame still has to follow the remaining data."""
         self._in_order = False
+        """Whether the WebSocket was closed normally. A later error of the TCP connection is then ignored."""
         self._fault: Exception | None = None
         self._alarm: asyncio.TimerHandle | None = None
 
@@ -171,7 +181,8 @@ class _WebSocket:
                 return
             self._head, data = bytearray(), memoryview(rest)
             self._alarm = self._loop.call_later(self._ping_seconds, self._ping)
-        self._protocol.receive_data(cast(bytes, data))  # it takes any buffer, and copies it
+        # The cast is safe, because the library accepts any buffer and copies it.
+        self._protocol.receive_data(cast(bytes, data))
         if size == _READ_SIZES[0]:
             self._buffer = memoryview(bytearray(_READ_SIZES[1]))
         self._take_messages()
@@ -194,7 +205,7 @@ class _WebSocket:
 
     def disconnected(self, error: Exception | None) -> None:
         self._ended = True
-        # Memory is freed at once: all this is in reference cycles, and stays until the garbage collector comes.
+        # The buffers are freed now, because this object is in reference cycles and outlives its connection.
         self._incoming.clear()
         self._left = self._buffer = memoryview(b"")
         self._protocol.reader.discard()
@@ -266,7 +277,8 @@ class _WebSocket:
                 self._in_order = True
             elif frame.opcode in {Opcode.BINARY, Opcode.CONT} and frame.data:
                 parts.append(frame.data)
-        if len(parts) > _PARTS_MAX:  # each takes much more memory than its few bytes
+        # Many small frames are joined, because each would take much more memory than its few bytes.
+        if len(parts) > _PARTS_MAX:
             parts = [b"".join(parts)]
         self._incoming.extend(map(memoryview, parts))
         if self._protocol.close_expected() and not self._in_order:
@@ -317,7 +329,8 @@ class _Accepted(_WebSocket):
         self._receiver.connected(self)
 
     def _check_head(self, head: bytearray) -> None:
-        if len(head) > HEAD_SIZE_MAX or not head[:1].isupper():  # such as TLS
+        # An HTTP method begins with a capital letter. Anything else is another protocol, such as TLS.
+        if len(head) > HEAD_SIZE_MAX or not head[:1].isupper():
             self.abort()
 
     def _shake_hands(self, head: bytearray, rest: bytearray) -> bool:
@@ -338,7 +351,8 @@ class _Accepted(_WebSocket):
             self._stream.close()
             return False
         if not self._clogged:
-            self.writable()  # the receiver may have written already
+            # This sends any data that the receiver has written during the handshake.
+            self.writable()
         return True
 
 
@@ -388,5 +402,6 @@ class _Dialled(_WebSocket):
     def _fail(self, reason: str, hint: str) -> None:
         if not self.opened.done():
             self.opened.set_exception(UnreachableError(f"Cannot connect to {self._url}: {reason}.", hint))
-            self.opened.exception()  # marks it as retrieved: a cancelled dial does not wait for it
+            # Retrieving the exception keeps asyncio from logging it if the dial was cancelled.
+            self.opened.exception()
         self.abort()
