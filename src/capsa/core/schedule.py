@@ -16,26 +16,34 @@ from capsa.core.backup.settings import DAY, BackupSettings
 from capsa.core.snapshots.rules import KeepRules
 
 QUIET_S: Final = 5.0
-"""How long nothing may have changed before a folder, or a file in it, is read: it may be half written."""
+"""The seconds for which a folder or file must be unchanged before it is read, in case it is half written."""
 _RESTLESS_S: Final = 600.0
-"""A folder that is never quiet is read after this time."""
+"""The longest delay, in seconds, before a watched folder that keeps changing is backed up anyway."""
 BUSY_S: Final = 3600.0
-"""`put --watch` reads a file that never stops changing, such as a log, as it is after this time."""
+"""The seconds after which `put --watch` stores a file that never stops changing, such as a log, as it is."""
 LOOK_THROUGH_S: Final = 2700.0
-"""A watched folder is looked through this often, whatever its watcher says: no system reports every change. The rest of
-the hour is for waiting and storing."""
+"""The interval, in seconds, of full scans of a watched folder, since no system reports every change.
+
+It leaves the rest of an hour for waiting and storing.
+"""
 _WATCHED_S: Final = 3600.0
 """Changes of a watched folder are to be stored within this time."""
 _REST_FACTOR: Final = 5
-"""After a run, there is none for so many times as long as it took: large folders take long to look through."""
+"""The pause after a backup run, as a multiple of the run's duration, because large folders take long to scan."""
 _RETRY_S: Final = 60.0
 _RETRY_S_MAX: Final = 3600.0
 _SNAPSHOT_S: Final = 3600.0
-"""Between snapshots because of changes, there is this time for each folder that is watched: all make one an hour."""
+"""The minimum seconds between change-triggered snapshots of a folder, multiplied by the number of watched folders.
+
+So all watched folders together make one such snapshot an hour.
+"""
 
 
 def next_time(settings: BackupSettings, kept: float, zone: tzinfo | None = None) -> float:
-    """Return when a folder that was `kept` at some time is due again (Unix seconds); `zone` is the system's if None."""
+    """Return the Unix time of a backup's next scheduled run, given the time of its last run (`kept`).
+
+    If `zone` is None, the system's time zone is used.
+    """
     if settings.at is None:
         return kept + settings.every
     local = datetime.fromtimestamp(kept, UTC).astimezone(zone)
@@ -46,16 +54,20 @@ def next_time(settings: BackupSettings, kept: float, zone: tzinfo | None = None)
 
 
 def is_due(settings: BackupSettings, kept: float, now: float, zone: tzinfo | None = None) -> bool:
-    """Whether a folder is to be kept now. `kept` is 0 if it never was; a time to come is that of a wrong clock."""
+    """Whether a scheduled backup should run now, given the Unix time of its last run (`kept`).
+
+    It is also due if it never ran (0), or if a wrong clock has dated its last run in the future.
+    """
     return not 0 < kept <= now or now >= next_time(settings, kept, zone)
 
 
 def may_snapshot(
     settings: BackupSettings, history: FolderHistory, now: float, *, watched: int, zone: tzinfo | None = None
 ) -> bool:
-    """Whether a run that begins now may make a snapshot: always, unless its folder is watched.
+    """Whether a backup run that begins now may make a snapshot. Only watched folders are restricted.
 
-    Those get one as scheduled, though not often, and all `watched` folders share what there is for changes.
+    A watched folder gets its scheduled snapshots, at most hourly. Besides these, all watched folders together get one
+    snapshot an hour. `watched` is their number.
     """
     last = history.snapshot
     if not settings.watch or not 0 < last <= now:
@@ -72,12 +84,12 @@ def next_run_by(settings: BackupSettings, history: FolderHistory, zone: tzinfo |
 
 
 def is_overdue(settings: BackupSettings, history: FolderHistory, now: float, zone: tzinfo | None = None) -> bool:
-    """Whether a folder should have been stored again, and was not; without a known reason, a day is granted."""
+    """Whether a scheduled backup has missed its time. It has a day's grace, unless its last run failed."""
     return now >= next_run_by(settings, history, zone) + (0 if history.problem else DAY)
 
 
 def describe_slower(reason: str) -> str:
-    """Say what it means that changes of a folder may go unnoticed, and why they may."""
+    """Return the notice that a folder cannot be watched reliably, so that changes are stored within an hour."""
     return f"changes are stored within an hour, not at once: {reason}"
 
 
@@ -97,32 +109,33 @@ class RunOrder(Struct, frozen=True):
 
 
 class Pace(Struct, frozen=True):
-    """What a folder waits for. All times are of a clock that never jumps."""
+    """The debounce and retry timers that decide when a folder is next backed up. Times are monotonic seconds."""
 
     first_change: float | None = None
+    """The time of the first change since the last run began; None if there was none."""
     last_change: float | None = None
-    """The changes that no run has seen."""
+    """The time of the latest change since the last run began; None if there was none."""
     busy_since: float | None = None
     """Since when each run had to leave out a file that was changing."""
     rest_until: float = 0.0
     failures: int = 0
     look_at: float = math.inf
-    """When a watched folder is looked through even if no change was noticed."""
+    """The time of the next full scan of a watched folder, even if no change was noticed."""
 
     def changed(self, now: float) -> Pace:
-        """Note a change."""
+        """Return the timers after a change was noticed in the folder."""
         return replace(self, first_change=now if self.first_change is None else self.first_change, last_change=now)
 
     def returned(self, now: float) -> Pace:
-        """Note that the folder is watched anew: if runs failed, it may have been away, and is tried at once."""
+        """Return the timers after watching has resumed. Failed runs are retried at once, as the folder may be back."""
         return (replace(self, rest_until=now) if self.failures else self).changed(now)
 
     def begun(self) -> Pace:
-        """Note that a run begins, which sees all changes so far."""
+        """Return the timers at the start of a run, which covers all changes so far."""
         return replace(self, first_change=None, last_change=None)
 
     def ended(self, began: float, now: float, *, busy: bool) -> Pace:
-        """Note that a run ended; `busy` files changed just then, and are still to be read."""
+        """Return the timers after a successful run. `busy` says that it skipped files which were still changing."""
         rest = min(max(QUIET_S, _REST_FACTOR * (now - began)), _RESTLESS_S)
         since = (now if self.busy_since is None else self.busy_since) if busy else None
         look_at = max(began + LOOK_THROUGH_S, now + rest)
@@ -130,7 +143,7 @@ class Pace(Struct, frozen=True):
         return after.changed(now) if busy else after
 
     def failed(self, now: float) -> Pace:
-        """Note that a run stored nothing, or not all; it is tried again, ever less often."""
+        """Return the timers after a failed or incomplete run, which is retried with exponential backoff."""
         rest = min(_RETRY_S * 2 ** min(self.failures, 10), _RETRY_S_MAX)
         return replace(
             self.changed(now), rest_until=now + rest, failures=self.failures + 1, look_at=now + LOOK_THROUGH_S

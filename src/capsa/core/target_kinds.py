@@ -27,7 +27,7 @@ class TargetKind(Struct, frozen=True, kw_only=True):
     is_path: bool = False
     """Whether the location is a path on this computer, which has a disk, a mount point and measurable free space."""
     is_removable: bool = False
-    """Whether people plug it in and unplug it. The node watches for it, and says when it can be unplugged."""
+    """Whether such a target is plugged in and unplugged. The node watches for it, and says when it is up to date."""
     uses_network: bool = False
     """Whether requests are slow, and may cost money, count against a rate limit, or wake a sleeping server.
 

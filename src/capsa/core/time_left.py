@@ -8,15 +8,18 @@ from typing import Final
 from capsa.core.meters import Meter
 
 _WINDOWS_S: Final = (30.0, 300.0)
-"""Deduplicated files go much faster than new ones, so the recent speed and the longer one give a range."""
+"""The short and the long window, in seconds, over which the speed is measured to give a range of estimates.
+
+One speed would mislead, because deduplicated files go much faster than new files.
+"""
 _OBSERVED_S_MIN: Final = 10.0
 _SPREAD_MAX: Final = 10
-"""If the two speeds differ by more than this factor, the range would tell nothing."""
+"""The maximum ratio between the short-term and the long-term speed for which an estimate is still given."""
 _SECONDS_MAX: Final = 365 * 86400
 
 
 class TimeLeft:
-    """Measures the speed of work on `total` bytes that begins `now`. Times are seconds that never go back."""
+    """Estimates the remaining time of work on a known number of bytes. Times are monotonic seconds."""
 
     def __init__(self, total: int, now: float) -> None:
         self._total = total

@@ -18,7 +18,7 @@ from msgspec import Struct, field
 
 _PIECE_SIZE: Final = 16 * 1024
 _UNREPORTED_SIZE_MAX: Final = 128 * 1024
-"""Bytes in which no tag ends. Expat collects all attributes of a tag before they can be counted."""
+"""The maximum bytes of XML between two tags' ends. Expat buffers a tag's attributes before they can be counted."""
 _PREDEFINED: Final = {"": "", "xml": "http://www.w3.org/XML/1998/namespace"}
 
 WholeElement: TypeAlias = ElementTree.Element
@@ -38,10 +38,10 @@ class XmlLimits(Struct, frozen=True):
 
     elements: int
     attributes: int
-    """In the whole document, including namespace declarations."""
+    """The maximum number of attributes in the whole document, including namespace declarations."""
     depth: int
     names_length: int
-    """Characters in the names of all elements and attributes, each with its namespace escaped as in a response."""
+    """The maximum total length of all element and attribute names, each with its escaped namespace."""
 
 
 class Element(Struct):
@@ -94,7 +94,7 @@ def parse_xml(data: bytes, limits: XmlLimits) -> Element:
 
 
 def parse_whole_xml(data: bytes, limits: XmlLimits) -> WholeElement:
-    """Return the root element with attributes and mixed content, for parts that are given back; or raise `XmlError`."""
+    """Parse XML and keep attributes and mixed content, so that parts can be echoed back. Raises `XmlError`."""
     parse_xml(data, limits)
     try:
         return ElementTree.fromstring(data)  # it has no DTD, and is within its limits

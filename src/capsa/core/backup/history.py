@@ -73,7 +73,7 @@ class FolderHistory(Struct, frozen=True):
 
 
 def history_of(settings: BackupSettings, histories: Mapping[str, FolderHistory], now: float) -> FolderHistory:
-    """Return what became of a folder; nothing yet if its key was that of another folder before."""
+    """Return a backup job's history, or an empty history if it has none or its source folder has changed."""
     known = histories.get(settings.key)
     return known if known and known.folder == settings.folder else FolderHistory(now, folder=settings.folder)
 
@@ -90,17 +90,14 @@ def describe_gap(settings: BackupSettings, history: FolderHistory, now: float, z
 
 
 def describe_failures(settings: BackupSettings, history: FolderHistory) -> str:
-    """Say how many files of a folder the last run could not store, and why the first; or what else it left undone."""
+    """Report how many files the last backup could not store and why, or what else it left undone; or return ""."""
     if not history.failed:
         return f"{settings.key}: {history.kept_back}" if history.kept_back else ""
     return f"{count_of(history.failed, 'file')} of {settings.key} not backed up: {history.failure}"
 
 
 class Run(Struct, frozen=True):
-    """One look at a folder: as in `FolderHistory`.
-
-    `snapshot` is whether one was made; `changed` is what is so since.
-    """
+    """The result of one run of a scheduled backup. Undocumented fields are as in `FolderHistory`."""
 
     files: int = 0
     failed: int = 0
@@ -108,10 +105,12 @@ class Run(Struct, frozen=True):
     locked: bool = False
     failure: str = ""
     snapshot: bool = False
+    """Whether the run made a snapshot."""
     changed: bool = False
+    """Whether files have been stored since the last snapshot."""
     kept_back: str = ""
     waited_s: float = 0.0
-    """How long it waited for copies. That is no work, so it does not lengthen the pause before the next run."""
+    """The seconds that the run waited for copies. They are not work, and so do not lengthen the next pause."""
     size: int | None = None
     """The bytes of the folder's files; None if the run did not count them."""
     new_bytes: int = 0
@@ -122,7 +121,7 @@ class Run(Struct, frozen=True):
     """What to do about the `problem`."""
 
     def after(self, history: FolderHistory, began: float) -> FolderHistory:
-        """Return the history with this run, which `began` at that time."""
+        """Return a backup's history with this run added. `began` is the Unix time at which the run started."""
         runs = (*history.runs, self._as_past_run(began))[-PAST_RUNS_MAX:]
         if self.problem:
             return replace(history, problem=self.problem, locked=self.locked, advice=self.advice, runs=runs)

@@ -1,4 +1,4 @@
-"""The record in which a computer tells its owner's others what it backs up, and what these make of it.
+"""The catalog record that tells the owner's other computers what a computer backs up, and messages based on it.
 
 A record is input from outside: a thief of the owner's keys may have written it.
 """
@@ -31,7 +31,7 @@ _EARLIER_FOLDER_LENGTHS: Final = (20, 16)
 _MARK_SIZE: Final = 8
 _FAILURE_LAG_S: Final = 3600
 _RUN_LAG_S: Final = 6 * 3600
-"""A record tells of failures, and of runs, so much later at most: each one makes the catalog grow."""
+"""The longest delay before a new run is written to the record of backups. Each write makes the catalog grow."""
 _PINNED_IN_WEB_UI: Final = "You can restore the pinned snapshot under Earlier days."
 _NIGHT: Final = 6 * 60
 _UNITS: Final = ((DAY, "day"), (3600, "hour"), (60, "minute"), (1, "second"))
@@ -81,7 +81,7 @@ class FolderRecord(msgspec.Struct, frozen=True, array_like=True):
 
     @classmethod
     def of(cls, settings: BackupSettings, path: str = "", history: FolderHistory | None = None) -> FolderRecord:
-        """Return the record of a folder at a `path` as other computers can use it, with its last run."""
+        """Build the record of a backup job and its last run. `path` is the folder's path in its portable form."""
         limit = settings.mirror
         copied = {name: value for name, value in asdict(settings).items() if name in cls.__struct_fields__}
         converted: dict[str, Any] = {
@@ -112,25 +112,27 @@ class AlertUrls(msgspec.Struct, frozen=True, array_like=True):
 
 
 class SettingsRecord(msgspec.Struct, frozen=True, array_like=True):
-    """What a `device` backs up, as it was `written` (Unix seconds). Grows.
+    """One computer's backup jobs and related settings, stored for the owner's other computers.
 
-    `forget` has the numbers of `KeepRules`. `settled` marks the folders of others that it resumed or dismissed
-    (`mark_of` and `restored_mark_of`).
+    Later releases may append fields.
     """
 
     version: Annotated[int, Meta(ge=VERSION, le=VERSION)]
     device: Device
     written: Count = 0
+    """The Unix time at which the record was written."""
     folders: Annotated[tuple[FolderRecord, ...], Meta(max_length=FOLDERS_MAX)] = ()
     forget: Numbers = (0,) * 7
+    """The fields of the computer's default `KeepRules`."""
     on_problem: Annotated[tuple[str, ...], Meta(max_length=64)] = ()
     settled: Annotated[tuple[Mark, ...], Meta(max_length=SETTLED_MAX)] = ()
+    """Short hashes of other computers' backups that this computer resumed or dismissed (see `mark_of`)."""
     alerts: AlertUrls | None = None
-    """None if no URL is set. capsa 0.3.0 does not have this field."""
+    """The URLs to which alerts are sent; None if none is set. capsa 0.3.0 does not have this field."""
 
     @classmethod
     def parse(cls, content: Buffer) -> SettingsRecord:
-        """Read the content of such a file; raises `FormatError`."""
+        """Decode and validate a stored record of backup settings. Raises `FormatError`."""
         record = decode(cls, content, size_max=INLINE_SIZE_MAX, grows=True, grown=True)
         for one in record.folders:
             if not is_sound(one.key) or "\0" in one.folder or not f"{one.folder}/".startswith(("/", "~/")):
@@ -144,7 +146,7 @@ class SettingsRecord(msgspec.Struct, frozen=True, array_like=True):
 
 
 def mark_of(device: bytes, path: str) -> bytes:
-    """Return what stands for one folder of one computer among those that are `settled`."""
+    """Return a short hash that identifies one computer's backup or target, to record it as resumed or dismissed."""
     return blake3(device + path.encode()).digest(_MARK_SIZE)
 
 
@@ -157,7 +159,7 @@ def restored_mark_of(device: bytes, path: str) -> bytes:
 
 
 def is_outdated(stored: SettingsRecord, current: SettingsRecord) -> bool:
-    """Whether a record is to be written anew: at once if settings changed, else seldom."""
+    """Whether the stored record of backups must be rewritten: at once for new settings, but seldom for new runs."""
 
     def settings(record: SettingsRecord) -> SettingsRecord:
         return replace(record, written=0, folders=tuple(replace(one, kept=0, failed=False) for one in record.folders))
@@ -185,7 +187,7 @@ class Candidate(msgspec.Struct, frozen=True):
 
 
 def choose_for_restore(candidates: Sequence[Candidate], *, has_replaced: bool) -> list[int]:
-    """Return the indices of the folders to restore if the user names none, one for each key.
+    """Return the indexes of the backups to restore if the user names none, at most one for each stored path.
 
     If this computer `has_replaced` another, the owner has said which computer was lost. Otherwise those count as lost
     that do not answer, or all of them if all answer. The newest backup comes first: a restore overwrites nothing, so
@@ -291,24 +293,28 @@ def describe_pinned(path: str, pinned: Sequence[tuple[str, str]], empty_place: s
 
 
 def describe_problem(folder: FolderRecord, written: int, computer: str, now: float) -> str:
-    """Say that another computer's backup failed or is overdue, by its record; a day is granted."""
+    """Return a message if another computer's record shows a backup as failed or a day overdue; otherwise ""."""
     if folder.failed:
         return f"The backup of {folder.key} failed on {computer}"
     return describe_lapse(folder.key, computer, folder.period, folder.kept or written, now)
 
 
 def describe_lapse(path: str, computer: str, period: int, since: int, now: float) -> str:
-    """Say that a folder is overdue which has had no backup `since` a time; nothing if that or its `period` is 0."""
+    """Return a message if another computer's backup is at least a day overdue; otherwise "".
+
+    `since` is the Unix time of its last run, and `period` its interval in seconds. If either is 0, it is never overdue.
+    """
     if since and period and now >= since + period + DAY:
         return f"{computer} has not backed up {path} for {count_of(int(now - since) // DAY, 'day')}"
     return ""
 
 
 def is_delicate(path: str, home: str, own: str) -> bool:
-    """Whether files at a path may be run or trusted, or are secrets: then a record alone must not choose it.
+    """Whether a path is too sensitive to restore to just because a stored record says so, as a system folder is.
 
-    `home` is the user's home directory, `own` capsa's home. All are absolute, without links, and written as in a
-    record: `/C:/Users` on Windows. Case is ignored.
+    Files there may be executed or trusted, or may be secrets. `home` is the user's home directory, and `own` is capsa's
+    data directory. All paths are absolute, without links, and written as in a record: `/C:/Users` on Windows. Case is
+    ignored.
     """
     there, users, capsas = (f"{one.casefold().rstrip('/')}/" for one in (path, home, own))
     if users.startswith(there) or capsas.startswith(there) or there.startswith(capsas):

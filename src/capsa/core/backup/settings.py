@@ -74,12 +74,12 @@ class BackupSettings(Struct, frozen=True):
 
 
 def is_tag(text: str) -> bool:
-    """Whether a text can stand in `exclude_if_present`: a relative path, maybe with a colon and the first bytes."""
+    """Whether a text is a valid `exclude_if_present` value: a relative path, optionally followed by `:TEXT`."""
     return {"", ".", ".."}.isdisjoint(text.partition(":")[0].split("/")) and "\0" not in text
 
 
 def parse_every(text: str) -> int:
-    """Return the seconds between two runs; `UsageError`."""
+    """Parse the interval of a scheduled backup into seconds. Raises `UsageError` if it is out of range."""
     low, high = EVERY_SECONDS
     if not low <= (every := parse_duration(text)) <= high:
         raise UsageError(f"A backup cannot run every {text}.", f"Give {show_seconds(low)} to {show_seconds(high)}.")

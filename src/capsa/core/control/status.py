@@ -38,6 +38,7 @@ class HoldersReply(Message, frozen=True, array_like=True):
     code = 123
     nodes: Annotated[tuple[NodeHolds, ...], Meta(max_length=1024)]
     drops_local_copies: bool = False
+    """Whether this computer stores any files without a local copy. Such files may need fewer copies in total."""
     on_targets: Count = 0
     """How many of the blocks that are reported for the local node are really only on its targets."""
     silent: NamedNodes | None = None
@@ -165,6 +166,7 @@ class StatusReply(Message, frozen=True, array_like=True):
     refusing: NamedNodes = ()
     """The nodes that accept no more data from this computer's owner."""
     holders: NamedNodes = ()
+    """The nodes whose copies of this computer's files count."""
     announced: Count = 0
     """How many of the unresponsive nodes had announced their absence."""
     joining: bool = False

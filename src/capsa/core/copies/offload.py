@@ -44,7 +44,10 @@ class OffloadStep(IntEnum):
     RETURN = 2
     """Download the blocks, and count the local copy again."""
     DROP_LOCAL_COPY = 3
-    """Do as `SPREAD` and `FREE` without a further copy; where too few nodes prove theirs, the node does so later."""
+    """Verify the remote copies and delete the local copy, without making an additional remote copy.
+
+    If too few nodes prove their copies, the node deletes the local copy later.
+    """
 
 
 class Offload(Message, frozen=True, array_like=True):

@@ -74,7 +74,7 @@ class WatchedPart(Struct):
                 self.held[node] = bits
 
     def assume_no_local_copy(self) -> None:
-        """Assume that the home wants no local copy of the blocks that it lacks: it answers, but gives no report."""
+        """Assume that the storing computer lacks blocks on purpose, because it is online but sends no report."""
         self.receipts.clear()
         self.offloaded = self.without_local_copy = sum(self.claimed.values()) & ~self.held.get(self.home, 0)
 

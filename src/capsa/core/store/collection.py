@@ -1,4 +1,4 @@
-"""Decide what a node may delete: whether its clock is right, and how long blocks were binned.
+"""Decide when garbage collection may delete blocks from the bin, although the local clock may be wrong.
 
 Deletion is final, and clocks can be wrong by years. So this node's clock is compared with those of other owners before
 each step. If no other owner's node can confirm it, blocks that were ever retained stay, and the days in the bin are
@@ -21,12 +21,12 @@ from msgspec import Meta, Struct
 from capsa.core.ids import OwnerId
 
 CONFIRMING_OWNERS: Final = 3
-"""Other owners whose clocks are compared with ours; all of them if there are fewer."""
+"""The number of other owners whose clocks must be compared with ours before deleting; all, if there are fewer."""
 SKEW_SECONDS_MAX: Final = 3600.0
 FRESH_SECONDS: Final = 600.0
-"""Older readings of a clock do not count."""
+"""The maximum age of a reading of another node's clock that may confirm the local clock."""
 UPKEEP_SECONDS: Final = 20 * 3600
-"""Between two rounds of daily work. A nightly backup does one, also if it begins a little early."""
+"""The minimum interval of daily maintenance. It is under a day, so that an early nightly backup still runs it."""
 
 _SETBACK_SECONDS_MAX: Final = 86400
 """A clock may be put back by this much without consequences, as when a wrong time zone is corrected."""
@@ -38,12 +38,12 @@ _SLOTS_MAX: Final = 64
 
 
 class Allowance(StrEnum):
-    """The blocks that may be collected with the clock as it is."""
+    """Which blocks garbage collection may delete, depending on whether other nodes confirm the local clock."""
 
     NOTHING = "nothing"
-    """Other clocks contradict ours, or could confirm it and have not."""
+    """Delete nothing, because other nodes' clocks contradict ours, or have not confirmed it yet."""
     UNRETAINED = "unretained"
-    """There is no other clock: all blocks except those that were ever retained."""
+    """Delete only blocks that never had a retention date, because there is no other clock to confirm ours."""
     ALL = "all"
 
 
@@ -75,12 +75,14 @@ def compute_allowance(observations: Iterable[Observation], *, owners: int) -> Al
 
 
 def is_upkeep_due(now: float, last: float) -> bool:
-    """Whether daily work that was `last` done at a Unix time is due, which it also is if the clock was put back."""
+    """Whether daily maintenance is due, given when it last ran. It is also due if the clock was put back."""
     return not 0 <= now - last < UPKEEP_SECONDS
 
 
 class ClockHistory(Struct, frozen=True, array_like=True):
-    """What a clock that nobody can confirm showed at the last daily collections, in Unix times; 0 stands for never.
+    """The times of the last daily garbage collections, kept to detect jumps of a clock that nobody can confirm.
+
+    Times are Unix times, and 0 means never.
 
     Two rules follow from it. Time counts only as far as the collection before the last one saw it pass, so a clock that
     jumps ahead once deletes nothing. And the bin's period starts again when a clock that was behind is corrected,
@@ -99,7 +101,7 @@ class ClockHistory(Struct, frozen=True, array_like=True):
     There can be several, because a clock also jumps back when it was ahead, and may then never reach that time."""
 
     def seen(self, now: float) -> ClockHistory:
-        """Return the history with a collection at `now`."""
+        """Return the history after recording a garbage collection at the given Unix time."""
         time, step = int(now), now - self.last
         if step < -_SETBACK_SECONDS_MAX:
             fell_from = tuple(sorted({*self.fell_from, self.last}))[-_FALLS_MAX:]
@@ -120,18 +122,18 @@ _Slots: TypeAlias = Annotated[tuple[tuple[int, int], ...], Meta(max_length=_SLOT
 
 
 class Unconfirmed(msgspec.Struct, frozen=True, array_like=True):
-    """The times that our clock showed when blocks went to the bin, and no other clock confirmed it.
+    """Tracks when blocks entered the bin under an unconfirmed clock, so that they expire by the node's uptime.
 
-    `up_seconds` is how long this node has been running; `slots` are pairs of a slot of that time (an eighth of the time
-    in the bin) and the earliest Unix time that the clock showed in it. If the clock was behind then and has been
-    corrected since, their days in the bin would be over at once; so the running time decides.
+    If the clock was behind and has been corrected since, their time in the bin would otherwise be over at once.
     """
 
     up_seconds: float = 0.0
+    """The total time for which this node has been running."""
     slots: _Slots = ()
+    """Pairs of a slot of uptime (an eighth of the bin's period) and the earliest Unix time of binning in that slot."""
 
     def passed(self, seconds: float, bin_seconds: float) -> Unconfirmed:
-        """Return this after so many more seconds, without the slots that have waited long enough."""
+        """Return the state after some more seconds of uptime, without the slots whose bin period is over."""
         up = self.up_seconds + max(0.0, seconds)
         width = bin_seconds / _SLOTS_IN_A_BIN
         slots: dict[int, int] = {}
@@ -142,7 +144,7 @@ class Unconfirmed(msgspec.Struct, frozen=True, array_like=True):
         return Unconfirmed(up, tuple(slots.items()))
 
     def binning(self, now: float, bin_seconds: float) -> Unconfirmed:
-        """Return this with the slot of blocks that go to the bin at a time `now` that no member confirms."""
+        """Return the state after blocks have entered the bin at a Unix time that no other member confirms."""
         slot = int(self.up_seconds / (bin_seconds / _SLOTS_IN_A_BIN))
         slots = dict(self.slots)
         slots[slot] = min(int(now), slots.get(slot, int(now)))

@@ -11,15 +11,15 @@ from capsa.core.batches import batched
 WORTH_SHARE: Final = Fraction(1, 2)
 """Segments are compacted when at most this share of them is live, which frees at least a byte for each copied."""
 CURRENT_SHARE: Final = Fraction(1, 64)
-"""The current segment is ended early only if at least this share of a full one is dead."""
+"""The dead data, as a fraction of a full segment, that justifies closing the open segment early to compact it."""
 _STEP_OBJECTS: Final = 256
 _SMALL_SHARE: Final = 16
-"""An object is small below this part of a segment. Each receipt may leave one."""
+"""A bucket object counts as small if it is this many times smaller than a segment. Each receipt may leave one."""
 _SMALL_MANY: Final = 64
 
 
 class SegmentUsage(Protocol):
-    """The use of a segment, in bytes: `size` in all, `live` of them in records that still count."""
+    """The interface of a segment for compaction: its total bytes, its live bytes, and whether it is closed."""
 
     @property
     def number(self) -> int: ...
@@ -35,13 +35,13 @@ L = TypeVar("L", bound=SegmentUsage)
 
 
 def choose(segments: Sequence[L], *, segment_size: int, room: int, passed_over: Collection[int] = ()) -> L | None:
-    """Return the segment to compact next; None if none is worth it and its live part fits into `room` bytes.
+    """Return the segment to compact next; None if none is both worth compacting and fits the free space.
 
-    `passed_over` are numbers of segments to ignore.
+    `room` is the free space in bytes, which must hold the segment's live data. `passed_over` are numbers of segments to
+    ignore.
 
-    The emptiest sealed segment comes first, since it needs least room: on a full disk, those without live records go
-    first. If no sealed one is worth it, the current segment is chosen, to be sealed first: a small disk may never see a
-    full one of `segment_size` bytes.
+    The emptiest closed segment comes first, since it needs the least space. If no closed segment is worth compacting,
+    the open segment is chosen, and must be closed first, because a small disk may never fill a whole segment.
     """
     possible = [segment for segment in segments if segment.number not in passed_over and segment.live <= room]
     worth = [segment for segment in possible if _share(segment) <= WORTH_SHARE]
@@ -61,12 +61,12 @@ def _share(segment: SegmentUsage) -> Fraction:
 def choose_objects(
     objects: Iterable[L], *, segment_size: int, old: Container[int] | None = None
 ) -> tuple[list[L], bool]:
-    """Return the objects of a bucket to compact together next, and whether that is for being many small ones.
+    """Choose the bucket objects to compact together next. Also return whether the aim is to merge small objects.
 
-    The emptiest come first. What counts in all of them fills one new object at most.
+    The emptiest come first, and their live data together fills at most one new object.
 
     If the service bills a minimum storage duration, `old` has the numbers of the objects that are past it. A younger
-    object is chosen only if nothing in it counts: it is billed anyway, and its replacement would be billed on top.
+    object is chosen only if it has no live data: it is billed anyway, and its replacement would be billed on top.
     """
     worth, small = list[L](), list[L]()
     for one in objects:

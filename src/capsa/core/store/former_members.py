@@ -1,4 +1,4 @@
-"""Decide when the claims of owners end who are no longer members.
+"""Decide when a node stops keeping the data of former members.
 
 They are kept for a while, so that an owner who is let in again finds all files. The time counts from when this node
 itself noted that the owner is out, by a clock that other owners confirmed both then and at the end; a node whose clock
@@ -19,20 +19,19 @@ KEPT_SECONDS: Final = 30 * 24 * 3600.0
 
 
 class FormerMember(msgspec.Struct, frozen=True, array_like=True):
-    """An owner who is no longer a member, but has claims here.
-
-    `since` is the Unix time at which a confirmed clock first found them out, 0 for never; `up_seconds` is for how long
-    this node has run since; `ended` says whether their claims count as released.
-    """
+    """An owner who is no longer a member, but whose data this node still stores."""
 
     owner: Hash32
     since: Seconds = 0
+    """The Unix time, by a confirmed clock, at which the owner was first seen to be no member; 0 if unconfirmed."""
     up_seconds: float = 0.0
+    """How long this node has run since it noticed that the owner is no longer a member."""
     ended: bool = False
+    """Whether the grace period is over, so that the owner's claims count as released."""
 
 
 class FormerMembers(msgspec.Struct, frozen=True, array_like=True):
-    """All of them, as `state.db` keeps them."""
+    """The list of former members whose data this node stores, as it is saved in `state.db`."""
 
     owners: tuple[FormerMember, ...] = ()
 
@@ -46,10 +45,10 @@ def judge(
     passed_s: float,
     kept_s: float = KEPT_SECONDS,
 ) -> tuple[FormerMember, ...]:
-    """Return what to note of `outsiders`, who have claims here and are no members.
+    """Update the grace period of each former member (`outsiders`) whose data this node still stores.
 
-    `confirmed` says whether other owners confirm the clock that shows `now`; `passed_s` is for how long this node has
-    run since the last time. An owner not among `outsiders` is forgotten, so that the next time counts anew.
+    `confirmed` says whether other owners confirm the local clock. `passed_s` is how long the node has run since the
+    last call. An owner who is no longer listed is forgotten, so that a later departure starts a new grace period.
     """
     before = {OwnerId(one.owner): one for one in known}
     return tuple(

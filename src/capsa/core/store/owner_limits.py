@@ -15,13 +15,13 @@ from capsa.core.text.quantities import parse_percent, parse_size
 from capsa.errors import UsageError
 
 FAIR: Final = "fair"
-"""The setting that means no fixed limit."""
+"""The value of the setting `owner_limit` that gives each member a fair share of the space, not a fixed limit."""
 SCARCE_PERCENT: Final = 80
-"""How much of the capacity is used when space gets scarce."""
+"""The used percentage of a node's capacity from which each member is limited to a fair share."""
 
 
 def parse_limit(text: str) -> int | str:
-    """Return the bytes in a size, a share of the capacity such as `25%` in its plain form, or `fair`; `UsageError`."""
+    """Parse a member's storage limit: a size as bytes, or a percentage or `fair` as text. Raises `UsageError`."""
     plain = text.strip().lower()
     if plain == FAIR:
         return FAIR
@@ -37,7 +37,7 @@ def parse_limit(text: str) -> int | str:
 
 
 def limit_in_bytes(limit: int | str | None, capacity: int) -> int | None:
-    """Return what a parsed limit allows one owner; None for a fair share."""
+    """Convert a member's storage limit, which may be a percentage of the capacity, to bytes; None for `fair`."""
     if isinstance(limit, str) and limit != FAIR:
         return capacity * parse_percent(limit) // 100
     return limit if isinstance(limit, int) else None
@@ -57,5 +57,5 @@ def fair_share(*, capacity: int, used: int, owners: int, kept_by: int) -> int:
 
 
 def is_reached(size: int, limit: int) -> bool:
-    """Whether an owner of whom `size` bytes are kept gets next to nothing more."""
+    """Whether an owner's stored bytes are so close to the limit that almost nothing more would be accepted."""
     return limit - size < min(PAYLOAD_SIZE_MAX, limit // 100 + 1)

@@ -17,43 +17,45 @@ from capsa.core.ids import NodeId
 
 PERIOD_SECONDS: Final = 30 * 86400.0
 RATE_MIN: Final = 1024 * 1024
-"""Bytes a second at the least, so that a small store is read within hours."""
+"""The minimum speed of scrubbing in bytes per second, so that a small store is read within hours."""
 METERED_RATE_MIN: Final = 4096
-"""The same for a store in a bucket, whose service may allow only so many requests a day."""
+"""The minimum speed of scrubbing a bucket in bytes per second. It is low, as daily requests may be limited."""
 HASTE_MAX: Final = 8
-"""A pass may be so many times faster than an even one, since a home may run only a few hours a day."""
+"""The maximum factor by which scrubbing may exceed its even pace, for nodes that run only a few hours a day."""
 _PORTION: Final = 0.7
-"""The share of the period that a pass takes at most, if the node always runs."""
+"""The fraction of the scrubbing period within which a pass should finish, if the node always runs."""
 _JITTER: Final = 0.125
-"""The next pass begins earlier by up to this share of the period, so that members do not all read at once."""
+"""The fraction of the period by which a node may start its next scrub early, so that not all read at once."""
 
 _Count = Annotated[int, Meta(ge=0, le=2**63 - 1)]
 _Seconds = Annotated[float, Meta(ge=0.0)]
 
 
 class ScrubProgress(msgspec.Struct, frozen=True, array_like=True):
-    """The progress of scrubbing, kept across restarts.
-
-    `position` is where reading continues, `read` the bytes read so far, `damaged` the number of damaged blocks among
-    them, all in the pass that began `elapsed` seconds ago. `began`, `finished` (the last whole pass; 0: none) and
-    `noted` (when this was written) are Unix times.
-    """
+    """The progress of scrubbing (reading all blocks to find damage), which is kept across restarts."""
 
     under_way: bool = False
     position: _Count = 0
+    """The position in the store at which reading continues."""
     read: _Count = 0
+    """The bytes that this pass has read so far."""
     damaged: _Count = 0
+    """The number of damaged blocks that this pass has found."""
     elapsed: _Seconds = 0.0
+    """The seconds since this pass began."""
     began: _Count = 0
+    """The Unix time at which this pass began."""
     finished: _Count = 0
+    """The Unix time at which the last complete pass ended; 0 if none has."""
     noted: _Count = 0
+    """The Unix time at which this progress was saved."""
 
     def passed(self, seconds: float) -> ScrubProgress:
-        """Return this after so many more seconds."""
+        """Return the progress with some more seconds added to the elapsed time."""
         return replace(self, elapsed=self.elapsed + max(0.0, seconds))
 
     def resumed(self, now: float, period: float) -> ScrubProgress:
-        """Return this after a restart at Unix time `now`; at most a period counts of the time since."""
+        """Return the progress after a restart, counting the downtime as elapsed time, up to one period."""
         return self.passed(min(max(0.0, now - self.noted), period)) if self.noted else self
 
     def due_in(self, period: float, node: NodeId) -> float:
@@ -64,16 +66,16 @@ class ScrubProgress(msgspec.Struct, frozen=True, array_like=True):
         return max(0.0, period * (1.0 - early) - self.elapsed)
 
     def begun(self, now: float) -> ScrubProgress:
-        """Return this at the beginning of a pass, at Unix time `now`."""
+        """Return the progress at the start of a new pass, at the given Unix time."""
         return ScrubProgress(under_way=True, began=max(1, int(now)), finished=self.finished)
 
     def stepped(self, position: int, size: int, damaged: int, now: float) -> ScrubProgress:
-        """Return this after a step that read `size` bytes, so many blocks of them damaged; position 0 ends the pass."""
+        """Return the progress after a step, given its bytes and its damaged blocks. Position 0 ends the pass."""
         after = replace(self, position=position, read=self.read + size, damaged=self.damaged + damaged)
         return after if position else replace(after, under_way=False, finished=max(1, int(now)))
 
     def written(self, now: float) -> ScrubProgress:
-        """Return this as it is stored at Unix time `now`."""
+        """Return the progress stamped with the Unix time at which it is saved."""
         return replace(self, noted=max(1, int(now)))
 
     def rate(self, held: int, period: float, least: float = RATE_MIN) -> float:

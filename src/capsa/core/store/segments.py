@@ -1,13 +1,13 @@
-"""The segment format: the header of a segment file, and the header of each record.
+"""The format of the block store's append-only segment files: the file header, and the header of each record.
 
-A segment is a header of 64 bytes and then records, each a header of 88 bytes, a payload, and zeros up to the
-next multiple of eight. Every record's id is the BLAKE3-256 of its payload, whatever its kind.
+A segment has a header of 64 bytes, followed by records. Each record has a header of 88 bytes, a payload, and zeros up
+to the next multiple of eight. A record's id is the BLAKE3-256 of its payload, whatever its kind.
 
-Record headers carry a tag keyed with the segment's own random secret over (segment number, offset, all fields).
-So a block whose bytes look like a record is never taken for one when a scan looks for the next header after
-damage: who sends blocks never sees the secret, and a header copied from elsewhere does not fit its new offset.
-The secret lies in the clear in the segment's header (and again in the index), because who can read our disk can
-do anything with it anyway; it keeps out those who can only choose the bytes of blocks.
+Each record header has a MAC over the segment's number, the offset and all fields, keyed with the segment's own random
+secret. So a scan for the next header after damage never mistakes a block's content for a record: senders of blocks
+never see the secret, and a header copied from elsewhere does not fit its new offset. The secret is stored unencrypted
+in the segment's header and in the index. It defends only against those who can choose the bytes of blocks, not against
+those who can read the disk.
 """
 
 from __future__ import annotations
@@ -73,13 +73,16 @@ class SegmentHeader:
 
 
 class RecordHeader(Struct, frozen=True):
-    """A record's kind, payload size in bytes, id, claim (`NO_CLAIM` if none), and when it came (Unix seconds)."""
+    """The header of one record in a segment file."""
 
     kind: RecordKind
     length: int
+    """The size of the payload in bytes."""
     id: bytes
     claim: bytes
+    """The claim under which the record was stored, or `NO_CLAIM`."""
     came: int
+    """The Unix time at which the record arrived."""
 
 
 def padded_size(size: int) -> int:

@@ -18,15 +18,15 @@ _RELEASED_MAX: Final = 256
 
 
 class UnclaimedPuts:
-    """The last claim ids under which other nodes sent blocks, and the last that were released."""
+    """Remembers who recently sent blocks that are not claimed yet, so that only that owner's release drops them."""
 
     def __init__(self) -> None:
         self._senders: dict[ClaimId, OwnerId | None] = {}
-        """None if nodes of several owners sent blocks."""
+        """The owner who sent blocks under each claim id; None if several owners did."""
         self._released = deque[tuple[ClaimId, OwnerId | None]](maxlen=_RELEASED_MAX)
 
     def note_put(self, claim: ClaimId, sender: OwnerId) -> None:
-        """Note that blocks are about to be stored."""
+        """Record that an owner is sending blocks under a claim id, before the blocks are stored."""
         if claim != NO_CLAIM and self._senders.setdefault(claim, sender) != sender:
             self._senders[claim] = None
         if len(self._senders) > PUTS_MAX:
@@ -43,5 +43,5 @@ class UnclaimedPuts:
         return [claim for claim in claims if self._senders.get(claim) == owner]
 
     def is_abandoned(self, claim: ClaimId) -> bool:
-        """Whether blocks that have just been stored were overtaken by their release."""
+        """Whether the sender has already released the claim id of some blocks that have only just been stored."""
         return (claim, self._senders.get(claim)) in self._released

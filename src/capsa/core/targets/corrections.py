@@ -13,21 +13,21 @@ UNREPAIRED_MAX: Final = 1024
 
 
 class DamagedFile(Struct, frozen=True, array_like=True):
-    """A file on a target that a read has corrected, and that still has its damage."""
+    """A file on a target whose bad sectors parity has corrected in memory, but that has not been rewritten yet."""
 
     path: str
-    """Its path below the target's id."""
+    """The file's path, relative to the target's folder."""
     sectors: tuple[int, ...]
     """The numbers of its bad sectors of 4 KiB, in ascending order."""
 
 
 class Corrections(Struct, frozen=True, array_like=True):
-    """What this computer has corrected on one target."""
+    """The record of the bad sectors that this computer has corrected with parity on one target."""
 
     sectors: int = 0
     """How many bad sectors were found since the target was added."""
     acknowledged: int = 0
-    """How many of those sectors the owner has acknowledged."""
+    """How many of the bad sectors the owner has acknowledged."""
     unrepaired: tuple[DamagedFile, ...] = ()
     """The files that have not been rewritten yet, in the order of their last new damage."""
 

@@ -9,7 +9,7 @@ from capsa.core.catalog.old_heads import thin
 from capsa.core.targets.layout import StateName
 
 SPARE_STATES: Final = 2
-"""The newest states always stay, so that one damaged file does not make the whole target useless."""
+"""The number of newest state files that are always kept, so that one damaged file does not ruin a target."""
 _RESERVE_SIZE_MIN: Final = 32 * 1024
 _DAY_SECONDS: Final = 86400
 _ROUNDING_SECONDS: Final = 2
@@ -42,7 +42,11 @@ def find_never_listed(
 
 
 def outdated_states(states: Sequence[StateName], *, now: float, ripe: float) -> list[StateName]:
-    """Return which states of one prefix go, given the oldest first. They are thinned as a holder's old heads are."""
+    """Select which of one computer's state files to delete from a target, given the oldest first.
+
+    They are thinned by age like a holder's old catalog heads. Those that were superseded at or before the Unix time
+    `ripe` have expired.
+    """
     older = states[:-SPARE_STATES]
     return [
         state
@@ -52,7 +56,7 @@ def outdated_states(states: Sequence[StateName], *, now: float, ripe: float) -> 
 
 
 def reaches_back(states: Sequence[StateName], complete: StateName | None, *, before: float, ripe: float) -> bool:
-    """Whether one prefix has kept the state that was its newest just before a Unix time, if it had one then.
+    """Whether a target still has the state file that was one computer's newest just before a time, if any was.
 
     `states` are given with the oldest first. They expire in that order, except for the last `complete` one.
     """

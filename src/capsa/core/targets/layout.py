@@ -44,7 +44,7 @@ README: Final = (
 _STATE_NAME: Final = re.compile(rf"{STATES}/([0-9a-f]{{16}})-(\d{{10}})-(\d{{12}})", re.ASCII)
 _NUMBER_MAX: Final = 10**10 - 1
 UNFINISHED: Final = ".part"
-"""How the name of a file ends while it is written."""
+"""The suffix of a file on a target while the file is still being written."""
 _UNFINISHED_NAME: Final = re.compile(rf"(.+)\.\d+-\d+{re.escape(UNFINISHED)}", re.ASCII)
 _RESERVE_NAME: Final = re.compile(rf"{RESERVE}/(0|[1-9]\d{{0,8}})", re.ASCII)
 _Hex = Annotated[str, Meta(pattern=r"\A[0-9a-f]{64}\Z")]
@@ -60,7 +60,7 @@ class _Versioned(Struct):
 
 
 class Descriptor(Struct, frozen=True):
-    """Which target this is, and whose. All ids are hexadecimal."""
+    """The content of `target.json`, which identifies a target, its owner and its network. Ids are hexadecimal."""
 
     version: int
     id: Annotated[str, Meta(pattern=rf"\A[0-9a-f]{{{2 * ID_SIZE}}}\Z")]
@@ -72,7 +72,7 @@ class Descriptor(Struct, frozen=True):
 
     @property
     def folder(self) -> str:
-        """Return the folder of all its content."""
+        """Return the path of the folder with all the target's data, which is named after the target's id."""
         return f"{FOLDER}/{self.id}"
 
     def encode(self) -> bytes:
@@ -81,7 +81,7 @@ class Descriptor(Struct, frozen=True):
 
     @staticmethod
     def parse(data: bytes) -> Descriptor:
-        """Raises `FormatError` if it is damaged, and `HomeError` if a newer capsa wrote it.
+        """Parse a target's descriptor. Raises `FormatError` if it is damaged, and `HomeError` for a newer format.
 
         Anybody can write a descriptor, and its name appears in messages and notifications. So each character of the
         name that is not printable is replaced with an underscore.
@@ -99,29 +99,35 @@ class Descriptor(Struct, frozen=True):
 
 
 def _checksum(fields: dict[str, object]) -> str:
-    """A flipped bit in an id leaves valid JSON, and would make the target somebody else's."""
+    """Return the checksum of a descriptor's fields.
+
+    Without it, a flipped bit in an id would leave valid JSON, and make the target somebody else's.
+    """
     return blake3(msgspec.json.encode(fields, order="sorted")).hexdigest(8)
 
 
 class StateName(Struct, frozen=True, order=True):
-    """The name of a state. Its `number` orders those of a `prefix`; its Unix `time` is the writer's word."""
+    """The parsed name of a state file, which records one finished update of a target."""
 
     prefix: str
+    """The shortened id of the computer that wrote the state, which also names its folder on the target."""
     number: int
+    """The sequence number among that computer's states."""
     time: int
+    """The Unix time of the update, by the writer's clock."""
 
     def __str__(self) -> str:
         return f"{STATES}/{self.prefix}-{self.number:010}-{self.time:012}"
 
 
 def parse_state_name(text: str) -> StateName | None:
-    """Return what the name of a state says; None for any other name."""
+    """Parse the name of a target's state file; None for any other name."""
     match = _STATE_NAME.fullmatch(text)
     return StateName(match[1], int(match[2]), int(match[3])) if match else None
 
 
 def parse_state_names(names: Iterable[str]) -> dict[str, list[StateName]]:
-    """Return the states of each prefix, the oldest first. Other names are ignored."""
+    """Group a target's state files by the computer (prefix) that wrote them, oldest first. Ignore other names."""
     found: dict[str, list[StateName]] = {}
     for name in sorted(filter(None, map(parse_state_name, names))):
         found.setdefault(name.prefix, []).append(name)
@@ -129,7 +135,7 @@ def parse_state_names(names: Iterable[str]) -> dict[str, list[StateName]]:
 
 
 def next_state_name(prefix: str, last: StateName | None, taken: Container[int], now: int) -> StateName:
-    """Return a name that every reader sorts after the `last` authentic state of a prefix.
+    """Return the name for a computer's next state file, which sorts after its last authentic state file.
 
     Numbers that are `taken` by files directly after it are left out. Such a file may be a state that cannot be read at
     the moment, which would hide the new one later. A file with any other number has no influence.
@@ -148,13 +154,13 @@ def parse_object_path(path: str) -> ObjectName | None:
 
 
 def parity_path(path: str) -> str:
-    """Return the path of an object's sidecar, or of a state's spare. Paths are relative to the target's id."""
+    """Return the path of an object's parity file, or of a state file's spare copy, within the target's folder."""
     first, *_, name = path.split("/")
     return f"{SPARES}/{name}" if first == STATES else f"{first}/{SIDECARS}/{name}"
 
 
 def protected_path(path: str) -> str | None:
-    """Return the path whose `parity_path` this is; None if it is not in a folder of sidecars or spare states."""
+    """Return the path of the file that a parity file or spare copy protects; None for any other path."""
     folder, _, name = path.rpartition("/")
     prefix, _, subfolder = folder.partition("/")
     if folder == SPARES:
@@ -163,7 +169,7 @@ def protected_path(path: str) -> str | None:
 
 
 def prefix_of(name: str) -> str | None:
-    """Return the prefix to which a file below a target's id belongs; None if capsa writes no such name there.
+    """Return the id prefix of the computer to which a file on a target belongs; None for a foreign file.
 
     An unfinished file belongs to the same prefix as the file that it was to become.
     """

@@ -23,7 +23,10 @@ _POWERS: Final = bytes(
 )
 """The powers of the generator. They are all elements of the field except zero."""
 _NUMPY_ROW_SIZE_MIN: Final = 64 * 1024
-"""Importing numpy takes as long as encoding 14 MB without it. Rows of this size belong to objects of about 3 MB."""
+"""The row size in bytes from which parity is computed with numpy. Such rows belong to objects of about 3 MB.
+
+Importing numpy takes as long as encoding 14 MB without it.
+"""
 
 
 def compute_parities(last_row_first: Iterable[Buffer], row_size: int) -> tuple[bytes, bytes]:

@@ -31,7 +31,7 @@ _RECORDED_WINDOWS_PATH: Final = re.compile(r"/([A-Za-z]:/.*)|(//.*)")
 
 
 class RecordedTarget(Struct, frozen=True, array_like=True):
-    """One target. A bucket's access key is not recorded, and neither is the path of the file that contains it."""
+    """A target as it is recorded for the owner's other computers, without its credentials or their file's path."""
 
     id: Annotated[str, Meta(pattern=r"\A[0-9a-f]{8,64}\Z")]
     name: _Text
@@ -71,14 +71,14 @@ class TargetsRecord(Struct, frozen=True, array_like=True):
     version: Annotated[int, Meta(ge=VERSION, le=VERSION)]
     device: Device
     written: Count = 0
-    """A Unix time."""
+    """The Unix time at which the record was written."""
     targets: Annotated[tuple[RecordedTarget, ...], Meta(max_length=TARGETS_MAX)] = ()
     forgotten: Annotated[tuple[Mark, ...], Meta(max_length=SETTLED_MAX)] = ()
-    """The `mark_of` each target of a revoked computer that the owner has removed on this one."""
+    """Short hashes (`mark_of`) of the revoked computers' targets that the owner has dismissed on this computer."""
 
     @classmethod
     def parse(cls, content: Buffer) -> TargetsRecord:
-        """Read the content of such a file; raises `FormatError`. A target of an unknown kind is no error."""
+        """Decode and validate a stored list of targets, allowing unknown kinds. Raises `FormatError`."""
         record = decode(cls, content, size_max=INLINE_SIZE_MAX, grows=True)
         further = decode(_ExtendedRecord, content, size_max=INLINE_SIZE_MAX, grows=True, grown=True).further_targets
         if any(one.kind not in ORIGINAL_KINDS for one in record.targets):
@@ -111,7 +111,7 @@ class _ExtendedRecord(TargetsRecord, frozen=True, array_like=True):
     """The stored form of a record that has targets of kinds which release 0.4.0 does not know."""
 
     further_targets: Annotated[tuple[RecordedTarget, ...], Meta(max_length=TARGETS_MAX)] = ()
-    """Those targets. That release skips this field, but would reject the whole record if they were in `targets`."""
+    """The targets of newer kinds. Release 0.4.0 skips this field, but would reject them in `targets`."""
 
 
 def in_recorded_order(targets: Iterable[RecordedTarget]) -> tuple[RecordedTarget, ...]:

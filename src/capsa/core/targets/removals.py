@@ -17,7 +17,7 @@ from capsa.core.catalog.view import PathView, UnionCursor
 
 
 def find_removals(own: Iterable[PageRef | None], others: Iterable[PageRef | None]) -> Steps[list[RemovalEntry]]:
-    """Return the removals in the `others` trees that end entries which the `own` trees alone would still list."""
+    """Return the removals in other computers' catalogs that remove entries which our own catalog still lists."""
     ours, theirs = UnionCursor(own, PathRange()), UnionCursor(others, PathRange())
     found = list[RemovalEntry]()
     here = yield from ours.next_entries()

@@ -29,7 +29,7 @@ class SftpLocation(Struct, frozen=True):
     host: str
     """A host name, an alias in ssh's configuration, or an IP address without brackets."""
     port: int | None
-    """None if ssh's configuration decides."""
+    """The server's SSH port; None if ssh's configuration decides."""
     path: str
     """The folder as the server is asked for it. It begins with `/`, or with `.` for the account's home folder."""
 
@@ -42,7 +42,7 @@ class SftpLocation(Struct, frozen=True):
 
 
 def parse_sftp_location(text: str) -> SftpLocation:
-    """Parse a URL. Its path is taken literally, without percent-decoding, and `/~` stands for the home folder.
+    """Parse an SFTP URL. Its path is not percent-decoded, and `/~` stands for the account's home directory.
 
     A path that ends in `capsa-target` stands for its parent folder. Raises `UsageError`, which repeats no part of the
     text, because a mistyped URL may contain a password anywhere.

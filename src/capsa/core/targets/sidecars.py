@@ -35,7 +35,7 @@ _CRC: Final = struct.Struct("<I")
 
 
 class Geometry(Struct, frozen=True):
-    """How an object and its sidecar are divided. This follows from the object's size alone."""
+    """The layout of an object's shards and of its parity file (sidecar), which depends only on the object's size."""
 
     data_shards: int
     """The number of the object's shards. The last one may be short."""
@@ -95,7 +95,7 @@ class ShardIndex(Struct, frozen=True):
         return padded + _CRC.pack(zlib.crc32(padded))
 
     def mismatches(self, shards: range, data: Buffer) -> list[int]:
-        """Return those of some consecutive shards that are wrong or missing in `data`, which begins with the first."""
+        """Return the shards of a range that fail their checksums or are missing. `data` starts at the first shard."""
         step = _CRC.size
         expected, found = self.checksums[shards.start * step : shards.stop * step], _checksums(data)
         places = zip(shards, range(0, len(expected), step), strict=True) if found != expected else ()
@@ -108,7 +108,7 @@ def shards_in(start: int, stop: int) -> range:
 
 
 def encode_sidecar(name: ObjectName, pieces: Sequence[bytes]) -> list[bytes]:
-    """Return the sidecar for the bytes of an object. Both are in pieces."""
+    """Compute the parity file (sidecar) for an object. Both are lists of consecutive byte strings."""
     assert sum(map(len, pieces)) == name.size
     row_size, checksums = Geometry.of(name).columns * SHARD_SIZE, list[bytes]()
 
@@ -136,7 +136,7 @@ def is_intact_sidecar(name: ObjectName, data: bytes) -> bool:
 
 
 class Decoded(Struct, frozen=True):
-    """The outcome of decoding an object."""
+    """The result of repairing a damaged object with its parity."""
 
     patches: Mapping[int, bytes]
     """The right bytes of the damaged shards that were recovered, by their numbers."""

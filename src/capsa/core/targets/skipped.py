@@ -1,4 +1,4 @@
-"""Word which files of a target were skipped."""
+"""Build the message that lists the damaged or foreign files which were skipped on a target."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A state: all that a new computer needs, besides the blocks and the recovery words, to go on where another stopped.
+"""A target's state file: all that a new computer needs for a recovery, besides the blocks and the recovery words.
 
 It has the network's secrets, so it is encrypted with a key that is derived from the owner's. The node is given that
 key, and so can update a target while the owner's keys are locked. The key opens no file.
@@ -23,14 +23,17 @@ STATE_SIZE_MAX: Final = 64 * 1024 * 1024
 
 
 class OmittedClaims(Struct, frozen=True, array_like=True):
-    """Those `claims` of a revoked computer's claim `part` that have lost blocks, and that nothing needs."""
+    """The claims in a revoked computer's claim part that a target leaves out: they lost blocks, and are unneeded."""
 
     part: bytes
     claims: tuple[bytes, ...]
 
 
 class TargetState(Struct, frozen=True, array_like=True):
-    """One finished update of one computer. Its first four fields are signed values."""
+    """The content of a state file, which records one computer's finished update of a target.
+
+    The first four fields are signed values from gossip.
+    """
 
     founding: bytes
     statements: tuple[bytes, ...]
@@ -39,11 +42,16 @@ class TargetState(Struct, frozen=True, array_like=True):
     secrets: tuple[bytes, ...]
     """The network's secrets, the newest first."""
     parts: tuple[bytes, ...]
-    """The digests of the claim parts on the target that belong to it. An interrupted update may have added others."""
-    incomplete: tuple[bytes, ...]
-    """Those of the `parts` that lack blocks which are needed.
+    """The digests of the claim parts that this state covers.
 
-    Both name the digest of a revoked computer's head in place of its parts, if these may not all have been known."""
+    An interrupted update may have left others on the target.
+    """
+    incomplete: tuple[bytes, ...]
+    """The digests of the claim parts that lack needed blocks on the target.
+
+    If a revoked computer's parts may not all have been known, this list and `parts` have the digest of its catalog head
+    instead.
+    """
     releases: tuple[bytes, ...]
     """Signed releases of claims in the `parts` whose blocks were not copied. The store gets them after this state."""
     unasked: tuple[bytes, ...] = ()
@@ -58,29 +66,32 @@ class TargetState(Struct, frozen=True, array_like=True):
 
     @property
     def with_gaps(self) -> set[bytes]:
-        """Return the parts that lack blocks, whether these are needed or not."""
+        """Return the digests of the claim parts that lack blocks on the target, whether those are needed or not."""
         return {*self.incomplete, *(one.part for one in self.omitted)}
 
     @property
     def digest(self) -> bytes:
-        """Return a hash of what is a reason for a new state. Node records change too often for that."""
+        """Return a hash that changes whenever a new state file must be written.
+
+        It leaves out the node records, because they change too often.
+        """
         reasons = (self.statements, self.heads, self.secrets, self.parts, self.incomplete, *self.unasked, *self.omitted)
         return blake3(encode((*reasons, *self.acknowledged))).digest(16)
 
 
 def state_key(keys: OwnerKeys) -> bytes:
-    """Return the key of the states on all targets of an owner."""
+    """Derive the key that encrypts the state files on all of an owner's targets."""
     return derive(keys.catalog, Label.TARGET_STATE)
 
 
 def seal_state(state: TargetState, key: bytes, name: StateName, nonce: bytes) -> bytes:
-    """Return the bytes to store under a name; `nonce` is random."""
+    """Encrypt a target's state, bound to the name of its file. The nonce must be random."""
     fields = min((without_added(state, count) for count in (1, 2, 3)), key=len)
     return nonce + AESGCM(key).encrypt(nonce, encode(fields), _associated(name))
 
 
 def open_state(sealed: bytes, key: bytes, name: StateName) -> TargetState:
-    """Return the state that was stored under a name; `IntegrityError` if it is damaged or was renamed."""
+    """Decrypt a target's state file. Raises `IntegrityError` if it is damaged or was renamed."""
     try:
         plain = AESGCM(key).decrypt(sealed[:NONCE_SIZE], sealed[NONCE_SIZE:], _associated(name))
     except (InvalidTag, ValueError):

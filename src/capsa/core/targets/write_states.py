@@ -1,4 +1,4 @@
-"""Decide which of the states that writes leave on a target are deleted without waiting for a collection."""
+"""Thin the state files that S3 and WebDAV writes leave on a target, without waiting for garbage collection."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _KEPT_EVERY_SECONDS: Final = 3600
 
 
 def replaced_write_states(states: Sequence[StateName]) -> list[StateName]:
-    """Return which states go, given the oldest first: all but the last of each hour and the spare ones.
+    """Select the state files to delete, given oldest first: all but the newest two and the last of each hour.
 
     Each commit of a program's writes adds a state that lists all claim parts, so keeping these until the next
     collection would take space that grows with the square of the number of writes.

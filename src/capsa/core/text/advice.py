@@ -12,6 +12,6 @@ BORROWED_HINT: Final = advise(
     web="Connect that target, make sure that it has space, and update it under Backups.",
 )
 DISCONNECTED_HINT: Final = "Make sure that the target is connected, and try again."
-"""Takes the place of `UNPLUGGED_HINT` if the target is not known to be a disk."""
+"""The hint for a block on an unavailable target that may not be a disk. Disks get `UNPLUGGED_HINT`."""
 UNPLUGGED_HINT: Final = "Plug in its disk, and try again."
 """The hint of a `NotFoundError` for a block that is not known to be lost, since a target could not be read."""

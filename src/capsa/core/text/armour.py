@@ -29,22 +29,22 @@ SCHEMES: Final = (SCHEME_CAP, SCHEME_CARD, SCHEME_INVITE)
 
 _NOUNS: Final = {SCHEME_CAP: "a cap", SCHEME_CARD: "a contact card", SCHEME_INVITE: "an invite"}
 _CHECKED: Final = {scheme: length_prefixed(Label.TEXT_CHECKSUM.encode(), scheme.encode()) for scheme in _NOUNS}
-"""The input of a checksum in front of the data."""
+"""For each scheme, the bytes that are hashed before the data to compute an armoured text's checksum."""
 
 _BEGINNING: Final = re.compile(
     r"(?<![^\W_])capsa\W{0,4}[-\u2010-\u2015\u2212]\W{0,4}(cap|card|invite)[\W_]{0,4}:", re.IGNORECASE
 )
-"""A scheme, maybe broken at its dash, or with the dash of a word processor."""
+"""Matches a prefix such as `capsa-cap:`, even if it is wrapped at its dash or has a typographic dash."""
 _PIECE: Final = re.compile(r"[a-z0-9]+", re.ASCII | re.IGNORECASE)
 _FIRST_LINE: Final = re.compile(r"^[ \t>]*+(?:1[ \t.):]*+)?(?:\w{5}[ \t]*+){8}\w{3}\s", re.ASCII | re.MULTILINE)
-"""How numbered lines begin that were typed without the scheme."""
+"""Matches the first numbered line of a contact card that was typed from paper without its prefix."""
 _RECOGNISED_LENGTH_MIN: Final = 16
-"""With fewer letters behind it, a scheme within a text is only mentioned."""
+"""The number of characters that must follow a prefix such as `capsa-cap:` for it to be more than a mention."""
 _DIGITS: Final = re.compile("[^a-z2-7]")
 _WORK_MAX: Final = 32 * 1024 * 1024
-"""Bytes hashed to find the ends of the armoured texts in one text: enough for a long one in pieces."""
+"""The maximum bytes to hash while searching one input for the ends of armoured texts, even long, wrapped ones."""
 _TYPED_MAX: Final = 4
-"""Mentions of the scheme behind which numbered lines are looked for."""
+"""The maximum number of places in a text at which a contact card in numbered lines is searched for."""
 
 
 def armour(scheme: str, data: bytes) -> str:
@@ -54,7 +54,7 @@ def armour(scheme: str, data: bytes) -> str:
 
 
 def has_scheme(scheme: str, text: str) -> bool:
-    """Whether an armoured text of this scheme is meant: `text` begins like one, or holds more than its scheme."""
+    """Whether a text seems to contain a cap, card or invite: it begins with the scheme, or has data after it."""
     return any(
         not _PIECE.search(text, 0, begins)
         or len("".join(_pieces(text[ends:stops], _RECOGNISED_LENGTH_MIN))) >= _RECOGNISED_LENGTH_MIN
@@ -63,7 +63,7 @@ def has_scheme(scheme: str, text: str) -> bool:
 
 
 def has_card(text: str) -> bool:
-    """Whether a card is meant in `text`: by its scheme, or as numbered lines."""
+    """Whether a text seems to contain a contact card, either with its prefix or as numbered lines."""
     return has_scheme(SCHEME_CARD, text) or _FIRST_LINE.search(text) is not None
 
 
@@ -113,7 +113,7 @@ def _places(scheme: str, text: str) -> Iterator[tuple[int, int, int]]:
 
 
 def _pieces(text: str, length_max: int) -> list[str]:
-    """Return the first runs of letters and digits, until they are longer than this together."""
+    """Return a text's first alphanumeric runs in lower case, stopping once their total length exceeds a limit."""
     pieces: list[str] = []
     length = 0
     for found in _PIECE.finditer(text):
@@ -125,7 +125,7 @@ def _pieces(text: str, length_max: int) -> list[str]:
 
 
 def _whole(scheme: str, text: str, size_max: int) -> Iterator[bytes]:
-    """Yield the data behind each mention of the scheme whose checksum is right."""
+    """Yield the decoded data of each armoured text of a scheme whose checksum is valid."""
     length_max = _length(size_max + CHECKSUM_SIZE)
     work = _WORK_MAX
     for _, begins, ends in _places(scheme, text):
@@ -166,7 +166,7 @@ def _typed_card(text: str, size_max: int) -> bytes | None:
 
 
 def _beginnings(body: str, stops: list[int]) -> Iterator[bytes]:
-    """Yield the data that the text up to each of these places encodes, if it is canonical base32."""
+    """Decode the prefixes of a base32 text that have the given lengths, and yield those that are canonical."""
     for letters in spellings(body):
         strange = _DIGITS.search(letters)
         known = letters[: strange.start() if strange else None]
@@ -180,11 +180,11 @@ def _beginnings(body: str, stops: list[int]) -> Iterator[bytes]:
 
 
 def _length(size: int) -> int:
-    """Return how many characters of base32 so many bytes take."""
+    """Return the number of base32 characters that encode the given number of bytes."""
     return (8 * size + 4) // 5
 
 
 def _rest(data: bytes, stop: int) -> int:
-    """Return the bits of the last character up to `stop` that belong to no byte; in canonical base32 they are zero."""
+    """Return the padding bits of a base32 text of `stop` characters, which are zero if the text is canonical."""
     size, bits = divmod(stop * 5, 8)
     return data[size] >> (8 - bits) if bits else 0

@@ -42,9 +42,9 @@ def decode_text(data: bytes, what: str, *, ascii_matters: bool = False) -> str:
 
 
 def with_mail_parts(text: str) -> str:
-    """Return a text and, if it is a saved mail, those of its parts that are text in base64 (RFC 2045), readable.
+    """Return a text, followed by its decoded base64 text parts (RFC 2045) if it is a saved email.
 
-    One character beyond ASCII in a mail, as in a name, is enough for many programs to send it so.
+    Many mail programs use base64 as soon as a message has one non-ASCII character, such as in a name.
     """
     parts = [text]
     for head, body in pairwise(re.split(r"\r?\n[ \t]*\r?\n", text)) if _IN_BASE64.search(text) else ():

@@ -12,7 +12,7 @@ _NAMED_MAX: Final = 8
 
 
 def describe_conflicts(first: str, count: int) -> str:
-    """Say that so many files have conflicting versions, and name the `first`."""
+    """Return a message that says how many files have conflicting versions, and names the first of them."""
     files = f"{first} has" if count == 1 else f"{first} and {count_of(count - 1, 'other file')} have"
     return f"{files} conflicting versions, which your computers stored without knowing of each other's change."
 

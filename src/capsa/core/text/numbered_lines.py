@@ -1,4 +1,4 @@
-"""A long armoured text on paper: short numbered lines, each with a check, so that a typing error is told by its line.
+"""Print a long base32 text as short numbered lines with checksums, so that a typing error is traced to its line.
 
 ` 7  sqazl kdgn5 2w4zd jnzt4 iagee alrvr 7sdry w3ufl  k2m` (docs/specifications/format.md). `capsa.core.text.armour`
 reads them back.
@@ -25,14 +25,17 @@ _MISREAD: Final = (str.maketrans("018", "olb"), str.maketrans("018", "oib"))
 
 
 class TypedLines(Struct, frozen=True):
-    """Lines as far as their checks hold: how many are `right`, their `text`, and the `rest` behind the next number.
-
-    The last line of a text is shorter than the others, so it is left in `rest`: the text's own checksum finds its end.
-    """
+    """The result of reading typed numbered lines, up to the first line whose checksum fails."""
 
     right: int
+    """The number of lines with a valid checksum."""
     text: str
+    """The joined content of the valid lines."""
     rest: str
+    """The remaining input, after the next line's number.
+
+    It includes the short last line, whose end only the checksum of the whole text can find.
+    """
 
 
 def number_lines(text: str) -> list[tuple[int, str, str]]:
@@ -44,7 +47,10 @@ def number_lines(text: str) -> list[tuple[int, str, str]]:
 
 
 def read_lines(typed: str) -> TypedLines:
-    """Read the letters and digits that were typed, in lower case, with the numbers of all lines or of none."""
+    """Split typed input into lines and verify their checksums. The input has only lower-case letters and digits.
+
+    Either all lines or none must have their numbers.
+    """
     lines: list[str] = []
     numbered, place = typed.startswith("1"), 0
     for number in count(1):
@@ -60,7 +66,7 @@ def read_lines(typed: str) -> TypedLines:
 
 
 def spellings(typed: str) -> tuple[str, ...]:
-    """Return what may be meant by base32 that a person has typed."""
+    """Return the possible readings of typed base32, with the digits 0, 1 and 8 corrected to similar letters."""
     return tuple(dict.fromkeys((typed, *(typed.translate(table) for table in _MISREAD))))
 
 

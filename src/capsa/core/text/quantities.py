@@ -11,7 +11,7 @@ from capsa.errors import UsageError
 
 SIZE_MAX: Final = 2**63 - 1
 RATE_LIMIT_MIN: Final = 20_000
-"""Bytes a second with which a node can still work; less was probably a number that lacks its unit."""
+"""The lowest accepted bandwidth limit, in bytes per second. A lower number probably lacks its unit."""
 
 _SIZE_UNITS: Final = {
     **dict.fromkeys(("", "b", "byte", "bytes"), 1),
@@ -83,7 +83,7 @@ def parse_percent(text: str) -> int:
 
 
 def parse_count(text: str) -> int:
-    """Return a whole number; `UsageError`."""
+    """Parse a non-negative whole number. Raises `UsageError` for any other text."""
     number = _plain(text)
     if not re.fullmatch("[0-9]{1,9}", number):
         raise UsageError(f"{text!r} is not a whole number.", "Write numbers like 32 or 0.")
@@ -114,7 +114,7 @@ def _plain(text: str) -> str:
 
 
 def _decimal(number: str, text: str) -> str:
-    """Return a number with a decimal point; `UsageError` where its comma may part thousands."""
+    """Replace a decimal comma with a point. Raises `UsageError` if the comma may be a thousands separator."""
     if _THOUSANDS.fullmatch(number):
         point, whole = number.replace(",", "."), number.replace(",", "")
         raise UsageError(f"The number in {text!r} may be {point} or {whole}.", "Write it without a comma.")
@@ -122,7 +122,7 @@ def _decimal(number: str, text: str) -> str:
 
 
 def means_minutes(text: str) -> bool:
-    """Whether a duration has minutes written with the letter that others take for months."""
+    """Whether a duration uses the ambiguous unit `m`, which means minutes here, but months in restic."""
     return _MONTHS_OR_MINUTES.fullmatch(_plain(text)) is not None
 
 
@@ -161,7 +161,7 @@ def show_age(seconds: float) -> str:
 
 
 def join(words: Sequence[str]) -> str:
-    """Return `Ben, Cleo and Dora`."""
+    """Join words into an English list, such as "Ben, Cleo and Dora"."""
     return " and ".join(filter(None, (", ".join(words[:-1]), *words[-1:])))
 
 

@@ -13,13 +13,15 @@ _FORM: Final = re.compile(r"([0-9]{0,18})-([0-9]{0,18})")
 
 
 class ByteRange(Struct, frozen=True):
-    """From `first` up to and including `last` (None: to the end); without `first`, the last `last` bytes."""
+    """A range of bytes as in HTTP: `A-B` with both ends included, `A-` to the end, or `-N` for the last N bytes."""
 
     first: int | None
+    """The offset of the first byte; None for a range that is counted from the end."""
     last: int | None
+    """The offset of the last byte, or None for the end. Without a first byte, it is the number of bytes."""
 
     def within(self, size: int) -> tuple[int, int]:
-        """Start and stop (not included) in a file of `size` bytes; `UsageError` if it has none of these bytes."""
+        """Return the range's start and exclusive end in a file of this size. Raises `UsageError` if it is outside."""
         if self.first is None:
             assert self.last is not None
             start, stop = max(0, size - self.last), size

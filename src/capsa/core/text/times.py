@@ -27,16 +27,16 @@ MONTHS: Final = (
     "December",
 )
 WEEKDAYS: Final = ("Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday")
-"""In English, whatever the locale."""
+"""The names of the weekdays, in English whatever the locale."""
 MOMENT_WIDTH: Final = len("30 September 2026, 03:00")
 """The width of a column of times to the minute."""
 SECOND_WIDTH: Final = MOMENT_WIDTH + len(":00")
 """The width of a column of times to the second."""
 
 _EARLIEST = -62135596800
-"""0001-01-01."""
+"""The earliest Unix time that `datetime` can represent: 0001-01-01."""
 _LATEST = 253402300799
-"""9999-12-31, to the last second."""
+"""The latest Unix time that `datetime` can represent: the last second of 9999-12-31."""
 _DAY: Final = re.compile(
     r"(?P<year>[0-9]{4})([-./])(?P<month>[0-9]{1,2})\2(?P<day>[0-9]{1,2})"
     r"|(?P<one>[0-9]{1,2})([-./])(?P<other>[0-9]{1,2})\6(?P<last>[0-9]{4})",
@@ -50,7 +50,7 @@ def moment(unix_seconds: float) -> datetime:
 
 
 def rfc3339(unix_seconds: float) -> str:
-    """Return the `moment` of a time as RFC 3339 writes it."""
+    """Format a Unix time as an RFC 3339 timestamp in UTC, to the second."""
     return moment(unix_seconds).isoformat().replace("+00:00", "Z")
 
 
@@ -98,13 +98,13 @@ def parse_day(text: str) -> date | None:
 
 
 def tell_time(now: datetime, then: datetime) -> str:
-    """Return `show_moment` of a time, without the day if that is today."""
+    """Format a time for people: only the time of day if it is today, and otherwise with the date."""
     day, _, time = (shown := show_moment(then.timestamp())).partition(", ")
     return time if day == show_day(now.timestamp()) else shown
 
 
 def tell_since(now: datetime, then: datetime) -> str:
-    """Say since when something is so."""
+    """Format a past time briefly: the time of day if it is today, then "yesterday", a weekday, or a date."""
     then = then.astimezone(now.tzinfo)
     days = (now.date() - then.date()).days
     if days <= 0:

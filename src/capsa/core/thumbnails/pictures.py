@@ -19,13 +19,13 @@ PHOTO_TYPES: Final = frozenset(
 PHOTO_SIZE_MAX: Final = 128 * 1024 * 1024
 SIZE_MAX: Final = 64 * 1024
 SIDE_MAX: Final = 1024
-"""Pixels that readers accept; writers need less."""
+"""The maximum width and height in pixels of a thumbnail that readers accept. Writers make smaller ones."""
 _HEADER_SIZE: Final = 30
 _START_CODE: Final = b"\x9d\x01\x2a"
 
 
 def is_photo(version: VersionEntry) -> bool:
-    """Whether a thumbnail of a version is worth a try."""
+    """Whether a version is an image of a type and size for which a thumbnail can be attempted."""
     return version.media_type in PHOTO_TYPES and version.kind is Kind.FILE and 0 < version.size <= PHOTO_SIZE_MAX
 
 
@@ -44,10 +44,10 @@ def check_thumbnail(picture: bytes) -> bytes:
 
 
 def seal_thumbnail(secret: bytes, picture: bytes) -> SealedPage:
-    """Return a thumbnail as a file of one block, which says nothing of the photo's name or time."""
+    """Encrypt a thumbnail as a file of one block, without the photo's name or time."""
     return seal_page(secret, inline_root(Metadata("thumbnail", MEDIA_TYPE, 0, 0o600), picture))
 
 
 def open_thumbnail(key: bytes, block: Buffer) -> bytes:
-    """Return the picture in a block, which another member may have written; raises `IntegrityError`."""
+    """Decrypt and validate a thumbnail, which another member may have written. Raises `IntegrityError`."""
     return check_thumbnail(parse_root(unseal(key, Label.SEAL_PAGE, block)).inline)

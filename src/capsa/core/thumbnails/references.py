@@ -30,7 +30,7 @@ _DOT: Final = Dot(NodeId(bytes(ID_SIZE)), 1, 0)
 
 
 class Pointer(Struct, frozen=True, array_like=True, tag=1):
-    """Where the index of a device begins; None if it is empty."""
+    """A pointer to the root page of one device's thumbnail index. The root is None if the index is empty."""
 
     device: Device
     root: PageRef | None
@@ -42,13 +42,16 @@ class _Attached(Struct, frozen=True, array_like=True, tag=-2):
 
 
 def write_pointer(pointer: Pointer, dot: Dot, lamport: int) -> RemovalEntry:
-    """Return a pointer's entry. Entries stay for ever, so its key sorts before those of the device's earlier ones."""
+    """Encode the pointer to a thumbnail index as a catalog note.
+
+    Entries are never deleted, so its path is chosen to sort before those of the device's earlier pointers.
+    """
     path = f"{POINTERS}{format_id(pointer.device)}/{_LAMPORT_MAX - lamport:016x}"
     return make_note(path, _MARK, encode(pointer), dot, lamport)
 
 
 def read_pointer(note: RemovalEntry) -> Pointer | None:
-    """Return the pointer in an entry, if it has one that can be read."""
+    """Decode the pointer to a thumbnail index from a catalog note; None if the note has no valid pointer."""
     try:
         return decode(Pointer, data_in(note, _MARK) or b"", size_max=ATTRIBUTES_SIZE_MAX, grows=True)
     except FormatError:
@@ -56,13 +59,13 @@ def read_pointer(note: RemovalEntry) -> Pointer | None:
 
 
 def index_entry(photo: VersionEntry, thumbnail: Cap, claim: ClaimId) -> VersionEntry:
-    """Return the entry of an index, which holds for any version with the photo's digest."""
+    """Return the thumbnail index's entry for a photo. It applies to any version with the same content."""
     root, key = thumbnail.root, thumbnail.key
     return VersionEntry(photo.key, _DOT, 0, Kind.FILE, 0, MEDIA_TYPE, 0, root, key, claim, photo.digest, 1, 0, 0)
 
 
 def attach(version: VersionEntry, thumbnail: Cap | None) -> VersionEntry:
-    """Return a version as members see it: with its thumbnail, and without owners and extended attributes."""
+    """Prepare a version for a published folder, by replacing its private attributes with its thumbnail's cap."""
     return describe(version, _encode_cap(thumbnail))
 
 
@@ -72,12 +75,12 @@ def attached_to(version: VersionEntry) -> Cap | None:
 
 
 def foreign_note_path(digest: bytes) -> str:
-    """Return the key of the notes that mark content with this digest as foreign, under whatever name it is stored."""
+    """Return the catalog path of the notes that mark some content, by its hash, as copied from another member."""
     return _FOREIGN + digest.hex()
 
 
 def write_foreign(digest: bytes, thumbnail: Cap | None, dot: Dot, lamport: int) -> RemovalEntry:
-    """Return the note that marks content as foreign, with the thumbnail that the other member made of it."""
+    """Return the catalog note that marks content as copied from another member, with that member's thumbnail."""
     return make_note(foreign_note_path(digest), _FOREIGN_MARK, _encode_cap(thumbnail), dot, lamport)
 
 

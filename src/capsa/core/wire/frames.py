@@ -25,11 +25,11 @@ HEADER_SIZE: Final = 4
 FIRST_HEADER_SIZE: Final = 8
 SMALL_SIZE_MAX: Final = 16 * 1024
 SHORT_SIZE_MAX: Final = 128 * 1024
-"""Larger bulk messages are long ones. The root page of a small file is always short."""
+"""The size up to which a bulk message may overtake longer ones. The root page of a small file always fits."""
 FRAME_SIZE_MAX: Final = 4 * PLAINTEXT_SIZE_MAX
-"""How much bulk a small message may have to wait for: four full records."""
+"""The maximum size of a frame, four full records. It bounds how long a small message waits behind bulk data."""
 LARGE_FRAME_SIZE_MAX: Final = LARGE_PLAINTEXT_SIZE_MAX
-"""The same on a fast line, where both sides know it."""
+"""The maximum size of a frame on a fast connection, if both sides support large frames."""
 MESSAGE_SIZE_MAX: Final = 16 + BODY_SIZE_MAX + PAYLOAD_SIZE_MAX
 
 _DIRECT_SIZE_MIN: Final = 8 * 1024  # below this, copying beats a record of its own
@@ -50,14 +50,14 @@ class Outgoing:
         self.on_sent = on_sent
 
     def keep(self) -> None:
-        """Copy what has not left yet, so that the caller may have its buffers back."""
+        """Copy the unsent bytes of the message, so that the caller may reuse its buffers."""
         self.parts = deque(memoryview(bytes(part)) for part in self.parts)
 
 
 class FrameWriter:
-    """Turns messages into plaintexts, without joining their parts: small messages first.
+    """Cuts queued messages into frames for encryption, without joining their buffers. Small messages go first.
 
-    Bulk messages leave in order, except that the first short one follows each long one, wherever it stands.
+    Bulk messages are sent in order, except that the first short message moves to the front after each long message.
     """
 
     def __init__(self) -> None:
@@ -78,7 +78,10 @@ class FrameWriter:
         (self._small if message.size <= SMALL_SIZE_MAX else self._bulk).append(message)
 
     def withdraw(self, message: Outgoing) -> bool:
-        """Give the caller its buffers back. True: not a byte had left, and none will; false: the rest was copied."""
+        """Cancel a queued message, and return True. If sending has begun, copy the rest instead, and return False.
+
+        In both cases the caller may reuse its buffers.
+        """
         if message.begun:
             message.keep()
             return False
@@ -86,7 +89,7 @@ class FrameWriter:
         return True
 
     def drop(self) -> None:
-        """Forget everything, with the memory that it took: nothing is sent any more."""
+        """Discard all queued messages and free the buffers, when the connection has ended."""
         self._small.clear()
         self._bulk.clear()
         self._current = None
@@ -132,7 +135,7 @@ class FrameWriter:
         return scratch[:used]
 
     def _begin_frame(self) -> bytes:
-        """Choose whose frame comes next; its header, or nothing."""
+        """Choose the message for the next frame, and return that frame's header; empty if nothing is queued."""
         if self._small:
             message = self._current = self._small.popleft()
             message.begun = True
@@ -181,7 +184,7 @@ def _fresh(size: int) -> memoryview:
 
 
 class FrameReader:
-    """Turns plaintexts into messages; each is delivered as a view of memory of its own.
+    """Reassembles messages from a decrypted stream of frames, and delivers each in its own buffer.
 
     Memory is taken when a header announces it, at most `SMALL_SIZE_MAX` + `size_max` at a time. Raises
     `ProtocolError` on a header that breaks the rules; the reader is of no use afterwards.
@@ -205,10 +208,10 @@ class FrameReader:
         self._bulk_have = 0
         self._small: memoryview | None = None
         self.room = _NOTHING
-        """The rest of the current frame, in the message's own memory; empty between frames."""
+        """The part of the message's buffer that the rest of the current frame will fill; empty between frames."""
 
     def drop(self) -> None:
-        """Forget what has come of a message, with its memory: nothing comes any more."""
+        """Discard any partly received messages and free their buffers, when the connection has ended."""
         self._bulk = self._small = None
         self.room = _NOTHING
 
@@ -230,7 +233,7 @@ class FrameReader:
             at += size
 
     def advance(self, size: int) -> None:
-        """Say that the next `size` bytes of the stream have landed at the start of `room`."""
+        """Record that the next bytes were written directly into `room`, and deliver the message if it is complete."""
         self.room = self.room[size:]
         if self.room:
             return

@@ -23,25 +23,25 @@ PLAINTEXT_SIZE_MAX: Final = 65_535 - TAG_SIZE
 RECORD_SIZE_MAX: Final = PLAINTEXT_SIZE_MAX + RECORD_OVERHEAD
 LARGE_LENGTH_SIZE: Final = 4
 LARGE_PLAINTEXT_SIZE_MAX: Final = 1025 * 1024
-"""A block of the usual size, and the envelope before it."""
+"""The maximum plaintext of a large record, which fits a block of the usual size and its envelope."""
 RECORDS_MAX: Final = 2**22
-"""Records a direction under one key: far below the bounds of AES-GCM (SP 800-38D, section 8.3).
+"""The maximum number of records under one session key, far below AES-GCM's bounds (SP 800-38D, section 8.3).
 
 A large record counts once more for each full 64 KiB.
 """
 RECORDS_WORN: Final = RECORDS_MAX - 2**17
-"""From here on a session asks to be replaced; 8 GB may still pass meanwhile."""
+"""The number of records after which a session asks to be replaced. Its key then lasts for 8 GB more."""
 _COUNTED_SIZE: Final = 64 * 1024
 
 
 class NoiseSealer:
-    """Protects the records of one direction."""
+    """Encrypts the outgoing records of a Noise session."""
 
     def __init__(self, key: bytes) -> None:
         self._seal = AESGCM(key).encrypt_into
         self.count = 0
         self.used = 0
-        """What the records so far count towards `RECORDS_MAX`."""
+        """How much of the key's limit of `RECORDS_MAX` records has been used."""
         self.length_size = LENGTH_SIZE
 
     def seal_into(self, out: memoryview, plaintext: memoryview) -> int:
@@ -68,13 +68,13 @@ class NoiseSealer:
 
 
 class NoiseOpener:
-    """Opens the records of one direction, in order; a record left out, repeated or changed ends it."""
+    """Decrypts the incoming records of a Noise session, in order. A missing, repeated or changed record is fatal."""
 
     def __init__(self, key: bytes) -> None:
         self._open = AESGCM(key).decrypt_into
         self.count = 0
         self.used = 0
-        """What the records so far count towards `RECORDS_MAX`."""
+        """How much of the key's limit of `RECORDS_MAX` records has been used."""
 
     def open_into(self, out: memoryview, body: memoryview) -> None:
         """Open a record's body into `out`, which is exactly `TAG_SIZE` shorter; `ProtocolError` on a wrong tag.
