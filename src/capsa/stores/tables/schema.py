@@ -27,28 +27,33 @@ NUMBER_BITS: Final = 33
 SCHEMA: Final = """
 CREATE TABLE segments (number INTEGER PRIMARY KEY, secret BLOB NOT NULL, frontier INTEGER NOT NULL,
     sealed INTEGER NOT NULL);
--- Bytes in records that count; and between which numbers all blocks lie that ever came into the segment.
+-- Each segment's live bytes, and the range of row numbers that includes every block that it has ever contained.
 CREATE TABLE loads (segment INTEGER PRIMARY KEY, live INTEGER NOT NULL, first INTEGER NOT NULL, last INTEGER NOT NULL);
 
--- Segment 0: the block is claimed, pending or rotten, and not here.
+-- Segment 0 means that the block is not stored, but is claimed, pending or marked as damaged.
 CREATE TABLE blocks (number INTEGER PRIMARY KEY, id BLOB NOT NULL, segment INTEGER NOT NULL, offset INTEGER NOT NULL,
     length INTEGER NOT NULL);
+-- The key at which each tier of the id map continues its merge into the next tier.
 CREATE TABLE folds (tier INTEGER PRIMARY KEY, swept INTEGER NOT NULL);
+-- The bitmap that rules out unknown block ids.
 CREATE TABLE presence (number INTEGER PRIMARY KEY, bits BLOB NOT NULL);
+-- The blocks that are marked as damaged.
 CREATE TABLE rot (number INTEGER PRIMARY KEY);
 CREATE TABLE bin (number INTEGER PRIMARY KEY, since INTEGER NOT NULL);
 CREATE TABLE pending (number INTEGER NOT NULL, claim BLOB NOT NULL, came INTEGER NOT NULL,
     PRIMARY KEY (number, claim)) WITHOUT ROWID;
 CREATE INDEX pending_by_came ON pending (came);
 
--- Blocks that are here and covered by a part of the owner, their bytes; claims that are not released; bytes of parts.
+-- Each owner's totals: the number and bytes of the stored blocks that their claim parts cover, the number of their
+-- unreleased claims, and the bytes of their claim parts.
 CREATE TABLE owners (owner INTEGER PRIMARY KEY, id BLOB NOT NULL UNIQUE, blocks INTEGER NOT NULL, size INTEGER NOT NULL,
     claims INTEGER NOT NULL, parts_size INTEGER NOT NULL);
 CREATE TABLE totals (blocks INTEGER NOT NULL, size INTEGER NOT NULL, binned INTEGER NOT NULL,
     binned_size INTEGER NOT NULL);
 INSERT INTO totals VALUES (0, 0, 0, 0);
 
--- A part's items are those numbered from `item` on, `items` of them. Segment 0: its record is lost, what it says holds.
+-- A claim part's items are numbered consecutively: `item` is the first number, and `items` is their count.
+-- Segment 0 means that the part's record is lost. Its claims stay in effect.
 CREATE TABLE parts (part INTEGER PRIMARY KEY, digest BLOB NOT NULL UNIQUE, owner INTEGER NOT NULL,
     segment INTEGER NOT NULL, offset INTEGER NOT NULL, length INTEGER NOT NULL, item INTEGER NOT NULL,
     items INTEGER NOT NULL);
@@ -61,13 +66,14 @@ CREATE TABLE cover (number INTEGER NOT NULL, item INTEGER NOT NULL, PRIMARY KEY 
 CREATE INDEX cover_by_item ON cover (item);
 CREATE TABLE candidates (item INTEGER PRIMARY KEY);
 
--- Segment 0: as of parts.
+-- The signed releases. Segment 0 means that the record is lost. Its claims stay released.
 CREATE TABLE notes (note INTEGER PRIMARY KEY, digest BLOB NOT NULL UNIQUE, owner INTEGER NOT NULL,
     segment INTEGER NOT NULL, offset INTEGER NOT NULL, length INTEGER NOT NULL);
 CREATE TABLE releases (owner INTEGER NOT NULL, claim BLOB NOT NULL, note INTEGER NOT NULL,
     PRIMARY KEY (owner, claim, note)) WITHOUT ROWID;
 
--- Whether claims may be lost that cannot be named, and when (Unix time) that was last answered for; 0: never.
+-- `open` says that unknown claims may have been lost. `recovered` is the Unix time at which the grace periods were
+-- last restarted for that reason, or 0.
 CREATE TABLE doubts (open INTEGER NOT NULL, recovered INTEGER NOT NULL);
 INSERT INTO doubts VALUES (1, 0);
 """ + "".join(f"CREATE TABLE {name} (key INTEGER PRIMARY KEY);\n" for name in ID_TIERS)
