@@ -68,7 +68,7 @@ class Channel(ABC):
         self._error: CapsaError | None = None
         self._grace: asyncio.TimerHandle | None = None
 
-    # --- for the owner ---------------------------------------------------------------------------
+    # --- called by the channel's owner -----------------------------------------------------------
 
     @property
     def remote(self) -> str:
@@ -138,7 +138,7 @@ class Channel(ABC):
         else:
             self._end(None)
 
-    # --- for the connection ----------------------------------------------------------------------
+    # --- called by the connection ----------------------------------------------------------------
 
     def connected(self, connection: Connection) -> None:
         self._connection = connection
@@ -167,7 +167,7 @@ class Channel(ABC):
     def disconnected(self, error: Exception | None) -> None:
         self._end(error)
 
-    # --- for the two kinds -----------------------------------------------------------------------
+    # --- for subclasses --------------------------------------------------------------------------
 
     @abstractmethod
     def _begin(self) -> None:
@@ -199,7 +199,7 @@ class Channel(ABC):
         self._bytes_out += len(data)
         self._clogged = not self._connection.write(data)
 
-    # --- inside ----------------------------------------------------------------------------------
+    # --- internals -------------------------------------------------------------------------------
 
     def _deliver(self, message: memoryview) -> None:
         if not self._over:

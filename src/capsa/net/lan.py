@@ -53,7 +53,7 @@ class Discovery(Protocol):
 def check_installed() -> None:
     """Raise `UsageError` if `zeroconf`, which LAN discovery needs, is not installed."""
     try:
-        import zeroconf  # noqa: F401 - here, so that only those wait for it who use it
+        import zeroconf  # noqa: F401 - the import is deferred, because the package is optional and slow to load
     except ImportError:
         raise UsageError(
             "Finding nodes in the local network needs a package that is not installed.",

@@ -134,7 +134,7 @@ class Pool(Server):
         self.sessions: Mapping[NodeId, Session] = MappingProxyType(self._sessions)
         """The session with each admitted peer."""
 
-    # --- for everybody ---------------------------------------------------------------------------
+    # --- public interface ------------------------------------------------------------------------
 
     @property
     def is_shut_out(self) -> bool:

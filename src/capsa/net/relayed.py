@@ -206,7 +206,7 @@ class RelayedConnection:
                 piece.read.set_result(None)
             self._receiver.buffer_updated(size)
 
-    # --- the end ---------------------------------------------------------------------------------
+    # --- closing ---------------------------------------------------------------------------------
 
     def ended(self, error: Exception | None = None) -> None:
         """Clean up and notify the receiver after the connection, or the session with its relay, has ended."""

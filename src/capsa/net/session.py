@@ -167,7 +167,7 @@ class Session:
     def __repr__(self) -> str:
         return f"Session({self.channel.remote or 'not connected'})"
 
-    # --- for everybody ---------------------------------------------------------------------------
+    # --- public interface ------------------------------------------------------------------------
 
     @property
     def peer(self) -> Peer:
@@ -273,7 +273,7 @@ class Session:
         finally:
             self.abort()
 
-    # --- for the channel -------------------------------------------------------------------------
+    # --- called by the channel -------------------------------------------------------------------
 
     def proven(self, peer: Peer) -> None:
         self._peer = peer

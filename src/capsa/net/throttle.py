@@ -132,7 +132,7 @@ class LimitedConnection:
         self._end()
         self._receiver.disconnected(error)
 
-    # --- inside ----------------------------------------------------------------------------------
+    # --- internals -------------------------------------------------------------------------------
 
     def _is_busy(self) -> bool:
         return bool(self._left) or self._clogged or self._sending is not None

@@ -68,7 +68,7 @@ TARGETS: Final[tuple[Mutant, ...]] = (
         Edit(
             "stores/targets/contents.py",
             """
-        except (FormatError, HomeError, UnreadableError) as error:  # the damage may be in the version
+        except (FormatError, HomeError, UnreadableError) as error:
 """,
             """
         except (FormatError, HomeError) as error:

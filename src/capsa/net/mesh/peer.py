@@ -262,7 +262,7 @@ class Peer:
             state.is_accepted = True
             yield stream
 
-    # --- inside
+    # --- internals
 
     def _check_started(self) -> None:
         if self._running is None:

@@ -45,10 +45,8 @@ class HttpTransport:
         self._first_answer_seconds = first_answer_seconds
 
     async def listen(self, address: str, accept: ReceiverFactory) -> Listener:
-        from capsa.net.transports.http_accepted import (  # here: most commands only parse addresses
-            ListenerState,
-            RequestStream,
-        )
+        # This import is deferred, because most commands only parse addresses.
+        from capsa.net.transports.http_accepted import ListenerState, RequestStream
 
         url = parse_web_address(address, self.scheme)
         tls = None if self._tls is None else server_context(self._tls, address)

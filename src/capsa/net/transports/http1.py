@@ -124,7 +124,7 @@ class MessageStream(ABC):
         self._unwritten = b""
         self._closing = False
 
-    # --- for the two sides -----------------------------------------------------------------------
+    # --- for subclasses --------------------------------------------------------------------------
 
     @abstractmethod
     def _on_head(self, head: Head) -> None: ...
@@ -221,7 +221,7 @@ class MessageStream(ABC):
         # The buffer is freed now, because this object is in a reference cycle and outlives its connection.
         self._data = bytearray()
 
-    # --- inside ----------------------------------------------------------------------------------
+    # --- internals -------------------------------------------------------------------------------
 
     def _parse_next(self) -> bool:
         """Parse the next part of a message from the buffer, and return whether any progress was made."""

@@ -97,7 +97,7 @@ class RequestStream(MessageStream):
         self.on_lost: Callable[[], None] | None = None
         """Called when the other side ends this stream between two requests."""
 
-    # --- answers ---------------------------------------------------------------------------------
+    # --- responses -------------------------------------------------------------------------------
 
     def begin_answer(self) -> None:
         """Send the headers of a streamed response."""
@@ -238,7 +238,7 @@ class AcceptedHttp(HttpConnection):
         if self._inflow is not None:
             self._loop.call_soon(self._inflow.process_input)
 
-    # --- out: requests for data, and their answers -----------------------------------------------
+    # --- sending: poll requests and their responses ----------------------------------------------
 
     def accept_poll(self, stream: RequestStream, number: int) -> bool:
         """Whether a poll request has the expected sequence number.
@@ -303,7 +303,7 @@ class AcceptedHttp(HttpConnection):
             self._answered.on_lost = None
             self._answered = None
 
-    # --- in: requests with data ------------------------------------------------------------------
+    # --- receiving: upload requests --------------------------------------------------------------
 
     def accept_upload(self, stream: RequestStream, number: int) -> bool:
         """Accept an upload request whose body starts at the stream offset `number`; False if that would leave a gap."""
@@ -334,7 +334,7 @@ class AcceptedHttp(HttpConnection):
         if last:
             self.finish(None)
 
-    # --- the end ---------------------------------------------------------------------------------
+    # --- closing ---------------------------------------------------------------------------------
 
     def lost(self, stream: RequestStream, error: Exception | None) -> None:
         """Handle a TCP connection that broke during a request. An upload is retried, but a lost poll is fatal."""

@@ -66,7 +66,7 @@ class DialledHttp(HttpConnection):
     def _resume(self) -> None:
         self._loop.call_soon(self._polls.process_input)
 
-    # --- for the request pipelines ---------------------------------------------------------------
+    # --- called by the request pipelines ---------------------------------------------------------
 
     def greeted(self, connection: Connection) -> None:
         """Mark the connection as open, and hand it to the receiver, when the node's first response begins."""
@@ -141,7 +141,7 @@ class _Pipeline(ABC):
         self._connecting: asyncio.Task[None] | None = None
         self._tries = 0
 
-    # --- what differs ----------------------------------------------------------------------------
+    # --- for subclasses --------------------------------------------------------------------------
 
     @abstractmethod
     def receive_buffer(self) -> memoryview:
@@ -159,7 +159,7 @@ class _Pipeline(ABC):
     def _may_repeat(self, stream: _Stream) -> bool:
         """Whether requests without an answer may be sent again after this stream ended."""
 
-    # --- for the connection ----------------------------------------------------------------------
+    # --- called by the connection ----------------------------------------------------------------
 
     def send(self, request: bytes) -> None:
         self._unanswered.append(request)
@@ -187,13 +187,14 @@ class _Pipeline(ABC):
             return
         self._tries += 1
         self._stream = stream
-        if stream.over:  # already
+        # If the TCP connection has already ended, `lost` has ignored that, because it was not yet the current one.
+        if stream.over:
             self.lost(stream, None)
             return
         for request in self._unanswered:
             stream.write(request)
 
-    # --- for the stream --------------------------------------------------------------------------
+    # --- called by the response parser -----------------------------------------------------------
 
     def on_head(self, status: str, *, from_node: bool) -> None:
         if not from_node or status not in self._expected or not self._unanswered:
@@ -230,7 +231,7 @@ class _Pipeline(ABC):
         """End the tunnelled connection with an error, because its requests do not reach the node."""
         self._end.finish(error or LostConnectionError("The other side ended the connection."))
 
-    # --- inside ----------------------------------------------------------------------------------
+    # --- internals -------------------------------------------------------------------------------
 
     def _reconnect(self) -> None:
         """Start a new TCP connection if requests are waiting, unless one is open or being opened."""

@@ -54,7 +54,7 @@ class Plugin:
     async def _close(self, listener: Listener) -> None:
         try:
             await listener.close()
-        except Exception:  # noqa: BLE001 - it must not keep the other listeners open
+        except Exception:  # noqa: BLE001 - a plug-in's error must not keep the other listeners open
             _log.exception("the transport for %s:// failed to stop listening", self.scheme)
 
     async def dial(self, address: str, receiver: Receiver) -> Connection:
@@ -104,7 +104,7 @@ class _GuardedConnection:
     def _guard(self) -> Iterator[None]:
         try:
             yield
-        except Exception as error:  # noqa: BLE001 - it would end the sessions of all transports
+        except Exception as error:  # noqa: BLE001 - an uncaught error would end the sessions of all transports
             if not self._is_over:
                 _log.exception("a connection of the transport for %s:// failed", self._scheme)
                 asyncio.get_running_loop().call_soon(self.disconnected, error)

@@ -58,7 +58,7 @@ class QueuedConnection(ABC):
         # A paused read is woken, so that it can discard any further data.
         self._readable.set()
 
-    # --- for the library -------------------------------------------------------------------------
+    # --- for subclasses --------------------------------------------------------------------------
 
     @abstractmethod
     async def _send_piece(self, data: memoryview) -> None:

@@ -83,7 +83,7 @@ class WebSocketTransport:
 
 def _check_installed(address: str) -> None:
     try:
-        import websockets  # noqa: F401 - here, so that only those wait for it who use it
+        import websockets  # noqa: F401 - the import is deferred, because the package is optional and slow to load
     except ImportError:
         raise UsageError(f"{address} needs a package that is not installed.", how_to_add("ws")) from None
 
@@ -223,7 +223,7 @@ class _WebSocket:
         """Process the other side's HTTP handshake, and return whether it succeeded. `rest` is the data after `head`."""
         raise NotImplementedError
 
-    # --- out -------------------------------------------------------------------------------------
+    # --- sending ---------------------------------------------------------------------------------
 
     def _write(self, data: bytes) -> None:
         self._clogged = not self._stream.write(memoryview(data))
@@ -260,7 +260,7 @@ class _WebSocket:
             self._send_control_frames()
         self._stream.close()
 
-    # --- in --------------------------------------------------------------------------------------
+    # --- receiving -------------------------------------------------------------------------------
 
     def _take_messages(self) -> None:
         """Queue the bytes that have come, and note how the other side ended, if it did."""

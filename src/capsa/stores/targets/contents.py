@@ -132,7 +132,8 @@ async def _read_descriptor(bucket: Bucket, *, is_glance: bool) -> Descriptor | N
             failure = timeout_error()
         except DriveError as error:
             failure = error
-        except (FormatError, HomeError, UnreadableError) as error:  # the damage may be in the version
+        # The copy is also tried for a descriptor of a newer format (`HomeError`), since its version may be damaged.
+        except (FormatError, HomeError, UnreadableError) as error:
             failure = error
     if failure is not None:
         raise failure
