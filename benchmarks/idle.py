@@ -6,7 +6,7 @@ import asyncio
 import time
 
 from capsa.node.settings import Timing
-from capsa.testing.world.members import TIMING, Circle
+from capsa.testing.world.members import TIMING, Grid
 from capsa.testing.world.world import World, simulate
 
 _HOUR_SECONDS = 3600
@@ -17,9 +17,9 @@ def time_idle_hour(timing: Timing) -> float:
     """Return the CPU seconds of an hour that follows one put."""
 
     async def main(world: World) -> float:
-        circle = Circle(world, ["ann", "ben", "cat"], copies=2, timing=timing)
-        await circle.gather()
-        await circle.put("ann", {"note": b"text"})
+        grid = Grid(world, ["ann", "ben", "cat"], copies=2, timing=timing)
+        await grid.gather()
+        await grid.put("ann", {"note": b"text"})
         await asyncio.sleep(_SETTLING_SECONDS)
         began = time.process_time()
         await asyncio.sleep(_HOUR_SECONDS)

@@ -69,7 +69,7 @@ class _Way:
         self._rate = rate
         self._delay_seconds = delay_seconds
         self._loss = loss
-        self._chance = random.Random(0)  # the same packets in every run
+        self._rng = random.Random(0)  # the same packets in every run
         self._under_way: deque[tuple[float, bytes]] = deque()
         self._free_at = 0.0
 
@@ -79,7 +79,7 @@ class _Way:
         begins = max(now, self._free_at)
         if begins - now <= _QUEUE_SECONDS:
             self._free_at = begins + len(packet) / self._rate
-            if self._chance.random() >= self._loss:
+            if self._rng.random() >= self._loss:
                 self._under_way.append((self._free_at + self._delay_seconds, packet))
 
     def deliver(self, now: float) -> float:

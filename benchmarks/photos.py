@@ -54,20 +54,18 @@ _SCROLL: Final = """async () => {
 }"""
 
 
-def _noise(chance: random.Random, width: int, size: tuple[int, int]) -> Image.Image:
+def _noise(rng: random.Random, width: int, size: tuple[int, int]) -> Image.Image:
     height = width * 3 // 4
-    return Image.frombytes("RGB", (width, height), chance.randbytes(3 * width * height)).resize(size)
+    return Image.frombytes("RGB", (width, height), rng.randbytes(3 * width * height)).resize(size)
 
 
 def make_photos(folder: Path, numbers: range) -> None:
     """Write JPEG files. Those of 12 megapixels have shapes, texture and grain, so that they compress like photos."""
-    chance, full = random.Random(numbers.start), (4000, 3000)
-    detail = Image.blend(_noise(chance, 120, full), _noise(chance, 2000, full), 0.4)
+    rng, full = random.Random(numbers.start), (4000, 3000)
+    detail = Image.blend(_noise(rng, 120, full), _noise(rng, 2000, full), 0.4)
     folder.mkdir(exist_ok=True)
     for number in numbers:
-        image = (
-            Image.blend(_noise(chance, 12, full), detail, 0.3) if number < _FULL_SIZE else _noise(chance, 4, (64, 48))
-        )
+        image = Image.blend(_noise(rng, 12, full), detail, 0.3) if number < _FULL_SIZE else _noise(rng, 4, (64, 48))
         image.save(folder / f"IMG_{number:05}.jpg", quality=90)
 
 

@@ -51,12 +51,12 @@ def _alike(spread: Spread, home: Candidate, copies: int) -> Counter[tuple[int, .
 
 
 def _rows(nodes: int) -> Iterator[str]:
-    chance = Random(nodes)
+    rng = Random(nodes)
     if nodes > _COMPLETE_NODES_MAX:
-        yield f"| {nodes:,} | {Spread(nodes, chance, _SAMPLED_GROUPS).fullest(COPIES[1], chance):.1f} |{' |' * 4}"
+        yield f"| {nodes:,} | {Spread(nodes, rng, _SAMPLED_GROUPS).fullest(COPIES[1], rng):.1f} |{' |' * 4}"
         return
-    spread = Spread(nodes, chance)
-    fullest = spread.fullest(COPIES[1], chance)
+    spread = Spread(nodes, rng)
+    fullest = spread.fullest(COPIES[1], rng)
     homes = spread.nodes[: len(PATTERN)]
     alike = [sum((_alike(spread, home, copies) for home in homes), Counter[tuple[int, ...]]()) for copies in COPIES]
     for lost_a_year in LOST_A_YEAR:

@@ -41,18 +41,18 @@ class Losses(Struct, frozen=True):
         return rate
 
     def simulate(
-        self, houses: Sequence[Collection[Node]], blocks: Collection[frozenset[Node]], years: float, chance: Random
+        self, houses: Sequence[Collection[Node]], blocks: Collection[frozenset[Node]], years: float, rng: Random
     ) -> int:
         """Return how many losses of `blocks`, given by their holders, there are in so many years."""
         nodes = [node for house in houses for node in house]
         alone, together = self.alone * len(nodes), self.together * len(houses)
         lost_at = dict.fromkeys(nodes, -math.inf)
-        losses, now = 0, chance.expovariate(alone + together)
+        losses, now = 0, rng.expovariate(alone + together)
         while now < years:
             before = {node for node, at in lost_at.items() if at > now - self.window}
-            hit = [chance.choice(nodes)] if chance.random() * (alone + together) < alone else chance.choice(houses)
+            hit = [rng.choice(nodes)] if rng.random() * (alone + together) < alone else rng.choice(houses)
             after = before.union(hit)
             losses += sum(block <= after and not block <= before for block in blocks)
             lost_at.update(dict.fromkeys(hit, now))
-            now += chance.expovariate(alone + together)
+            now += rng.expovariate(alone + together)
         return losses

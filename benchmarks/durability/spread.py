@@ -29,8 +29,8 @@ _FIRST: Final = 16
 class Spread:
     """A network, and which of its nodes come first for each group of blocks."""
 
-    def __init__(self, nodes: int, chance: Random, groups: int = 1 << GROUP_BITS) -> None:
-        self.nodes = [_node(number, chance) for number in range(nodes)]
+    def __init__(self, nodes: int, rng: Random, groups: int = 1 << GROUP_BITS) -> None:
+        self.nodes = [_node(number, rng) for number in range(nodes)]
         orders = Orders(self.nodes)
         self._orders = [orders.of_group(group)[:_FIRST] for group in range(groups)]
 
@@ -46,7 +46,7 @@ class Spread:
         """Return all different sets of nodes, the home included, that hold blocks of a home with very many files."""
         return {frozenset([home.node, *_others(order, home, copies)]) for order in self._orders}
 
-    def fullest(self, copies: int, chance: Random) -> float:
+    def fullest(self, copies: int, rng: Random) -> float:
         """Return how full the fullest node is, relative to all nodes together, if each home stores as much.
 
         Nodes of the same capacity get the same share on average. How many groups each really gets is drawn, so that
@@ -59,15 +59,15 @@ class Spread:
         alike = Counter(capacity.values())
         weights = [share[size] / alike[size] for size in capacity.values()]
         placed = (copies - 1) << GROUP_BITS
-        stored = Counter(chance.choices([*capacity], weights, k=placed))
+        stored = Counter(rng.choices([*capacity], weights, k=placed))
         return max(stored[node] / size for node, size in capacity.items()) * sum(capacity.values()) / placed
 
 
-def _node(number: int, chance: Random) -> Candidate:
+def _node(number: int, rng: Random) -> Candidate:
     street, place = divmod(number, len(PATTERN))
     owner, house, gigabytes = PATTERN[place]
     return Candidate(
-        NodeId(chance.randbytes(32)), OwnerId(f"{owner} {street}".encode()), f"{house} {street}", gigabytes * 10**9
+        NodeId(rng.randbytes(32)), OwnerId(f"{owner} {street}".encode()), f"{house} {street}", gigabytes * 10**9
     )
 
 

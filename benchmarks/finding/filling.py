@@ -37,12 +37,12 @@ T = TypeVar("T")
 
 def names(count: int) -> list[str]:
     """Return so many keys, in order."""
-    chance, found = random.Random(1), set[str]()
+    rng, found = random.Random(1), set[str]()
     while len(found) < count:
-        one, two, three = chance.choices(_WORDS, k=3)
+        one, two, three = rng.choices(_WORDS, k=3)
         word = RARE if not len(found) % 100_000 else two
-        ending = chance.choice(("jpg", *_TYPES))
-        found.add(f"{one}/{chance.randint(1990, 2026)}/{word}-{three}/IMG_{chance.randrange(10**7):07}.{ending}")
+        ending = rng.choice(("jpg", *_TYPES))
+        found.add(f"{one}/{rng.randint(1990, 2026)}/{word}-{three}/IMG_{rng.randrange(10**7):07}.{ending}")
     return sorted(found)
 
 

@@ -65,9 +65,9 @@ def copy_tree(source: Path, folders: Sequence[str], target: Path, share: float, 
     """
     letters = string.ascii_lowercase.encode()
     rotation = bytes.maketrans(letters, letters[shift:] + letters[:shift])
-    chance = random.Random(0)
+    rng = random.Random(0)
     for path in (path for name in folders for path in walk(source / name)):
-        if (path.is_dir() and not path.is_symlink()) or chance.random() >= share:
+        if (path.is_dir() and not path.is_symlink()) or rng.random() >= share:
             continue
         (copy := target / path.relative_to(source)).parent.mkdir(parents=True, exist_ok=True)
         if path.is_symlink():
@@ -86,33 +86,33 @@ def note_path(number: int) -> str:
 
 def make_notes(folder: Path, count: int) -> None:
     """Write `count` texts of 0.2 to 6 kB, 25 in each folder."""
-    chance = random.Random(1)
-    words = ["".join(chance.choices("etaoinshrdlu", k=chance.randint(2, 9))) for _ in range(400)]
-    text = " ".join(chance.choices(words, k=400_000)).encode()
+    rng = random.Random(1)
+    words = ["".join(rng.choices("etaoinshrdlu", k=rng.randint(2, 9))) for _ in range(400)]
+    text = " ".join(rng.choices(words, k=400_000)).encode()
     for number in range(count):
-        path, start = folder / note_path(number), chance.randrange(len(text) - 6000)
+        path, start = folder / note_path(number), rng.randrange(len(text) - 6000)
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(b"%d\n" % number + text[start : start + chance.randint(200, 6000)])
+        path.write_bytes(b"%d\n" % number + text[start : start + rng.randint(200, 6000)])
 
 
 def make_modules(folder: Path, count: int) -> None:
     """Write `count` excerpts of Python's library, 12 in each folder. Half are below 5 kB, and they average 11 kB."""
-    chance = random.Random(0)
+    rng = random.Random(0)
     text = b"".join(path.read_bytes() for path in sorted(Path(os.__file__).parent.glob("*.py")))
     for number in range(count):
-        size = min(300_000, int(chance.lognormvariate(8.5, 1.3)))
-        path, start = folder / f"{number // 500}/{number // 12}/{number}.py", chance.randrange(len(text) - size)
+        size = min(300_000, int(rng.lognormvariate(8.5, 1.3)))
+        path, start = folder / f"{number // 500}/{number // 12}/{number}.py", rng.randrange(len(text) - size)
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(b"# %d\n" % number + text[start : start + size])
 
 
 def change_tree(tree: Path, night: int) -> None:
     """Insert a line into 1 % of the files. The same `night` makes the same changes."""
-    chance = random.Random(f"night {night}")
+    rng = random.Random(f"night {night}")
     for path in walk(tree):
-        if chance.random() < _CHANGED_SHARE and path.is_file() and not path.is_symlink():
-            line = f"/* {chance.getrandbits(128):032x} */\n".encode()
-            insert(path, chance.randint(0, path.stat().st_size), line)
+        if rng.random() < _CHANGED_SHARE and path.is_file() and not path.is_symlink():
+            line = f"/* {rng.getrandbits(128):032x} */\n".encode()
+            insert(path, rng.randint(0, path.stat().st_size), line)
 
 
 def insert(path: Path, offset: int, inserted: bytes) -> None:
@@ -135,15 +135,15 @@ def copy_start(source: Path, target: Path, size: int) -> None:
 
 def dumps(scratch: Path, target: Path, size: int) -> Iterator[int]:
     """Write a dump of about `size` bytes to `target`, then that of each further night; yield the night's number."""
-    chance = random.Random(0)
-    words = ["".join(chance.choices(string.ascii_lowercase, k=chance.randint(3, 9))) for _ in range(500)]
+    rng = random.Random(0)
+    words = ["".join(rng.choices(string.ascii_lowercase, k=rng.randint(3, 9))) for _ in range(500)]
     ids = count(1)
 
     def row(table: Path) -> bytes:
-        name, city, *note = chance.choices(words, k=6)
-        day = f"2026-{chance.randint(1, 12):02}-{chance.randint(1, 28):02}"
-        values = f"{next(ids)}, '{name}@example.org', '{city}', '{day}', {chance.random() * 1000:.2f}"
-        token = f"{chance.getrandbits(96):024x}"  # with it, zstd leaves three tenths of the dump
+        name, city, *note = rng.choices(words, k=6)
+        day = f"2026-{rng.randint(1, 12):02}-{rng.randint(1, 28):02}"
+        values = f"{next(ids)}, '{name}@example.org', '{city}', '{day}', {rng.random() * 1000:.2f}"
+        token = f"{rng.getrandbits(96):024x}"  # with it, zstd leaves three tenths of the dump
         return f"INSERT INTO {table.name} VALUES ({values}, '{token}', '{' '.join(note)}');\n".encode()
 
     tables = [scratch / f"table{number}" for number in range(_TABLES)]
@@ -153,9 +153,9 @@ def dumps(scratch: Path, target: Path, size: int) -> Iterator[int]:
                 end = file.tell() * (1 + _TABLE_GROWTH) or size / _TABLES
                 while file.tell() < end:
                     file.write(row(table))
-        for table in chance.choices(tables, k=_INSERTED_ROWS if night > 1 else 0):
+        for table in rng.choices(tables, k=_INSERTED_ROWS if night > 1 else 0):
             with table.open("rb") as file:
-                offset = file.seek(chance.randrange(table.stat().st_size)) + len(file.readline())
+                offset = file.seek(rng.randrange(table.stat().st_size)) + len(file.readline())
             insert(table, offset, row(table))
         with target.open("wb") as dump:
             for table in tables:
@@ -167,9 +167,9 @@ def dumps(scratch: Path, target: Path, size: int) -> Iterator[int]:
 def make_media(folder: Path, files: int) -> Path:
     """Make a folder of photos: random bytes, 2 to 4 MB each."""
     folder.mkdir()
-    chance = random.Random(0)
+    rng = random.Random(0)
     for number in range(files):
-        ground.make_file(folder / f"{number:03}.jpg", chance.randint(2_000_000, 4_000_000))
+        ground.make_file(folder / f"{number:03}.jpg", rng.randint(2_000_000, 4_000_000))
     return folder
 
 

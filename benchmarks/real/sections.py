@@ -173,9 +173,9 @@ def _change_one(systems: _Systems, source: Path, number: int) -> dict[str, Cost]
 
 def _take_out(systems: _Systems, source: Path, count: int, setup: Setup) -> Row:
     """Make 30 snapshots in all, and remove one file from them."""
-    chance, path = random.Random(2), inputs.note_path(0)
+    rng, path = random.Random(2), inputs.note_path(0)
     for _ in range(setup.scaled(30) - 2 - setup.turns):
-        _change_one(systems, source, chance.randrange(count))
+        _change_one(systems, source, rng.randrange(count))
     costs = {"capsa": systems.capsa.command("rm", "--from-snapshots", f"{source.name}/{path}")}
     costs |= {name: peer.take_out(source, path) for name, peer in systems.peers.items() if name == "restic"}
     return cpu("… 30 snapshots, rm --from-snapshots", costs, 1.2)

@@ -76,7 +76,7 @@ class Network:
     """All machines, and the events that are still to come."""
 
     def __init__(self, size: int, seed: int) -> None:
-        self.chance = random.Random(seed)
+        self.rng = random.Random(seed)
         self.library = Library(size)
         self.now = 0.0
         self.loss = 0.0
@@ -144,7 +144,7 @@ class Network:
         size = size_of(Sync(statements=news, others=()))
         told = list(machine.sessions)
         if machine.table.probing and len(told) > FANOUT:
-            told = self.chance.sample(told, FANOUT)
+            told = self.rng.sample(told, FANOUT)
         for node in told:
             if node != source and self._send(machine, self.machines[node], size):
                 self._after(self._latency(), self._hear_news, self.machines[node], machine, news)
@@ -156,10 +156,10 @@ class Network:
             self._send(machine, source, size_of(Sync()))
 
     def _add(self, member: Member, knowledge: Knowledge) -> Machine:
-        machine = self.machines[member.node] = Machine(member, knowledge, self.chance.randbytes(8))
+        machine = self.machines[member.node] = Machine(member, knowledge, self.rng.randbytes(8))
         machine.table.learn(member.node, self.library.record_of(member), self.now)
-        self._after(self.chance.uniform(0, _TIMING.tick), self._tick, machine)
-        self._after(self.chance.uniform(0, _TIMING.sync), self._exchange_with_random, machine)
+        self._after(self.rng.uniform(0, _TIMING.tick), self._tick, machine)
+        self._after(self.rng.uniform(0, _TIMING.sync), self._exchange_with_random, machine)
         return machine
 
     def _introduce(self) -> None:
@@ -174,7 +174,7 @@ class Network:
             machine.compared = records.keys() - {machine.node}
         nodes = list(self.machines)
         for machine in self.machines.values():
-            for node in self.chance.sample(nodes, min(len(nodes), IDLE_MAX + 1)):
+            for node in self.rng.sample(nodes, min(len(nodes), IDLE_MAX + 1)):
                 if node != machine.node and node not in machine.sessions:
                     session = Session(machine.node, self.now)
                     machine.sessions[node] = self.machines[node].sessions[machine.node] = session
@@ -182,7 +182,7 @@ class Network:
     # --- messages
 
     def _latency(self) -> float:
-        return self.chance.uniform(*LATENCY_S)
+        return self.rng.uniform(*LATENCY_S)
 
     def _reaches(self, one: Machine, other: Machine) -> bool:
         return one.up and other.up and one.side == other.side
@@ -246,13 +246,13 @@ class Network:
                 wait = self._open(machine, helper)
                 if wait is not None and self._send(machine, helper, _ASK) and not self._lost():
                     self._after(wait + self._latency(), self._help, helper, machine, self.machines[ask.target])
-        if machine.table.probing and self.chance.random() < _LOOKED_AT:
+        if machine.table.probing and self.rng.random() < _LOOKED_AT:
             since = self.now - IDLE_SECONDS
             idle = [n for n, one in machine.sessions.items() if one.dialled_by == machine.node and one.used_at < since]
             self._close_idle(machine, IDLE_MAX, idle)
 
     def _lost(self) -> bool:
-        return self.chance.random() > math.sqrt(1 - self.loss)
+        return self.rng.random() > math.sqrt(1 - self.loss)
 
     def _ping(self, one: Machine, other: Machine, told: Callable[[bool], None] | None = None) -> None:
         wait = self._open(one, other)
@@ -321,7 +321,7 @@ class Network:
             return
         self._after(_TIMING.sync, self._exchange_with_random, machine)
         if machine.sessions:
-            self._exchange(machine, self.machines[self.chance.choice(list(machine.sessions))])
+            self._exchange(machine, self.machines[self.rng.choice(list(machine.sessions))])
 
     def _exchange(self, one: Machine, other: Machine) -> None:
         if other.node not in one.sessions or not one.up:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from benchmarks.scale.measuring import CUT_OFF, CUT_S, QUIET_S, Row
 from capsa.core.control.status import Peers, PeersReply
 from capsa.node.settings import Timing
-from capsa.testing.world.members import BRISK, Circle, SimulatedClient
+from capsa.testing.world.members import BRISK, Grid, SimulatedClient
 from capsa.testing.world.world import World, simulate
 
 _POLL_S = 0.25
@@ -26,9 +26,9 @@ def measure(nodes: int, seed: int = 1) -> Row:
 
 async def _measure(world: World, nodes: int) -> Row:
     names = [f"n{number}" for number in range(nodes)]
-    circle = Circle(world, names, timing=BRISK)
+    grid = Grid(world, names, timing=BRISK)
     for name in names:
-        circle.change(name, timing=Timing())
+        grid.change(name, timing=Timing())
     sent = [0, 0]
 
     def tap(source: str, target: str, data: bytes) -> None:
@@ -37,44 +37,44 @@ async def _measure(world: World, nodes: int) -> Row:
             sent[1] += len(data)
 
     world.network.tap = tap
-    await circle.gather()
+    await grid.gather()
     await asyncio.sleep(30)
     sent[:] = [0, 0]
     await asyncio.sleep(QUIET_S)
     messages, size = (count / nodes / QUIET_S for count in sent)
 
-    joined = await _join(circle, "late", names)
+    joined = await _join(grid, "late", names)
     names.append("late")
     await asyncio.sleep(30)
     victim = names.pop(nodes // 2)
-    circle.host(victim).power_off()
-    node = bytes(circle.members[victim].device.node)
-    died = await _until(circle, names, lambda states: states[node] == "gone")
+    grid.host(victim).power_off()
+    node = bytes(grid.members[victim].device.node)
+    died = await _until(grid, names, lambda states: states[node] == "gone")
 
     behind = names[:CUT_OFF]
     rest = [name for name in names if name not in behind]
     world.network.partition([*behind, "later"], rest)
-    await _join(circle, "later", behind, via=behind[0])
+    await _join(grid, "later", behind, via=behind[0])
     await asyncio.sleep(CUT_S)
     world.network.heal()
-    new = bytes(circle.members["later"].device.node)
-    here = {bytes(circle.members[name].device.node) for name in names}
+    new = bytes(grid.members["later"].device.node)
+    here = {bytes(grid.members[name].device.node) for name in names}
     known, alive = await asyncio.gather(
-        _until(circle, names, lambda states: new in states),
-        _until(circle, names, lambda states: all(states.get(one, "alive") == "alive" for one in here)),
+        _until(grid, names, lambda states: new in states),
+        _until(grid, names, lambda states: all(states.get(one, "alive") == "alive" for one in here)),
     )
     return Row(nodes, joined, died, (known[1], alive[1]), messages, size, 0.0, 0.0, 0)
 
 
-async def _join(circle: Circle, name: str, seen_by: list[str], *, via: str = "n0") -> tuple[float, float]:
-    new = circle.newcomer(name, circle.invite(), via=via)
-    circle.add(new)
-    circle.change(name, timing=Timing())
-    circle.start(name)
-    return await _until(circle, seen_by, lambda states: bytes(new.device.node) in states)
+async def _join(grid: Grid, name: str, seen_by: list[str], *, via: str = "n0") -> tuple[float, float]:
+    new = grid.newcomer(name, grid.invite(), via=via)
+    grid.add(new)
+    grid.change(name, timing=Timing())
+    grid.start(name)
+    return await _until(grid, seen_by, lambda states: bytes(new.device.node) in states)
 
 
-async def _until(circle: Circle, names: list[str], holds: Callable[[States], bool]) -> tuple[float, float]:
+async def _until(grid: Grid, names: list[str], holds: Callable[[States], bool]) -> tuple[float, float]:
     """Return after how long half of these nodes, and all, say so."""
     loop = asyncio.get_running_loop()
     begun = loop.time()
@@ -88,6 +88,6 @@ async def _until(circle: Circle, names: list[str], holds: Callable[[States], boo
                 await asyncio.sleep(_POLL_S)
 
     async with asyncio.TaskGroup() as group:
-        tasks = [group.create_task(circle.run(name, see)) for name in names]
+        tasks = [group.create_task(grid.run(name, see)) for name in names]
     times = [task.result() for task in tasks]
     return statistics.median(times), max(times)

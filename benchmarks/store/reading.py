@@ -31,7 +31,7 @@ async def look(store: SegmentStore, blocks: Blocks, total: int, more: list[str])
 
     What it costs to ask for none is that way alone.
     """
-    chance = random.Random(total)
+    rng = random.Random(total)
     samples = min(_SAMPLES, total)
     ways: list[float] = []
     ones: list[float] = []
@@ -39,7 +39,7 @@ async def look(store: SegmentStore, blocks: Blocks, total: int, more: list[str])
         began = time.perf_counter()
         await store.missing([])
         ways.append(time.perf_counter() - began)
-        here = chance.randrange(total)
+        here = rng.randrange(total)
         for number, is_here in ((here, True), (total * 2 + here, False)):
             block = blocks.id(number)
             began = time.perf_counter()
@@ -49,12 +49,12 @@ async def look(store: SegmentStore, blocks: Blocks, total: int, more: list[str])
                 raise FailedError(f"The store is wrong about whether block {number} is here.")
     many: list[float] = []
     for _ in range(max(1, samples // 1024)):
-        ids = [blocks.id(chance.randrange(total)) for _ in range(1024)]
+        ids = [blocks.id(rng.randrange(total)) for _ in range(1024)]
         began = time.perf_counter()
         await store.missing(ids)
         many.append((time.perf_counter() - began) / len(ids))
     gets: list[float] = []
-    for number in (chance.randrange(total) for _ in range(samples)):
+    for number in (rng.randrange(total) for _ in range(samples)):
         block = blocks.id(number)
         began = time.perf_counter()
         data = await store.get(block)

@@ -49,7 +49,7 @@ class ChangingFolder:
 
     def __init__(self, root: Path, files: int, seed: int = 0) -> None:
         self.root = root
-        self._chance = random.Random(seed)
+        self._rng = random.Random(seed)
         self._known: dict[tuple[int, ...], bytes] = {}
         self._nights: list[dict[bytes, Seen | None]] = []
         """What changed on each night; None for a path that was gone."""
@@ -67,7 +67,7 @@ class ChangingFolder:
     def live(self, changes: int) -> None:
         """Change, make, move and remove so many files each, and do what is rarer once."""
         for path in self._some("file", changes):
-            path.write_bytes(self._chance.randbytes(self._chance.randrange(3000)))
+            path.write_bytes(self._rng.randbytes(self._rng.randrange(3000)))
             self._date(path)
         self._make(2 * changes)
         for path in self._some("file", changes):
@@ -75,11 +75,11 @@ class ChangingFolder:
         for path in self._some("file", 2 * changes):
             path.unlink()
         for path in (*self._some("file", 1), *self._some("folder", 1)):
-            path.chmod(self._chance.choice((0o600, 0o640, 0o755)) | (0o700 if path.is_dir() else 0))
+            path.chmod(self._rng.choice((0o600, 0o640, 0o755)) | (0o700 if path.is_dir() else 0))
             self._date(path)
         for path in self._some("link", 1):
             path.unlink()
-        (self._folder() / f"link {self._next()}").symlink_to(self._chance.choice(("../here", "nowhere", "a b")))
+        (self._folder() / f"link {self._next()}").symlink_to(self._rng.choice(("../here", "nowhere", "a b")))
         (self._folder() / f"empty {self._next()}").mkdir()
         for path in self._some("file", 1):  # what was a file is a folder now
             path.unlink()
@@ -108,25 +108,25 @@ class ChangingFolder:
     def _make(self, files: int) -> None:
         folders = self._all("folder")
         for _ in range(files):
-            name = self._chance.choice(_NAMES) % self._next()
-            self._write(self._chance.choice(folders) / os.fsdecode(name))
+            name = self._rng.choice(_NAMES) % self._next()
+            self._write(self._rng.choice(folders) / os.fsdecode(name))
 
     def _write(self, path: Path) -> None:
-        path.write_bytes(self._chance.randbytes(self._chance.randrange(3000)))
+        path.write_bytes(self._rng.randbytes(self._rng.randrange(3000)))
         self._date(path)
 
     def _date(self, path: Path) -> None:
-        os.utime(path, ns=(0, self._chance.randrange(10**18, 2 * 10**18)))
+        os.utime(path, ns=(0, self._rng.randrange(10**18, 2 * 10**18)))
 
     def _next(self) -> int:
         self._made += 1
         return self._made
 
     def _folder(self) -> Path:
-        return self._chance.choice(self._all("folder"))
+        return self._rng.choice(self._all("folder"))
 
     def _some(self, kind: str, count: int) -> Sequence[Path]:
-        return self._chance.sample(there := self._all(kind), min(count, len(there) // 2))
+        return self._rng.sample(there := self._all(kind), min(count, len(there) // 2))
 
     def _all(self, kind: str) -> Sequence[Path]:
         there = []

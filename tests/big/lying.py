@@ -16,5 +16,5 @@ from capsa.testing.world.lying.node import LyingNode
 if __name__ == "__main__":
     lies = {Lie.FALSE_ACKNOWLEDGEMENT, Lie.FALSE_HAVE}
     mock.patch.object(reputation, "_REPORT_SECONDS", 0.0).start()  # it logs each report of missing blocks
-    mock.patch.object(node_factory, "Node", partial(LyingNode, lies=lies, chance=random.Random(0))).start()
+    mock.patch.object(node_factory, "Node", partial(LyingNode, lies=lies, rng=random.Random(0))).start()
     sys.exit(main())

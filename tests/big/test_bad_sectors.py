@@ -17,9 +17,9 @@ SECTOR = 4096
 
 @pytest.fixture(scope="module")
 def ann(tmp_path_factory):
-    ann, chance = Ann(tmp_path_factory.mktemp("sectors")), random.Random(0)
+    ann, rng = Ann(tmp_path_factory.mktemp("sectors")), random.Random(0)
     for number, size in enumerate([200 * MB, *[4 * MB] * 175, *[50_000] * 2000]):
-        (ann.docs / str(number)).write_bytes(chance.randbytes(size))
+        (ann.docs / str(number)).write_bytes(rng.randbytes(size))
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(
             "capsa.api.targets.addresses.disk_of", lambda path: not {"disks", "read-only"}.isdisjoint(path.parts)

@@ -53,10 +53,10 @@ def network(server, room):
 
 def make_files(folder, sizes):
     folder.mkdir(parents=True)
-    chance = random.Random(str(folder.parts[-2:]))
+    rng = random.Random(str(folder.parts[-2:]))
     for number, size in enumerate(sizes):
         with (folder / str(number)).open("wb") as file:
-            file.writelines(chance.randbytes(min(MB, size - done)) for done in range(0, size, MB))
+            file.writelines(rng.randbytes(min(MB, size - done)) for done in range(0, size, MB))
     return str(folder)
 
 

@@ -65,10 +65,10 @@ class Putting:
 class Storm:
     """Puts, one after the other, while processes die; all that is random comes from one seed."""
 
-    def __init__(self, network: Network, folder: Path, chance: random.Random) -> None:
+    def __init__(self, network: Network, folder: Path, rng: random.Random) -> None:
         self._network = network
         self._folder = folder
-        self._chance = chance
+        self._rng = rng
         self._putting: Putting | None = None
         self._puts = 0
         self._files = 0
@@ -78,8 +78,8 @@ class Storm:
     def strike(self) -> None:
         """Kill one process. A node is started again at once; a put that ended is followed by the next."""
         self._tend()
-        time.sleep(self._chance.uniform(*BETWEEN_SECONDS))
-        victim = self._chance.choice([HOME, *HOLDERS, COMMAND])
+        time.sleep(self._rng.uniform(*BETWEEN_SECONDS))
+        victim = self._rng.choice([HOME, *HOLDERS, COMMAND])
         if victim == COMMAND:
             assert self._putting is not None
             self._putting.kill()
@@ -99,9 +99,9 @@ class Storm:
         if self._putting is not None and self._putting.running:
             return
         self.end()
-        repeated = self.unfinished if self._chance.random() < 0.5 else []
+        repeated = self.unfinished if self._rng.random() < 0.5 else []
         self.unfinished = [source for source in self.unfinished if source not in repeated]
-        sources = [*repeated, *(self._new_file() for _ in range(self._chance.randint(1, 3)))]
+        sources = [*repeated, *(self._new_file() for _ in range(self._rng.randint(1, 3)))]
         self._puts += 1
         self._putting = Putting(self._network.root(HOME), sources, self._folder / f"put-{self._puts}.out")
 
@@ -114,8 +114,8 @@ class Storm:
     def _new_file(self) -> Path:
         self._files += 1
         path = self._folder / f"file-{self._files:03}"
-        largest = self._chance.choice([1_000, 60_000, 100_000, 6_000_000])
-        path.write_bytes(self._chance.randbytes(self._chance.randint(0, largest)))
+        largest = self._rng.choice([1_000, 60_000, 100_000, 6_000_000])
+        path.write_bytes(self._rng.randbytes(self._rng.randint(0, largest)))
         return path
 
 

@@ -51,9 +51,9 @@ def begin(folder):
 
 def back_up(folder, night, *words, size=5 * MB, code=0):
     """Change the folder, back it up, and copy it under the snapshot's id; return that, and stderr."""
-    chance = random.Random(night)
+    rng = random.Random(night)
     (folder / "docs" / "note").write_text(f"night {night}")
-    (folder / "docs" / f"film {night}").write_bytes(chance.randbytes(size))
+    (folder / "docs" / f"film {night}").write_bytes(rng.randbytes(size))
     made, said = capsa(folder, "backup", "docs", *words, code=code)
     shutil.copytree(folder / "docs", folder / made["snapshot"]["id"])
     return made["snapshot"]["id"], said

@@ -45,11 +45,11 @@ def make_film(path: Path) -> Path:
 
 
 def make_photos(folder: Path) -> None:
-    chance = random.Random(os.urandom(8))
+    rng = random.Random(os.urandom(8))
     for number in range(PHOTOS):
         path = folder / ("Sommer 日本" if number % 2 else "winter") / f"{number:04}.jpg"
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(chance.randbytes(chance.randint(1_000, 300_000)))
+        path.write_bytes(rng.randbytes(rng.randint(1_000, 300_000)))
 
 
 def drawn(sight: Sight) -> bool:

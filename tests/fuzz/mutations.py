@@ -33,33 +33,33 @@ _ODD: Final[tuple[object, ...]] = (
 
 def mutations(seeds: Sequence[bytes], count: int, seed: int) -> Iterator[bytes]:
     """The seeds themselves, nothing, and `count` inputs made from them."""
-    chance = random.Random(seed)
+    rng = random.Random(seed)
     yield b""
     yield from seeds
     for _ in range(count):
-        data = bytearray(chance.choice(seeds))
-        for _ in range(chance.randint(1, _CHANGES_MAX)):
-            _change(data, chance, seeds)
+        data = bytearray(rng.choice(seeds))
+        for _ in range(rng.randint(1, _CHANGES_MAX)):
+            _change(data, rng, seeds)
         yield bytes(data)
 
 
-def _change(data: bytearray, chance: random.Random, seeds: Sequence[bytes]) -> None:
-    start = chance.randrange(len(data) + 1)
-    stop = min(len(data), start + chance.choice((1, 2, 4, 8, 64)))
-    match chance.randrange(7):
+def _change(data: bytearray, rng: random.Random, seeds: Sequence[bytes]) -> None:
+    start = rng.randrange(len(data) + 1)
+    stop = min(len(data), start + rng.choice((1, 2, 4, 8, 64)))
+    match rng.randrange(7):
         case 0 if start < len(data):
-            data[start] ^= 1 << chance.randrange(8)
+            data[start] ^= 1 << rng.randrange(8)
         case 1:
-            data[start:stop] = bytes([chance.choice(_TELLING)]) * (stop - start)
+            data[start:stop] = bytes([rng.choice(_TELLING)]) * (stop - start)
         case 2:
-            data[start:stop] = chance.randbytes(stop - start)
+            data[start:stop] = rng.randbytes(stop - start)
         case 3:
             del data[start:stop]
         case 4:
             data[start:start] = data[start:stop]
         case 5:
-            other = chance.choice(seeds)
-            at = chance.randrange(len(other) + 1)
+            other = rng.choice(seeds)
+            at = rng.randrange(len(other) + 1)
             data[start:] = other[at:]
         case _:
             del data[start:]

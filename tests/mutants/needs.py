@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from itertools import combinations
 from typing import TypeAlias
 
-from capsa.testing.swarm.plans import Befalls, Deed, Does, Plan
+from capsa.testing.swarm.plans import Action, ActionKind, FaultKind, Plan
 from capsa.testing.world.lying.lies import Lie
 
 Needs: TypeAlias = Callable[[Plan], bool]
@@ -15,12 +15,12 @@ _CHUNKS = 3_000
 """Bytes of a file that has several chunks."""
 
 
-def any_of(*kinds: Does | Befalls | Lie) -> Needs:
+def any_of(*kinds: ActionKind | FaultKind | Lie) -> Needs:
     """One of these deeds, troubles or lies."""
 
     def has(plan: Plan) -> bool:
-        there: set[Does | Befalls | Lie] = {deed.does for deed in plan.deeds}
-        there.update(trouble.befalls for trouble in plan.troubles)
+        there: set[ActionKind | FaultKind | Lie] = {action.kind for action in plan.actions}
+        there.update(fault.kind for fault in plan.faults)
         there.update(lie for _, lies in plan.liars for lie in lies)
         return not there.isdisjoint(kinds)
 
@@ -34,17 +34,21 @@ def leaving(plan: Plan) -> bool:
 
 def a_range_of_chunks(plan: Plan) -> bool:
     """Some bytes are read of a file of several chunks."""
-    return any(one.does is Does.PUT and one.size >= _CHUNKS for one, _ in _before(plan, Does.RANGE))
+    return any(one.kind is ActionKind.PUT and one.size >= _CHUNKS for one, _ in _before(plan, ActionKind.RANGE))
 
 
 def a_removal_of_what_is_retained(plan: Plan) -> bool:
     """Somebody tries."""
-    return any(one.does is Does.PUT and one.retain for one, _ in _before(plan, Does.REMOVE))
+    return any(one.kind is ActionKind.PUT and one.retain for one, _ in _before(plan, ActionKind.REMOVE))
 
 
 def a_removal_of_two_versions(plan: Plan) -> bool:
     """Other bytes were put under the key meanwhile."""
-    puts = [(one, other) for one, other in _before(plan, Does.REMOVE) if one.does is Does.PUT and one.new_version]
+    puts = [
+        (one, other)
+        for one, other in _before(plan, ActionKind.REMOVE)
+        if one.kind is ActionKind.PUT and one.new_version
+    ]
     return any(
         removal is other_removal and _differ(one, other)
         for (one, removal), (other, other_removal) in combinations(puts, 2)
@@ -54,17 +58,17 @@ def a_removal_of_two_versions(plan: Plan) -> bool:
 def other_bytes_of_one_size(plan: Plan) -> bool:
     """They are put under one key."""
     return any(
-        one.does is Does.PUT and one.size == other.size and _differ(one, other)
-        for one, other in _before(plan, Does.PUT)
+        one.kind is ActionKind.PUT and one.size == other.size and _differ(one, other)
+        for one, other in _before(plan, ActionKind.PUT)
     )
 
 
-def _before(plan: Plan, does: Does) -> Iterator[tuple[Deed, Deed]]:
+def _before(plan: Plan, kind: ActionKind) -> Iterator[tuple[Action, Action]]:
     """Each deed of this kind, with each earlier one at the same home that is about the same key."""
-    for one, other in combinations(plan.deeds, 2):
-        if other.does is does and (one.home, one.path) == (other.home, other.path):
+    for one, other in combinations(plan.actions, 2):
+        if other.kind is kind and (one.home, one.path) == (other.home, other.path):
             yield one, other
 
 
-def _differ(one: Deed, other: Deed) -> bool:
+def _differ(one: Action, other: Action) -> bool:
     return one.size > 0 and other.size > 0 and (one.content, one.size) != (other.content, other.size)

@@ -16,7 +16,7 @@ from typing import Final
 import msgspec
 
 import capsa
-from capsa.testing.swarm.accounts import Account
+from capsa.testing.swarm.results import RunResult
 from capsa.testing.swarm.workloads import WORKLOADS
 from tests.mutants.mutant import Mutant
 
@@ -35,7 +35,7 @@ def planted(mutant: Mutant) -> Iterator[Path]:
         yield Path(folder)
 
 
-def accounts(mutant: Mutant, seeds: Iterable[int]) -> Generator[Account]:
+def results(mutant: Mutant, seeds: Iterable[int]) -> Generator[RunResult]:
     """What becomes of seeds with this bug, each as soon as it is known."""
     command = [sys.executable, "-m", "tests.mutants.lives", mutant.workload, *map(str, seeds)]
     with planted(mutant) as folder:
@@ -46,7 +46,7 @@ def accounts(mutant: Mutant, seeds: Iterable[int]) -> Generator[Account]:
             assert process.stdout is not None
             try:
                 for line in process.stdout:
-                    yield msgspec.json.decode(line, type=Account)
+                    yield msgspec.json.decode(line, type=RunResult)
             finally:
                 process.kill()  # who has seen enough does not wait for the rest
 
@@ -57,7 +57,7 @@ def worth_living(mutant: Mutant, many: int) -> list[int]:
     return list(islice((seed for seed in count() if mutant.needs(draw(seed))), many))
 
 
-def first_seen(mutant: Mutant, seeds: Iterable[int]) -> Account | None:
+def first_seen(mutant: Mutant, seeds: Iterable[int]) -> RunResult | None:
     """The first life in which an invariant that may see this bug does; None if there is none."""
-    with closing(accounts(mutant, seeds)) as lives:
+    with closing(results(mutant, seeds)) as lives:
         return next((life for life in lives if life.invariant in mutant.seen_by), None)

@@ -12,7 +12,7 @@ import capsa
 from tests.mutants.bugs import BUGS
 from tests.mutants.mutant import Mutant, mutant
 from tests.mutants.recorded import read_seeds
-from tests.mutants.swarm import accounts, first_seen
+from tests.mutants.swarm import first_seen, results
 from tests.variants import few
 
 _LIVES = [life for life, _ in Counter((bug.workload, read_seeds()[bug.name]) for bug in BUGS).most_common()]
@@ -44,4 +44,4 @@ def test_the_bug_is_caught(bug: Mutant) -> None:
 @pytest.mark.parametrize("life", few({f"{workload}-{seed}": (workload, seed) for workload, seed in _LIVES}))
 def test_without_a_bug_nothing_is_seen(life: tuple[str, int]) -> None:
     workload, seed = life
-    assert not [life for life in accounts(mutant("none", set(), workload=workload), [seed]) if life.invariant]
+    assert not [life for life in results(mutant("none", set(), workload=workload), [seed]) if life.invariant]

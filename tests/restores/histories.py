@@ -74,17 +74,17 @@ def live(seed, also=lambda history: None, *, kind=Tree if HAS_OWNERS else Window
 
     `also` is called when the folder was restored into an empty one. `with_oracles` compares with restic and bsdtar.
     """
-    chance, own = random.Random(seed), (own_account(), own_account(is_group=True))
+    rng, own = random.Random(seed), (own_account(), own_account(is_group=True))
     owner = ORDINARY if seed % 2 and IS_ROOT else own
     folder = Path(tempfile.mkdtemp(prefix="capsa-", dir="/tmp" if HAS_OWNERS else None))  # which every user can reach
     with ExitStack() as stack:
         stack.callback(remove, bytes(folder))
         stack.enter_context(chdir(folder))
-        stack.callback(os.umask, os.umask(chance.choice((0o022, 0o077, 0))))
-        if chance.random() < 0.6:  # as if all files were old, so that their times are trusted
+        stack.callback(os.umask, os.umask(rng.choice((0o022, 0o077, 0))))
+        if rng.random() < 0.6:  # as if all files were old, so that their times are trusted
             for module, name in ((sources, "RACY_NS"), (restore, "_TICK_NS")):
                 stack.enter_context(mock.patch.object(module, name, 0))
-        history = History(folder, chance, owner, kind)
+        history = History(folder, rng, owner, kind)
         try:
             history.run(also)
             OptionTrials(history, with_oracles=with_oracles).run()
@@ -95,17 +95,17 @@ def live(seed, also=lambda history: None, *, kind=Tree if HAS_OWNERS else Window
 
 
 class History:
-    def __init__(self, folder, chance, owner, kind):
-        self.folder, self.chance, self.owner = folder, chance, owner
+    def __init__(self, folder, rng, owner, kind):
+        self.folder, self.rng, self.owner = folder, rng, owner
         self.reached = Counter({"as an ordinary user" if owner[0] else "as root": 1})
         self.environment = dict.fromkeys(("HOME", "USERPROFILE"), str(folder))
-        self.is_watched = chance.random() < 0.25
-        closed = IS_ROOT and (not owner[0] or chance.random() < 0.4)
+        self.is_watched = rng.random() < 0.25
+        closed = IS_ROOT and (not owner[0] or rng.random() < 0.4)
         for name in ("", "a", "b", "c"):
             (folder / name).mkdir(exist_ok=True)
             self.give(folder / name)
         self.source, self.copy, self.older = (
-            kind(bytes(folder / one / "tree"), chance, owner, closed=closed) for one in "abc"
+            kind(bytes(folder / one / "tree"), rng, owner, closed=closed) for one in "abc"
         )
 
     def give(self, path):
@@ -117,34 +117,34 @@ class History:
             return run(self.folder / "home", *words, environment=self.environment)
 
     def run(self, also):
-        chance, source, days = self.chance, self.source, []
+        rng, source, days = self.rng, self.source, []
         assert self.capsa("init", "--name", "Ann", "--copies", "0").code == 0
         if self.is_watched:
             Path("home/capsa.toml").write_text('[[keep]]\nfolder = "~/a/tree"\nwatch = true\nmirror = true\n')
             self.give("home/capsa.toml")
         source.plant()
         if IS_ROOT:
-            os.chmod("a", chance.choice((0o755, 0o555, 0o111, 0o311)))
-            os.chmod("b", chance.choice((0o755, 0o2775, 0o1777, 0o311)))
-        for day in range(chance.randint(1, 4)):
-            if day and chance.random() < 0.85:
+            os.chmod("a", rng.choice((0o755, 0o555, 0o111, 0o311)))
+            os.chmod("b", rng.choice((0o755, 0o2775, 0o1777, 0o311)))
+        for day in range(rng.randint(1, 4)):
+            if day and rng.random() < 0.85:
                 source.change()
             state = describe(source.top)
             days.append((self.back_up(state, is_first=not day), state))
-        self.restore("into an empty folder", state, self.copy, *chance.choice((("-o", "b"), ("--into", "b/tree"))))
+        self.restore("into an empty folder", state, self.copy, *rng.choice((("-o", "b"), ("--into", "b/tree"))))
         also(self)
-        self.restore("over the unchanged folder", state, source, "--in-place", *chance.choice(((), FORCED)))
+        self.restore("over the unchanged folder", state, source, "--in-place", *rng.choice(((), FORCED)))
         source.change()
-        if chance.random() < 0.3:
+        if rng.random() < 0.3:
             self.restore("without overwriting", state, source, "--in-place", may_differ=True)
         self.restore("over a changed folder", state, source, "--in-place", *FORCED)
         if earlier := [(snapshot, then) for snapshot, then in days[:-1] if snapshot]:
-            snapshot, then = chance.choice(earlier)
+            snapshot, then = rng.choice(earlier)
             self.restore("over a later state", then, self.copy, "-o", "b", "--at", snapshot, *FORCED, "--no-backup")
 
     def back_up(self, state, *, is_first):
         """Back up by hand and return the id of the snapshot, or as the node does."""
-        if self.chance.random() < (0.2 if self.is_watched else 0.6):
+        if self.rng.random() < (0.2 if self.is_watched else 0.6):
             outcome = self.capsa("backup", "a/tree")
             assert outcome.code == 0 or (outcome.code == 1 and self.is_closed(state)), outcome.stderr
             return outcome.last["snapshot"]["id"]
@@ -152,7 +152,7 @@ class History:
         between = self.is_watched and not is_first
 
         async def night():
-            rule = replace(default_settings(self.folder / "a" / "tree", "tree"), movable=self.chance.random() < 0.5)
+            rule = replace(default_settings(self.folder / "a" / "tree", "tree"), movable=self.rng.random() < 0.5)
             async with connect_home(self.folder / "home", unlock=unlock_with(None)) as connection:
                 return await keep_folder(connection, RunOrder("", rule, FolderHistory(), 0.0, snapshot=not between))
 
@@ -178,7 +178,7 @@ class History:
         return bool(self.owner[0]) and any(needed.get(one["type"], 0) & ~one["mode"] for one in state.values())
 
     def restore(self, how, expected, tree, *words, may_differ=False):
-        before, is_privileged = describe(tree.top), self.chance.random() < 0.85
+        before, is_privileged = describe(tree.top), self.rng.random() < 0.85
         outcome = self.capsa("restore", "tree", "--quiet", *words, *["--privileged"] * is_privileged)
         assert "restore" in outcome.last, (how, outcome.stderr)
         after, summary = describe(tree.top), outcome.last["restore"]

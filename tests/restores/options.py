@@ -65,7 +65,7 @@ class OptionTrials:
     """Trials of options on the folder of a history. Each has an empty folder `o` to itself."""
 
     def __init__(self, history, *, with_oracles):
-        self.history, self.chance, self.with_oracles = history, history.chance, with_oracles
+        self.history, self.rng, self.with_oracles = history, history.rng, with_oracles
         self.state = {}
 
     def run(self):
@@ -78,7 +78,7 @@ class OptionTrials:
         trials = [self.existing_destination, self.filters, self.single_file, self.several_sources, self.imported]
         trials += [self.tar_stream] if sys.platform == "linux" else []
         trials.append(self.included_in_place)  # last, since it changes the folder
-        drawn = trials if self.with_oracles else self.chance.sample(trials, 2)
+        drawn = trials if self.with_oracles else self.rng.sample(trials, 2)
         for trial in filter(drawn.__contains__, trials):
             os.mkdir("o")  # one letter, so that the longest paths still fit
             history.give("o")
@@ -101,18 +101,18 @@ class OptionTrials:
 
     def existing_destination(self):
         self.write("o", ["tree/diary"])
-        os.chmod("o/tree", self.chance.choice((0o700, 0o750, 0o2775, 0o1777, 0o700 if os.name == "nt" else 0o500)))
+        os.chmod("o/tree", self.rng.choice((0o700, 0o750, 0o2775, 0o1777, 0o700 if os.name == "nt" else 0o500)))
         before = describe(b"o/tree")
-        self.capsa("restore", "tree", "--privileged", *self.chance.choice((("--into", "o/tree"), ("-o", "o"))))
+        self.capsa("restore", "tree", "--privileged", *self.rng.choice((("--into", "o/tree"), ("-o", "o"))))
         after = describe(b"o/tree")
         before[b""]["time"] = after[b""]["time"]
         assert not (found := differences(self.state | before, after)), ("the destination", found)
         os.chmod("o/tree", 0o700)
 
     def filters(self):
-        chance = self.chance
-        include = [chance.choice(("", "", "!")) + one for one in chance.sample(PATTERNS, chance.randrange(4))]
-        exclude = chance.sample(PATTERNS, chance.randrange(3))
+        rng = self.rng
+        include = [rng.choice(("", "", "!")) + one for one in rng.sample(PATTERNS, rng.randrange(4))]
+        exclude = rng.sample(PATTERNS, rng.randrange(3))
         chosen = {name for name in PLAIN + EXTRA if not include or is_selected(include, name)}
         chosen = {name for name in chosen if not is_selected(exclude, name)}
         if chosen.isdisjoint(PLAIN):
@@ -133,24 +133,24 @@ class OptionTrials:
         """Return a pattern that is a path in one of the forms in which people type it."""
         sign, path = "!" * pattern.startswith("!"), pattern.removeprefix("!")
         tops = ("", "tree", "o/site", "./o/site", os.path.abspath("o/site"), os.path.abspath("a/tree"))
-        return sign + self.chance.choice(tops) + path if path.startswith("/") else pattern
+        return sign + self.rng.choice(tops) + path if path.startswith("/") else pattern
 
     def single_file(self):
-        name = self.chance.choice(PLAIN)
+        name = self.rng.choice(PLAIN)
         path, expected = f"a/tree/{name}", describe(os.fsencode(f"a/tree/{name}"))
         self.capsa("backup", path, "--as", "single")
         before = describe(b"o")[b""]
-        self.capsa("restore", self.chance.choice(("single", f"tree/{name}")), self.chance.choice(("-o", "--into")), "o")
+        self.capsa("restore", self.rng.choice(("single", f"tree/{name}")), self.rng.choice(("-o", "--into")), "o")
         [restored] = os.listdir(b"o")
         assert not (found := differences(expected, describe(b"o/" + restored))), ("a single file", found)
         assert all(describe(b"o")[b""][fact] == before[fact] for fact in ACCESS)
 
     def several_sources(self):
-        pattern = self.chance.choice(("*.log", "*.txt", "old"))
+        pattern = self.rng.choice(("*.log", "*.txt", "old"))
         self.write("o", [f"from/{name}" for name in (*PLAIN, "loose.log", "loose.txt")])
-        sources = self.chance.sample(("work", "mail", "loose.log", "loose.txt"), 4)
+        sources = self.rng.sample(("work", "mail", "loose.log", "loose.txt"), 4)
         with exclude_file(pattern, self.history.give) as file:
-            option = self.chance.choice((("--exclude", pattern), ("--exclude-file", file)))
+            option = self.rng.choice((("--exclude", pattern), ("--exclude-file", file)))
             self.capsa("backup", *(f"o/from/{name}" for name in sources), *option)
         names = {*PLAIN, "loose.log", "loose.txt"}
         stored = names & {line["key"] for line in self.capsa("ls").documents}
@@ -183,10 +183,10 @@ class OptionTrials:
         return found
 
     def included_in_place(self):
-        name, top = self.chance.choice(PLAIN), self.history.source.top
+        name, top = self.rng.choice(PLAIN), self.history.source.top
         os.remove(f"a/tree/{name}")
         for folder in Path(name).parents:
-            os.chmod("a/tree" / folder, self.chance.choice((0o700, 0o711, 0o770)))
+            os.chmod("a/tree" / folder, self.rng.choice((0o700, 0o711, 0o770)))
         expected = self.state | describe(top)
         self.capsa("restore", "tree", "--in-place", "--include", name)
         assert not (found := differences(expected, describe(top), ["time"])), ("the parent folders", found)

@@ -38,8 +38,8 @@ class Tree:
 
     names = NAMES
 
-    def __init__(self, top: bytes, chance: random.Random, owner: tuple[int, int], *, closed: bool):
-        self.top, self._chance, self._owner, self._closed = top, chance, owner, closed
+    def __init__(self, top: bytes, rng: random.Random, owner: tuple[int, int], *, closed: bool):
+        self.top, self._rng, self._owner, self._closed = top, rng, owner, closed
         self._is_root = not owner[0]
         self._fixed = [b"%b/fixed %d" % (top, number) for number in range(FIXED)]
 
@@ -49,36 +49,36 @@ class Tree:
             self._write(path, path[-7:])
         for path in (self.top, *self._fixed):
             self._give(path, self._owner)
-        for _ in range(self._chance.randint(3, 16)):
+        for _ in range(self._rng.randint(3, 16)):
             self._add()
         self.change()
 
     def change(self):
         changes = [self._retype, self._rename, self._respell, self._link, self._unlink, self._merge, self._edit]
         changes += [self._retype, self._dress, self._dress, remove]
-        for _ in range(self._chance.randint(1, 8)):
+        for _ in range(self._rng.randint(1, 8)):
             paths = [path for path in paths_in(self.top)[1:] if path not in self._fixed]
             shallow = [path for path in paths if path.count(b"/") - self.top.count(b"/") < 4]
-            if paths and self._chance.random() < 0.8:
-                self._chance.choice(changes)(self._chance.choice(self._chance.choice((paths, shallow))))
+            if paths and self._rng.random() < 0.8:
+                self._rng.choice(changes)(self._rng.choice(self._rng.choice((paths, shallow))))
             else:
                 self._add()
-        if self._chance.random() < 0.3:
+        if self._rng.random() < 0.3:
             self._dress(self.top)
 
     # --- new entries
 
     def _free_path(self):
-        chance, folders = self._chance, self._of_type(stat.S_IFDIR)
+        rng, folders = self._rng, self._of_type(stat.S_IFDIR)
         while True:
-            name = chance.choice(self.names) if chance.random() < 0.85 else self._any_name()
-            folder = chance.choice((chance.choice(folders), chance.choice(folders), folders[-1], self.top))
+            name = rng.choice(self.names) if rng.random() < 0.85 else self._any_name()
+            folder = rng.choice((rng.choice(folders), rng.choice(folders), folders[-1], self.top))
             path = folder + b"/" + name.replace(b"/", b"_").replace(b"\0", b"_")
             if len(path) <= PATH_SIZE_MAX and not os.path.lexists(path):
                 return path
 
     def _any_name(self):
-        return self._chance.randbytes(self._chance.randint(3, 40))
+        return self._rng.randbytes(self._rng.randint(3, 40))
 
     def _give(self, path, owner):
         os.lchown(path, *owner)
@@ -90,36 +90,35 @@ class Tree:
         return stat.S_IFMT(os.lstat(path).st_mode)
 
     def _add(self):
-        path, chance = self._free_path(), self._chance
-        if chance.random() < 0.04:  # a long path: near the limit of keys, or of the system
-            size = chance.choice((len(self.top) + chance.randint(940, 1040), 1500, PATH_SIZE_MAX))
+        path, rng = self._free_path(), self._rng
+        if rng.random() < 0.04:  # a long path: near the limit of keys, or of the system
+            size = rng.choice((len(self.top) + rng.randint(940, 1040), 1500, PATH_SIZE_MAX))
             while len(path) + 1 < size:
                 self._make(path, stat.S_IFDIR)
                 path += (
-                    b"/"
-                    + (chance.choice((b"d", "e\u0301".encode())) * chance.choice((9, 85, 85)))[: size - len(path) - 1]
+                    b"/" + (rng.choice((b"d", "e\u0301".encode())) * rng.choice((9, 85, 85)))[: size - len(path) - 1]
                 )
         self._make(path)
 
     def _make(self, path, kind=None):
-        chance = self._chance
+        rng = self._rng
         kinds = [*[stat.S_IFREG] * 5, *[stat.S_IFDIR] * 4, stat.S_IFLNK, stat.S_IFLNK, stat.S_IFIFO, stat.S_IFSOCK]
-        kind = kind or chance.choice(kinds + [stat.S_IFCHR, stat.S_IFBLK] * self._is_root)
+        kind = kind or rng.choice(kinds + [stat.S_IFCHR, stat.S_IFBLK] * self._is_root)
         if kind == stat.S_IFDIR:
             os.mkdir(path)
         elif kind == stat.S_IFLNK:
-            os.symlink(chance.choice(chance.choice((TARGETS, NAMES))), path)
+            os.symlink(rng.choice(rng.choice((TARGETS, NAMES))), path)
         elif kind != stat.S_IFREG:
-            os.mknod(path, kind | 0o644, os.makedev(60, chance.randrange(2)))  # a number that no driver has
-        elif chance.random() < 0.06:
+            os.mknod(path, kind | 0o644, os.makedev(60, rng.randrange(2)))  # a number that no driver has
+        elif rng.random() < 0.06:
             with open(path, "wb") as file:
-                for _ in range(chance.randrange(3)):
-                    os.pwrite(file.fileno(), chance.randbytes(5000), chance.randrange(9 * 2**20))
-                file.truncate(9 * 2**20 + chance.choice((0, 1)))
+                for _ in range(rng.randrange(3)):
+                    os.pwrite(file.fileno(), rng.randbytes(5000), rng.randrange(9 * 2**20))
+                file.truncate(9 * 2**20 + rng.choice((0, 1)))
         else:
-            self._write(path, random.Random(chance.randrange(2)).randbytes(chance.choice((0, 1, 1, 5000, 70_000))))
+            self._write(path, random.Random(rng.randrange(2)).randbytes(rng.choice((0, 1, 1, 5000, 70_000))))
         self._give(path, self._owner)
-        if chance.random() < 0.5:
+        if rng.random() < 0.5:
             self._dress(path)
 
     def _write(self, path, content):
@@ -129,27 +128,27 @@ class Tree:
     # --- changes
 
     def _dress(self, path):
-        chance, kind = self._chance, self._type(path)
-        if self._is_root and chance.random() < 0.3:
-            os.lchown(path, chance.choice((0, 4321, 65534)), chance.choice((0, 4322)))
-        if kind in (stat.S_IFREG, stat.S_IFDIR) and chance.random() < 0.5:
+        rng, kind = self._rng, self._type(path)
+        if self._is_root and rng.random() < 0.3:
+            os.lchown(path, rng.choice((0, 4321, 65534)), rng.choice((0, 4322)))
+        if kind in (stat.S_IFREG, stat.S_IFDIR) and rng.random() < 0.5:
             self._set_attribute(path, kind)
         if kind != stat.S_IFLNK:
             least = 0 if self._closed and path != self.top else 0o500 if kind == stat.S_IFDIR else 0o400
-            mode = chance.choice((chance.randrange(0o10000), chance.randrange(0o10000), 0o1700, 0o555, 0o755))
+            mode = rng.choice((rng.randrange(0o10000), rng.randrange(0o10000), 0o1700, 0o555, 0o755))
             os.chmod(path, mode | least | (0o700 if os.geteuid() else 0))  # only root can go on in any folder
-        if chance.random() < 0.4:
-            os.utime(path, ns=(0, chance.choice(TIMES_NS)), follow_symlinks=False)
+        if rng.random() < 0.4:
+            os.utime(path, ns=(0, rng.choice(TIMES_NS)), follow_symlinks=False)
 
     def _set_attribute(self, path, kind):
-        chance = self._chance
-        values = {"user.tag": chance.randbytes(chance.choice((0, 3, 500))), "user.a=b": b"1"}
-        values["system.posix_acl_access"] = acl(4, 6, 0, users=[(4321, chance.randrange(8))])
+        rng = self._rng
+        values = {"user.tag": rng.randbytes(rng.choice((0, 3, 500))), "user.a=b": b"1"}
+        values["system.posix_acl_access"] = acl(4, 6, 0, users=[(4321, rng.randrange(8))])
         if kind == stat.S_IFDIR and not os.geteuid():
             values["system.posix_acl_default"] = acl(5, 7, 0, users=[(4321, 5)])
         if self._is_root:
             values["trusted.note"] = b"note"
-        if (name := chance.choice(sorted(values))) in os.listxattr(path) and chance.random() < 0.7:
+        if (name := rng.choice(sorted(values))) in os.listxattr(path) and rng.random() < 0.7:
             os.removexattr(path, name)
         else:
             os.setxattr(path, name, values[name])
@@ -157,7 +156,7 @@ class Tree:
     def _retype(self, path):
         remove(path)
         self._make(path)
-        if self._type(path) == stat.S_IFDIR and len(path) + 2 <= PATH_SIZE_MAX and self._chance.random() < 0.7:
+        if self._type(path) == stat.S_IFDIR and len(path) + 2 <= PATH_SIZE_MAX and self._rng.random() < 0.7:
             self._make(path + b"/a")
 
     def _rename(self, path, new=None):
@@ -168,7 +167,7 @@ class Tree:
 
     def _respell(self, path):
         """Give it one of two names that have the same normal form."""
-        self._rename(path, os.path.dirname(path) + self._chance.choice(("/\u00e9", "/e\u0301")).encode())
+        self._rename(path, os.path.dirname(path) + self._rng.choice(("/\u00e9", "/e\u0301")).encode())
 
     def _link(self, path):
         if self._type(path) != stat.S_IFDIR:
@@ -191,7 +190,7 @@ class Tree:
     def _merge(self, path):
         """Make it a hard link of another entry of its size, as programs do that remove duplicates."""
         alike = [one for one in self._of_type(self._type(path)) if os.lstat(one).st_size == os.lstat(path).st_size]
-        if self._type(path) != stat.S_IFDIR and (other := self._chance.choice(alike)) != path:
+        if self._type(path) != stat.S_IFDIR and (other := self._rng.choice(alike)) != path:
             remove(path)
             self._hard_link(other, path)
 
@@ -200,8 +199,8 @@ class Tree:
         if self._type(path) == stat.S_IFREG:
             time = os.lstat(path).st_mtime_ns
             with open(path, "r+b") as file:
-                file.write(self._chance.randbytes(1))
-            if self._chance.random() < 0.5:
+                file.write(self._rng.randbytes(1))
+            if self._rng.random() < 0.5:
                 os.utime(path, ns=(0, time))
 
 
@@ -233,7 +232,7 @@ class WindowsTree(Tree):
     )
 
     def _any_name(self):
-        return self._chance.randbytes(self._chance.randint(3, 20)).hex().encode()
+        return self._rng.randbytes(self._rng.randint(3, 20)).hex().encode()
 
     def _give(self, path, owner):
         if os.name != "nt":
@@ -243,21 +242,21 @@ class WindowsTree(Tree):
         os.link(path, new)
 
     def _make(self, path, kind=None):
-        chance = self._chance
-        if (kind or chance.choice((stat.S_IFREG, stat.S_IFDIR))) == stat.S_IFDIR:
+        rng = self._rng
+        if (kind or rng.choice((stat.S_IFREG, stat.S_IFDIR))) == stat.S_IFDIR:
             os.mkdir(path)
         else:
-            size = chance.choice((0, 1, 1, 5000, 70_000, 70_000, 5_000_000))
-            self._write(path, b"\r\n\x1a\n"[:size] + random.Random(chance.randrange(2)).randbytes(size))
+            size = rng.choice((0, 1, 1, 5000, 70_000, 70_000, 5_000_000))
+            self._write(path, b"\r\n\x1a\n"[:size] + random.Random(rng.randrange(2)).randbytes(size))
         self._give(path, self._owner)
-        if chance.random() < 0.5:
+        if rng.random() < 0.5:
             self._dress(path)
 
     def _dress(self, path):
-        if self._chance.random() < 0.4:
-            os.utime(path, ns=(0, self._chance.choice((0, 100, 2**31 * 10**9, 4_102_444_800_123_456_700))))
+        if self._rng.random() < 0.4:
+            os.utime(path, ns=(0, self._rng.choice((0, 100, 2**31 * 10**9, 4_102_444_800_123_456_700))))
         if self._type(path) == stat.S_IFREG:
-            os.chmod(path, self._chance.choice((0o400, 0o600)))
+            os.chmod(path, self._rng.choice((0o400, 0o600)))
 
     def _edit(self, path):
         mode = os.lstat(path).st_mode

@@ -36,7 +36,7 @@ class Backups(Friends):
     def write(self, **sizes):
         self.docs.mkdir(exist_ok=True)
         for name, size in sizes.items():
-            (self.docs / name).write_text(self.world.chance.randbytes(size // 2).hex())
+            (self.docs / name).write_text(self.world.rng.randbytes(size // 2).hex())
 
     async def back_up(self, *, by_hand=True, **rule):
         order = BackupRequest(
@@ -75,8 +75,8 @@ class Backups(Friends):
         self.flip_bit(bytes(await self.at("ann", lambda home: home.link.fetch(block))), *names)
 
     def flip_bit(self, data, *names):
-        for name in names or self.circle.members:
-            disk = self.circle.host(name).disk
+        for name in names or self.grid.members:
+            disk = self.grid.host(name).disk
             for file, content in disk.contents().items():
                 if "segments" in file and (start := content.find(data)) >= 0:
                     disk.rot(file, start + len(data) // 2)
@@ -95,23 +95,23 @@ class Backups(Friends):
         return (await self.at("ben", lambda home: ask_status(home.link))).size_bytes
 
     async def switch_on(self, name):
-        self.circle.start(name)
-        await self.circle.met()
+        self.grid.start(name)
+        await self.grid.wait_connected()
         await asyncio.sleep(60)
 
     def pass_days(self, days):
-        for name in self.circle.members:
-            self.circle.host(name).clock.offset += days * DAY
+        for name in self.grid.members:
+            self.grid.host(name).clock.offset += days * DAY
 
     async def at(self, name, work, *arguments, **options):
         def on_time(home, *arguments, **options):
-            return work(replace(home, clock=self.circle.host(name).clock), *arguments, **options)
+            return work(replace(home, clock=self.grid.host(name).clock), *arguments, **options)
 
         return await super().at(name, on_time, *arguments, **options)
 
     async def leave_claim(self, size=50_000):
         """Claim a block that nothing names, as a command does that dies."""
-        data = self.world.chance.randbytes(size)
+        data = self.world.rng.randbytes(size)
 
         async def store(home):
             recorder = home.files().recorder
@@ -134,8 +134,8 @@ def among(tmp_path, monkeypatch):
             async def main(world):
                 net = Backups(world, tmp_path / "homes", names, copies, "")
                 net.docs, net.shown = tmp_path / "docs", {}
-                net.circle.change("ben", **of_ben)
-                await net.circle.gather()
+                net.grid.change("ben", **of_ben)
+                await net.grid.gather()
                 await story(net)
 
             simulate(main, 0)

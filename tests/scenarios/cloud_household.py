@@ -16,12 +16,12 @@ class CloudHousehold(Household):
 
     def __init__(self, world, folder):
         super().__init__(world, folder)
-        self.circle.change("ann", serving=False)
-        self.service = SimService(world.chance)
+        self.grid.change("ann", serving=False)
+        self.service = SimService(world.rng)
         self.remote = self.connect("ann")
 
     def connect(self, name):
-        remote = self.circle.places(name).buckets[PLACE] = SimRemote(self.service, self.usb)
+        remote = self.grid.places(name).buckets[PLACE] = SimRemote(self.service, self.usb)
         return remote
 
     def delay(self, part="", *, reads=0.0, listings=0.0):
@@ -66,8 +66,8 @@ class CloudHousehold(Household):
     async def recovered(self, drive=None):
         name = f"new-{len(self._homes)}"
         self.add_computer(name, bootstrap=(), listen=(), serving=False)
-        self.circle.places(name).buckets[PLACE] = SimRemote(SimService(self.world.chance), drive or self.shown())
+        self.grid.places(name).buckets[PLACE] = SimRemote(SimService(self.world.rng), drive or self.shown())
         assert not (await self.at(name, recover_from_drive, PLACE)).lacking
         found = await self.at(name, take_inventory)
-        await self.circle.cut_power(name)
+        await self.grid.cut_power(name)
         return found

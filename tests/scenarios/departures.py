@@ -9,9 +9,9 @@ from msgspec.structs import replace
 
 from capsa.core.control.status import Holders, HoldersReply
 from capsa.core.ids import BlockId
-from capsa.testing.swarm.platters import Platters
+from capsa.testing.swarm.disk_records import DiskRecords
 from capsa.testing.swarm.promises import Promises
-from capsa.testing.world.members import TIMING, Circle
+from capsa.testing.world.members import TIMING, Grid
 from capsa.testing.world.world import Host, World
 
 NAMES = ["ann", "ben", "cat", "dan", "eve", "fay", "gus", "hal"]
@@ -25,16 +25,16 @@ class Members:
 
     def __init__(self, world: World, names: list[str], *, copies: int = 3, repair_after: float = REPAIR_AFTER) -> None:
         self.world = world
-        self.circle = Circle(world, names, copies=copies)
+        self.grid = Grid(world, names, copies=copies)
         self.here = list(names)
         self.copies = copies
         for name in names:
-            self.circle.change(name, timing=replace(QUICK, repair_after=repair_after))
-        self.platters = Platters()
+            self.grid.change(name, timing=replace(QUICK, repair_after=repair_after))
+        self.disk_records = DiskRecords()
         self.excused = set[str]()
         """Whose word is not taken for a copy."""
-        self.promises = Promises(self.circle.network, self._hosts, self.excused, self.platters)
-        self.circle.observer = self.promises
+        self.promises = Promises(self.grid.network, self._hosts, self.excused, self.disk_records)
+        self.grid.observer = self.promises
         self.sent = Counter[tuple[str, str]]()
         world.network.tap = self._count
 
@@ -42,24 +42,22 @@ class Members:
         self.sent[source, target] += len(data)
 
     def _hosts(self) -> list[Host]:
-        return [self.circle.host(name) for name in self.here]
+        return [self.grid.host(name) for name in self.here]
 
     async def put(self, name: str, folder: str = "first", files: int = 6) -> None:
-        chance = self.world.chance
-        contents = {
-            f"{folder}/{number}": chance.randbytes(chance.choice([600, 5_000, 20_000])) for number in range(files)
-        }
-        stored = await self.circle.put(name, contents)
+        rng = self.world.rng
+        contents = {f"{folder}/{number}": rng.randbytes(rng.choice([600, 5_000, 20_000])) for number in range(files)}
+        stored = await self.grid.put(name, contents)
         assert {one.durable for one in stored.values()} == {min(self.copies, len(self.here) - 1) + 1}
 
     async def leave(self, name: str) -> None:
         """A machine is gone for good, without a word."""
-        await self.circle.cut_power(name)
+        await self.grid.cut_power(name)
         self.here.remove(name)
 
     def counts(self) -> dict[bytes, int]:
         """On how many disks of those who are left each block lies."""
-        disks = [self.platters.records(host) for host in self._hosts()]
+        disks = [self.disk_records.records(host) for host in self._hosts()]
         return {block: sum(block in disk for disk in disks) for block in self.promises.blocks}
 
     async def claimed(self) -> Counter[BlockId]:
@@ -67,7 +65,7 @@ class Members:
         blocks, counts = sorted(self.promises.blocks), Counter[BlockId]()
         ask = Holders(tuple(map(BlockId, blocks)), here_only=True)
         for name in self.here:
-            reply = await self.circle.run(name, lambda client: client.link.ask(ask, HoldersReply))
+            reply = await self.grid.run(name, lambda client: client.link.ask(ask, HoldersReply))
             counts.update(BlockId(blocks[index]) for line in reply.nodes for index in line.indexes)
         return counts
 

@@ -15,8 +15,8 @@ from capsa.api.members.roster import ask_members
 from capsa.client.scan.jobs import Job, PutOptions
 from capsa.core.ids import format_id
 from capsa.errors import CapsaError
-from capsa.testing.world.homes import connect, lay_out_home
-from capsa.testing.world.members import TIMING, Circle, Content
+from capsa.testing.world.homes import connect, create_data_directory
+from capsa.testing.world.members import TIMING, Content, Grid
 from capsa.testing.world.world import simulate
 
 LARGE = 140_000
@@ -29,26 +29,26 @@ class Friends:
 
     def __init__(self, world, folder, names, copies, bare):
         self.world, self.folder, self.homes = world, folder, {}
-        self.circle = Circle(world, names.split(), copies=copies, bare=bare.split())
+        self.grid = Grid(world, names.split(), copies=copies, bare=bare.split())
         for name in names.split():
-            self.circle.change(name, timing=QUICK)
+            self.grid.change(name, timing=QUICK)
 
     async def at(self, name, work, *arguments, **options):
         """What a function returns at a home, or the list of what it yields; raises what it raises."""
         if name not in self.homes:
-            self.homes[name] = lay_out_home(self.circle, name, self.folder / name)
+            self.homes[name] = create_data_directory(self.grid, name, self.folder / name)
 
         async def main(client):
-            connection = await connect(client, self.homes[name], self.circle.members[name].keys, client.host.clock)
+            connection = await connect(client, self.homes[name], self.grid.members[name].keys, client.host.clock)
             running = work(connection, *arguments, **options)
             return [one async for one in running] if hasattr(running, "__aiter__") else await running
 
-        if isinstance(outcome := await self.circle.attempt(name, main), CapsaError):
+        if isinstance(outcome := await self.grid.attempt(name, main), CapsaError):
             raise outcome
         return outcome
 
     async def put(self, name, path, size=LARGE, *, data=None, **options):
-        data = data or self.world.chance.randbytes(size)
+        data = data or self.world.rng.randbytes(size)
         job = Job(path, partial(Content, data), len(data))
         [stored] = await self.at(name, lambda home: home.files().put([job], PutOptions(**options)))
         assert stored.error is None
@@ -77,18 +77,18 @@ class Friends:
 
     async def add(self, name, *, of, **settings):
         """Start another computer of an owner."""
-        self.circle.add(self.circle.another(name, of=of, via="ben"))
-        self.circle.change(name, timing=QUICK, **settings)
-        self.circle.start(name)
-        await self.circle.met(name, "ben")
+        self.grid.add(self.grid.new_device(name, of=of, via="ben"))
+        self.grid.change(name, timing=QUICK, **settings)
+        self.grid.start(name)
+        await self.grid.wait_connected(name, "ben")
         await asyncio.sleep(20)
 
     async def switch_off(self, name):
-        await self.circle.cut_power(name)
+        await self.grid.cut_power(name)
         await asyncio.sleep(60)
 
     def node(self, name):
-        return format_id(self.circle.members[name].device.node)
+        return format_id(self.grid.members[name].device.node)
 
     async def members(self):
         return [one.name for one in await self.at("ann", ask_members)]
@@ -102,7 +102,7 @@ def among(tmp_path):
         def decorate(story):
             async def main(world):
                 friends = Friends(world, tmp_path, names, copies, bare)
-                await friends.circle.gather()
+                await friends.grid.gather()
                 await story(friends)
 
             simulate(main, 0)

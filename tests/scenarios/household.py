@@ -25,8 +25,8 @@ from capsa.client.scan.jobs import Job, PutOptions
 from capsa.core.backup.settings import DAY
 from capsa.core.control.status import Status, StatusReply
 from capsa.errors import CapsaError
-from capsa.testing.world.homes import connect, lay_out_home
-from capsa.testing.world.members import TIMING, Circle, Content
+from capsa.testing.world.homes import connect, create_data_directory
+from capsa.testing.world.members import TIMING, Content, Grid
 from capsa.testing.world.places import SimDrive
 from capsa.testing.world.targets import add_drive, recover_from_drive
 
@@ -72,20 +72,20 @@ class Household:
 
     def __init__(self, world, folder, friends=()):
         self.world, self.folder = world, folder
-        self.circle = Circle(world, ["ann", *friends], copies=1)
+        self.grid = Grid(world, ["ann", *friends], copies=1)
         self.history = [Inventory({}, {})]
         self.confirmed = set()
         """The keys that a put has reported, even if it was killed afterwards."""
         self.usb = SimDrive()
         self._homes, self._days = {}, 0
-        for name in self.circle.members:
+        for name in self.grid.members:
             self._set_up(name)
-        self.places = self.circle.places("ann")
+        self.places = self.grid.places("ann")
 
     def _set_up(self, name, **settings):
-        self.circle.places(name)
-        self.circle.change(name, **_SETTINGS, **settings)
-        self.circle.host(name).clock.offset = self._days * DAY
+        self.grid.places(name)
+        self.grid.change(name, **_SETTINGS, **settings)
+        self.grid.host(name).clock.offset = self._days * DAY
 
     @property
     def now(self):
@@ -94,23 +94,21 @@ class Household:
     async def at(self, name, work, *arguments, **options):
         """What a function returns at a home, or the list of what it yields; None if the command was killed."""
         if name not in self._homes:
-            self._homes[name] = lay_out_home(self.circle, name, self.folder / name)
+            self._homes[name] = create_data_directory(self.grid, name, self.folder / name)
 
         async def main(client):
-            home = await connect(
-                client, self._homes[name], self.circle.members[name].keys, self.circle.host(name).clock
-            )
+            home = await connect(client, self._homes[name], self.grid.members[name].keys, self.grid.host(name).clock)
             running = work(home, *arguments, **options)
             return [one async for one in running] if hasattr(running, "__aiter__") else await running
 
-        if isinstance(outcome := await self.circle.attempt(name, main), CapsaError):
+        if isinstance(outcome := await self.grid.attempt(name, main), CapsaError):
             raise outcome
         return outcome
 
     # --- files
 
     async def put(self, *paths, at="ann", size=LARGE, **options):
-        files = {path: self.world.chance.randbytes(size) for path in paths}
+        files = {path: self.world.rng.randbytes(size) for path in paths}
         return await self.store(files, at=at, **options)
 
     async def store(self, files, at="ann", **options):
@@ -145,7 +143,7 @@ class Household:
     # --- targets
 
     async def add(self, drive, mount=USB, at="ann"):
-        self.circle.places(at).plug(drive, mount)
+        self.grid.places(at).plug(drive, mount)
         return await self.at(at, add_drive, mount, bin_days=BIN_DAYS)
 
     async def sync(self, at="ann", *, locked=False, **options):
@@ -157,7 +155,7 @@ class Household:
     async def update(self, at="ann", **options):
         """Run `target sync`, which must succeed for all drives that are plugged in."""
         done = [one for one in await self.sync(at, **options) if one.state != "absent"]
-        places = self.circle.places(at)
+        places = self.grid.places(at)
         assert [(one.state, one.failure) for one in done] == [("current", "")] * len(places.mounted | places.buckets), (
             done
         )
@@ -168,8 +166,8 @@ class Household:
 
     def pass_days(self, days):
         self._days += days
-        for name in self.circle.members:
-            self.circle.host(name).clock.offset = self._days * DAY
+        for name in self.grid.members:
+            self.grid.host(name).clock.offset = self._days * DAY
 
     async def outlast_bin(self, at="ann"):
         """Update until the bin's period is over; the next update deletes what was removed before this call."""
@@ -181,25 +179,25 @@ class Household:
     # --- computers
 
     async def restart(self, name="ann"):
-        await self.circle.cut_power(name)
-        self.circle.start(name)
+        await self.grid.cut_power(name)
+        self.grid.start(name)
 
     def add_computer(self, name, *, via="ann", **settings):
-        self.circle.add(self.circle.another(name, of="ann", via=via))
+        self.grid.add(self.grid.new_device(name, of="ann", via=via))
         self._set_up(name, **settings)
-        self.circle.start(name)
+        self.grid.start(name)
 
     async def invite(self, name, via="ann", **settings):
-        self.circle.add(self.circle.newcomer(name, self.circle.invite(), via=via))
+        self.grid.add(self.grid.newcomer(name, self.grid.invite(), via=via))
         self._set_up(name, **settings)
-        self.circle.start(name)
-        await self.circle.met(via, name)
+        self.grid.start(name)
+        await self.grid.wait_connected(via, name)
 
     async def recover(self, name, drive, **settings):
         """Recover on a new computer that reaches no other."""
-        self.world.network.partition([name], self.circle.members)
+        self.world.network.partition([name], self.grid.members)
         self.add_computer(name, bootstrap=(), **settings)
-        self.circle.places(name).plug(drive, "/mnt/found")
+        self.grid.places(name).plug(drive, "/mnt/found")
         return await self.at(name, recover_from_drive, "/mnt/found")
 
     async def recovered(self, drive=None):
@@ -208,7 +206,7 @@ class Household:
         copy.is_read_only = True
         done = await self.recover(name, copy, listen=(), serving=False)
         found = await self.at(name, take_inventory)
-        await self.circle.cut_power(name)
+        await self.grid.cut_power(name)
         assert (done.lacking, copy.requests["put"]) == (0, 0), done
         return found
 

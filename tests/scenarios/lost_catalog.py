@@ -16,22 +16,22 @@ SECOND = "/media/second"
 async def lose_the_catalog(world, folder, *, absent=(), replaces=False):
     """Return the household once Ann has a new computer, and only a drive in her drawer has her old files."""
     ann = Household(world, folder, ["ben", *absent])
-    circle = ann.circle
-    await circle.gather()
+    grid = ann.grid
+    await grid.gather()
     for name in absent:
-        await circle.cut_power(name)
+        await grid.cut_power(name)
     await ann.add(ann.usb)
     await ann.put("old", wait=True)
     await ann.snapshot()
     await ann.update()
     ann.places.pull(ann.usb)
-    await circle.cut_power("ann")
-    await circle.cut_power("ben")
-    lose_store(circle.host("ben"))
-    circle.start("ben")
+    await grid.cut_power("ann")
+    await grid.cut_power("ben")
+    lose_store(grid.host("ben"))
+    grid.start("ben")
     ann.add_computer("new", via="ben")
-    await circle.met("new", "ben")
-    await ann.at("new", replace_computer if replaces else revoke, format_id(circle.members["ann"].device.node))
+    await grid.wait_connected("new", "ben")
+    await ann.at("new", replace_computer if replaces else revoke, format_id(grid.members["ann"].device.node))
     await ann.put("new", at="new", wait=True)
     await asyncio.sleep(60)
     return ann

@@ -13,31 +13,31 @@ from capsa.client.copies.counts import VersionCopies, ask_copies
 from capsa.client.needs.offload import FileOffloader, Offloaded
 from capsa.core.ids import BlockId
 from capsa.stores.segments import SegmentStore
-from capsa.testing.world.members import PAGE_SIZE, TIMING, Circle, SimulatedClient
+from capsa.testing.world.members import PAGE_SIZE, TIMING, Grid, SimulatedClient
 
 QUICK = replace(TIMING, repair_after=60.0, confirm=60.0, collect=60.0, mend=10.0)
 
 
-async def offload_at(client: SimulatedClient, circle: Circle, *paths: str, undo: bool = False) -> list[Offloaded]:
-    contents, home = await client.files.catalog.contents(), circle.members["ann"].device.node
+async def offload_at(client: SimulatedClient, grid: Grid, *paths: str, undo: bool = False) -> list[Offloaded]:
+    contents, home = await client.files.catalog.contents(), grid.members["ann"].device.node
     offloader = FileOffloader(client.link, contents, home=home, undo=undo, small=PAGE_SIZE)
     return [one async for one in offloader.offload(paths)]
 
 
-async def offload(circle: Circle, *paths: str, undo: bool = False) -> list[Offloaded]:
+async def offload(grid: Grid, *paths: str, undo: bool = False) -> list[Offloaded]:
     """What `offload` says of each key, at ann's home."""
-    return await circle.run("ann", lambda client: offload_at(client, circle, *paths, undo=undo))
+    return await grid.run("ann", lambda client: offload_at(client, grid, *paths, undo=undo))
 
 
-async def ask(circle: Circle, path: str) -> VersionCopies:
+async def ask(grid: Grid, path: str) -> VersionCopies:
     """The copies of a file as `info` tells them."""
 
     async def work(client: SimulatedClient) -> VersionCopies:
         view = await (await client.files.catalog.contents()).look_up(path)
-        [found] = await ask_copies(client.link, view.versions, home=circle.members["ann"].device.node)
+        [found] = await ask_copies(client.link, view.versions, home=grid.members["ann"].device.node)
         return found
 
-    return await circle.run("ann", work)
+    return await grid.run("ann", work)
 
 
 class Witness:

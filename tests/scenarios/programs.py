@@ -14,7 +14,7 @@ from capsa.core.catalog.labels import Labels
 from capsa.core.catalog.markers import Marker
 from capsa.core.files.pages import DEFAULT_SHAPE
 from capsa.testing.world import homes
-from capsa.testing.world.members import Circle
+from capsa.testing.world.members import Grid
 from capsa.testing.world.world import simulate
 
 KEEPER = AccessKey("keeper", "K", "secret", "b", frozenset((Right.READ, Right.ADD)))
@@ -62,18 +62,16 @@ class Street:
 
     def __init__(self, world, folder):
         self.world, self.folder, self._homes = world, folder, {}
-        self.circle = Circle(world, ["ann", "bob", "cat"], copies=2)
+        self.grid = Grid(world, ["ann", "bob", "cat"], copies=2)
 
     def as_program(self, name, work, key=DESTROYER):
         if name not in self._homes:
-            self._homes[name] = homes.lay_out_home(self.circle, name, self.folder / name)
+            self._homes[name] = homes.create_data_directory(self.grid, name, self.folder / name)
             for one in (KEEPER, DESTROYER):
                 AccessKeys(self.folder / name).add(one)
 
         async def main(client):
-            connection = await homes.connect(
-                client, self._homes[name], self.circle.members[name].keys, client.host.clock
-            )
+            connection = await homes.connect(client, self._homes[name], self.grid.members[name].keys, client.host.clock)
             try:
                 return await work(Program(connection, key))
             finally:
@@ -83,19 +81,19 @@ class Street:
         return main
 
     async def run(self, name, work, key=DESTROYER):
-        return await self.circle.run(name, self.as_program(name, work, key))
+        return await self.grid.run(name, self.as_program(name, work, key))
 
     async def add_computer(self, name):
-        self.circle.add(self.circle.another(name, of="ann", via="bob"))
-        self.circle.start(name)
-        await self.circle.met(name, "bob", "cat")
+        self.grid.add(self.grid.new_device(name, of="ann", via="bob"))
+        self.grid.start(name)
+        await self.grid.wait_connected(name, "bob", "cat")
         await asyncio.sleep(60)
 
 
 def in_street(folder, main, seed=0):
     async def whole(world):
         street = Street(world, folder)
-        await street.circle.gather()
+        await street.grid.gather()
         await main(street)
 
     simulate(whole, seed)

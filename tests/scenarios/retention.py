@@ -17,17 +17,17 @@ RETAINED_SECONDS = 10_000
 async def put_and_release(members: Members) -> set[bytes]:
     """Put a retained file of Ann's, and release its claim, though the catalog has it; return its blocks."""
     options = PutOptions(retain_until=int(START) + RETAINED_SECONDS)
-    await members.circle.put("ann", {"film": members.world.chance.randbytes(60_000)}, options)
-    claim, ann = await claim_of(members.circle, "ann", "film"), members.circle.members["ann"]
+    await members.grid.put("ann", {"film": members.world.rng.randbytes(60_000)}, options)
+    claim, ann = await claim_of(members.grid, "ann", "film"), members.grid.members["ann"]
     blocks = {
         bytes(block) for promise in members.promises.claimed() if promise.claim == claim for block in promise.blocks
     }
-    note = make_release(ann.keys.signing, members.circle.network, [claim])
-    await members.circle.run("ann", lambda client: client.link.ask(EndClaims(note.signed), Done))
+    note = make_release(ann.keys.signing, members.grid.network, [claim])
+    await members.grid.run("ann", lambda client: client.link.ask(EndClaims(note.signed), Done))
     await asyncio.sleep(30)  # the others are told
     return blocks
 
 
 def held(members: Members, name: str) -> set[bytes]:
     """What lies on a member's disk."""
-    return set(members.platters.records(members.circle.host(name)))
+    return set(members.disk_records.records(members.grid.host(name)))

@@ -11,7 +11,7 @@ from capsa.client.scan.jobs import PutOptions, ignore_progress
 from capsa.client.snapshots.maker import SnapshotService
 from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.testing.swarm.contents import content
-from capsa.testing.swarm.snapshots.cast import MemoryNotes
+from capsa.testing.swarm.snapshots.cluster import MemoryNotes
 from capsa.testing.world.members import SHAPE
 
 BACKUP = PutOptions(new_version=True, movable=True)

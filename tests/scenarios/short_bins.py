@@ -10,7 +10,7 @@ from capsa.core.claims import ClaimItem, make_part, make_release
 from capsa.core.control import commands as c
 from capsa.core.control import status as q
 from capsa.core.ids import ClaimId, block_id
-from capsa.testing.world.members import BRISK, Circle, SimulatedClient
+from capsa.testing.world.members import BRISK, Grid, SimulatedClient
 from capsa.testing.world.world import World
 
 YEAR = 365 * 86400
@@ -23,51 +23,51 @@ class ShortBinNetwork:
 
     def __init__(self, world: World, names: Sequence[str], *, copies: int = 2) -> None:
         self.world = world
-        self.circle = Circle(world, names, copies=copies)
+        self.grid = Grid(world, names, copies=copies)
         self.names = names
         self.home = names[0]
         self._copies = copies
         self._claims = 0
         for name in names:
-            self.circle.change(name, timing=replace(BRISK, tick=4.0, sync=30.0, collect=ROUND, bin=BIN))
+            self.grid.change(name, timing=replace(BRISK, tick=4.0, sync=30.0, collect=ROUND, bin=BIN))
 
     def clock(self, name: str, offset: float) -> None:
         """Set a machine's clock wrong by so many seconds, from now on."""
-        self.circle.host(name).clock.offset = offset
+        self.grid.host(name).clock.offset = offset
 
     def new_blocks(self, count: int = 3) -> list[bytes]:
         """Blocks that nobody has."""
-        return [self.world.chance.randbytes(self.world.chance.randint(100, 3000)) for _ in range(count)]
+        return [self.world.rng.randbytes(self.world.rng.randint(100, 3000)) for _ in range(count)]
 
     async def keep(self, blocks: Sequence[bytes], *, retain_until: int = 0) -> ClaimId:
         """Put blocks under a claim of their own, as a command would."""
         self._claims += 1
         claim = ClaimId(self._claims.to_bytes(16, "big"))
-        member = self.circle.members[self.home]
+        member = self.grid.members[self.home]
         ids, sizes = tuple(block_id(block) for block in blocks), tuple(len(block) for block in blocks)
         item = ClaimItem(claim, self._copies, retain_until, ids, sizes)
-        part = make_part(member.keys.signing, self.circle.network, member.device.node, 0, [item])
+        part = make_part(member.keys.signing, self.grid.network, member.device.node, 0, [item])
 
         async def work(client: SimulatedClient) -> None:
             await client.link.ask(c.StoreBlocks(claim, self._copies, ids, sizes), c.Kept, blocks)
             await client.link.ask(c.Commit(part.signed), c.Committed)
 
-        await self.circle.run(self.home, work)
+        await self.grid.run(self.home, work)
         return claim
 
     async def release(self, *claims: ClaimId) -> None:
-        note = make_release(self.circle.members[self.home].keys.signing, self.circle.network, claims)
+        note = make_release(self.grid.members[self.home].keys.signing, self.grid.network, claims)
 
         async def work(client: SimulatedClient) -> None:
             await client.link.ask(c.EndClaims(note.signed), c.Done)
 
-        await self.circle.run(self.home, work)
+        await self.grid.run(self.home, work)
 
     async def empty_bin(self, name: str) -> c.BinEmptied:
         async def work(client: SimulatedClient) -> c.BinEmptied:
             return await client.link.ask(c.EmptyBin(), c.BinEmptied)
 
-        return await self.circle.run(name, work)
+        return await self.grid.run(name, work)
 
     async def held(self, name: str, blocks: Sequence[bytes]) -> int:
         """How many of the blocks are in a member's store."""
@@ -77,7 +77,7 @@ class ShortBinNetwork:
             reply = await client.link.ask(q.Holders(ids, here_only=True), q.HoldersReply)
             return sum(len(line.indexes) for line in reply.nodes)
 
-        return await self.circle.run(name, work)
+        return await self.grid.run(name, work)
 
     async def copies(self, blocks: Sequence[bytes]) -> int:
         """How many copies of the blocks there are in all stores."""
@@ -89,4 +89,4 @@ class ShortBinNetwork:
         async def work(client: SimulatedClient) -> int:
             return (await client.link.ask(q.MaintenanceStatus(), q.CareReply)).binned
 
-        return await self.circle.run(name, work)
+        return await self.grid.run(name, work)

@@ -25,7 +25,7 @@ def tell(tmp_path):
     def run(story, *, friends=(), **options):
         async def main(world):
             ann = Household(world, tmp_path / str(next(numbers)), friends)
-            await ann.circle.gather()
+            await ann.grid.gather()
             await ann.add(ann.usb)
             await ann.put("kept", **options)
             await ann.put("old", size=2 * LARGE, **options)
@@ -44,7 +44,7 @@ def names_in(drive, folder):
 
 
 def prefix_of(ann, name):
-    return short_id(ann.circle.members[name].device.node)
+    return short_id(ann.grid.members[name].device.node)
 
 
 async def remove_old(ann, at="ann"):
@@ -83,10 +83,10 @@ async def carry_to_ben(ann, **settings):
     await ann.put(*"abcdef", size=500_000)
     await ann.update()
     await ann.invite("ben", capacity=0)
-    await ann.circle.cut_power("ann")
-    ann.circle.change("ben", capacity=10**9, **settings)
+    await ann.grid.cut_power("ann")
+    ann.grid.change("ben", capacity=10**9, **settings)
     await ann.restart("ben")
-    ann.circle.places("ben").plug(carried := ann.usb.copy(), "/mnt/ann")
+    ann.grid.places("ben").plug(carried := ann.usb.copy(), "/mnt/ann")
     done = await ann.at("ben", run_task, Task.IMPORT, address=address_of("/mnt/ann"))
     assert carried.objects == ann.usb.objects
     return done

@@ -17,14 +17,14 @@ WEEK = 7 * 86400
 
 async def go_away(members: Members, name: str) -> None:
     """Announce a week's absence, and switch the machine off."""
-    reply = await members.circle.run(name, lambda client: client.link.ask(Absent(int(START) + WEEK), AbsentReply))
+    reply = await members.grid.run(name, lambda client: client.link.ask(Absent(int(START) + WEEK), AbsentReply))
     assert reply.told == len(members.here) - 1
-    await members.circle.cut_power(name)
+    await members.grid.cut_power(name)
 
 
 def on_disks(members: Members, names: list[str]) -> dict[str, int]:
     """How many blocks lie on each of these disks."""
-    return {name: len(members.platters.records(members.circle.host(name))) for name in names}
+    return {name: len(members.disk_records.records(members.grid.host(name))) for name in names}
 
 
 @pytest.mark.full
@@ -32,17 +32,17 @@ def on_disks(members: Members, names: list[str]) -> dict[str, int]:
 def test_others_make_no_copies_for_a_node_that_announced_its_absence(absent: str) -> None:
     async def main(world: World) -> None:
         members = Members(world, NAMES[:6], copies=3)
-        await members.circle.gather()
+        await members.grid.gather()
         await members.put("ann")
         others = [name for name in members.here if name != absent]
         await go_away(members, absent)
         before = on_disks(members, others)
         await asyncio.sleep(10 * REPAIR_AFTER)
         assert on_disks(members, others) == before
-        members.circle.start(absent)
-        await members.circle.met()
+        members.grid.start(absent)
+        await members.grid.wait_connected()
         await asyncio.sleep(60.0)
-        reply = await members.circle.run("cat", lambda client: client.link.ask(Peers(), PeersReply))
+        reply = await members.grid.run("cat", lambda client: client.link.ask(Peers(), PeersReply))
         assert not any(line.away_until for line in reply.nodes), "a node that runs again is back"
 
     simulate(main, 0)
@@ -54,7 +54,7 @@ def test_who_never_comes_back_from_an_absence_takes_no_last_copy_along() -> None
 
     async def main(world: World) -> None:
         members = Members(world, NAMES[:7], copies=2)
-        await members.circle.gather()
+        await members.grid.gather()
         await members.put("ann")
         for name in ("ben", "cat"):
             await go_away(members, name)

@@ -11,7 +11,7 @@ from capsa.client.claim.signer import Block, store_small_blocks
 from capsa.core.claims import ClaimItem, page_claim
 from capsa.core.ids import block_id
 from capsa.node.store import page_allowance
-from capsa.testing.world.members import TIMING, Circle
+from capsa.testing.world.members import TIMING, Grid
 from capsa.testing.world.world import simulate
 from tests.scenarios.devices import settle_again
 from tests.scenarios.gaps import restart, seen
@@ -22,40 +22,40 @@ pytestmark = pytest.mark.full
 
 async def crowded(world, limit):
     """Ben keeps a file of Ann's, and then has no room for more; her desktop is off."""
-    circle = Circle(world, ["ann", "ben"], bare=["ann"], copies=1)
-    await circle.gather()
-    await settle_again(circle, "laptop", of="ann", via="ben", capacity=0)
-    await circle.put("ann", {"thesis": world.chance.randbytes(20_000)})
+    grid = Grid(world, ["ann", "ben"], bare=["ann"], copies=1)
+    await grid.gather()
+    await settle_again(grid, "laptop", of="ann", via="ben", capacity=0)
+    await grid.put("ann", {"thesis": world.rng.randbytes(20_000)})
     if limit == "disk":
-        disk = circle.host("ben").disk
+        disk = grid.host("ben").disk
         filler = disk.open("filler", create=True)
         filler.allocate(32 * 1024 * 1024)
         filler.sync()
         filler.close()
         disk.capacity = (disk.capacity - disk.space()[0]) * 100 // 97
-    await restart(circle, "ben", **({} if limit == "disk" else {limit: 1000}))
-    await circle.cut_power("ann")
+    await restart(grid, "ben", **({} if limit == "disk" else {limit: 1000}))
+    await grid.cut_power("ann")
     await asyncio.sleep(10)
-    return circle
+    return grid
 
 
 @pytest.mark.parametrize("offline", [False, True], ids=["at once", "later"])
 @pytest.mark.parametrize("limit", ["capacity", "owner_limit", "disk"])
 def test_a_holder_without_room_takes_the_list_of_files(limit, offline):
     async def main(world):
-        circle = await crowded(world, limit)
+        grid = await crowded(world, limit)
         if offline:
-            await circle.host("ben").stop()
+            await grid.host("ben").stop()
         for path in ("note", "another"):
-            assert (await circle.put("laptop", {path: world.chance.randbytes(2000)}))[path].durable == 1
+            assert (await grid.put("laptop", {path: world.rng.randbytes(2000)}))[path].durable == 1
         if offline:
-            circle.start("ben")
+            grid.start("ben")
             await asyncio.sleep(30)
-        await circle.cut_power("laptop")
-        circle.start("ann")
-        await circle.met("ann", "ben")
+        await grid.cut_power("laptop")
+        grid.start("ann")
+        await grid.wait_connected("ann", "ben")
         await asyncio.sleep(10)
-        assert await seen(circle) == ({"thesis", "note", "another"}, [])
+        assert await seen(grid) == ({"thesis", "note", "another"}, [])
 
     simulate(main, 0)
 
@@ -64,21 +64,21 @@ def test_what_a_member_calls_pages_has_a_bound_that_outlasts_a_restart(monkeypat
     monkeypatch.setattr(page_allowance, "ALLOWANCE", 6 * 16 * 1024)
 
     async def main(world):
-        circle = await crowded(world, "capacity")
+        grid = await crowded(world, "capacity")
 
         async def copies(size):
             async def store(client):
-                data, recorder = world.chance.randbytes(size), client.files.recorder
+                data, recorder = world.rng.randbytes(size), client.files.recorder
                 claim, block = page_claim(recorder.new_claim()), Block(block_id(data), memoryview(data))
                 await store_small_blocks(client.link, claim, 1, [block])
                 return await recorder.signer.commit(0, [ClaimItem(claim, 1, 0, (block.id,), (size,))])
 
-            return (await circle.run("laptop", store))[0]
+            return (await grid.run("laptop", store))[0]
 
         assert [await copies(100) for _ in range(4)] == [2, 2, 2, 1]  # a block and a claim part each
-        await circle.host("ben").stop()
-        circle.start("ben")
-        await circle.met("laptop", "ben")
+        await grid.host("ben").stop()
+        grid.start("ben")
+        await grid.wait_connected("laptop", "ben")
         assert await copies(100) == 1
 
         monkeypatch.undo()
@@ -90,34 +90,34 @@ def test_what_a_member_calls_pages_has_a_bound_that_outlasts_a_restart(monkeypat
 
 async def removed_beside_a_holder_that_refuses_pages(world, monkeypatch, capacity):
     """As 0.2.0 does when it has no room. Ann's desktop is off."""
-    circle = Circle(world, ["ann", "ben"], copies=1)
-    await circle.gather()
-    await settle_again(circle, "laptop", of="ann", via="ben", capacity=0)
-    await circle.put("ann", {"thesis": world.chance.randbytes(20_000)})
+    grid = Grid(world, ["ann", "ben"], copies=1)
+    await grid.gather()
+    await settle_again(grid, "laptop", of="ann", via="ben", capacity=0)
+    await grid.put("ann", {"thesis": world.rng.randbytes(20_000)})
     await asyncio.sleep(10)
-    claim = await claim_of(circle, "laptop", "thesis")
+    claim = await claim_of(grid, "laptop", "thesis")
     monkeypatch.setattr(page_allowance, "ALLOWANCE", 0)
-    await restart(circle, "ben", capacity=capacity)
-    await circle.cut_power("ann")
+    await restart(grid, "ben", capacity=capacity)
+    await grid.cut_power("ann")
     await asyncio.sleep(60)
-    removed = await circle.run("laptop", lambda client: remove(client, "thesis"))
+    removed = await grid.run("laptop", lambda client: remove(client, "thesis"))
     await asyncio.sleep(60)
-    return circle, claim, removed.withheld
+    return grid, claim, removed.withheld
 
 
-async def is_kept_at(circle, name, claim):
-    await circle.cut_power(name)
-    return claim in await claims_at(circle, name)
+async def is_kept_at(grid, name, claim):
+    await grid.cut_power(name)
+    return claim in await claims_at(grid, name)
 
 
 def test_a_file_stays_whole_while_its_removal_can_be_read_nowhere_else(monkeypatch):
     async def main(world):
-        circle, claim, withheld = await removed_beside_a_holder_that_refuses_pages(world, monkeypatch, 0)
-        await circle.cut_power("laptop")
-        circle.start("ann")
-        await circle.met("ann", "ben")
+        grid, claim, withheld = await removed_beside_a_holder_that_refuses_pages(world, monkeypatch, 0)
+        await grid.cut_power("laptop")
+        grid.start("ann")
+        await grid.wait_connected("ann", "ben")
         await asyncio.sleep(60)
-        assert (await is_kept_at(circle, "ann", claim), await is_kept_at(circle, "ben", claim)) == (True, True)
+        assert (await is_kept_at(grid, "ann", claim), await is_kept_at(grid, "ben", claim)) == (True, True)
         assert withheld
 
     simulate(main, 0)
@@ -125,33 +125,33 @@ def test_a_file_stays_whole_while_its_removal_can_be_read_nowhere_else(monkeypat
 
 def test_a_removal_frees_space_once_a_node_takes_its_pages(monkeypatch):
     async def main(world):
-        circle, claim, _ = await removed_beside_a_holder_that_refuses_pages(world, monkeypatch, 0)
-        circle.start("ann")
-        await circle.met()
+        grid, claim, _ = await removed_beside_a_holder_that_refuses_pages(world, monkeypatch, 0)
+        grid.start("ann")
+        await grid.wait_connected()
         await asyncio.sleep(60)
-        await circle.cut_power("laptop")
-        assert await seen(circle) == (set(), [])
-        assert not await is_kept_at(circle, "ben", claim)
+        await grid.cut_power("laptop")
+        assert await seen(grid) == (set(), [])
+        assert not await is_kept_at(grid, "ben", claim)
 
     simulate(main, 0)
 
 
 def test_a_removal_frees_space_once_no_node_is_left_to_wait_for(monkeypatch):
     async def main(world):
-        circle, claim, _ = await removed_beside_a_holder_that_refuses_pages(world, monkeypatch, 0)
-        await circle.host("laptop").stop()
-        circle.change("laptop", timing=replace(TIMING, repair_after=200.0))
-        circle.start("laptop")
+        grid, claim, _ = await removed_beside_a_holder_that_refuses_pages(world, monkeypatch, 0)
+        await grid.host("laptop").stop()
+        grid.change("laptop", timing=replace(TIMING, repair_after=200.0))
+        grid.start("laptop")
         await asyncio.sleep(500)
-        assert not await is_kept_at(circle, "ben", claim)
+        assert not await is_kept_at(grid, "ben", claim)
 
     simulate(main, 0)
 
 
 def test_a_removal_frees_space_at_a_holder_that_is_too_full_for_its_pages(monkeypatch):
     async def main(world):
-        circle, claim, withheld = await removed_beside_a_holder_that_refuses_pages(world, monkeypatch, 1000)
+        grid, claim, withheld = await removed_beside_a_holder_that_refuses_pages(world, monkeypatch, 1000)
         assert not withheld
-        assert not await is_kept_at(circle, "ben", claim)
+        assert not await is_kept_at(grid, "ben", claim)
 
     simulate(main, 0)

@@ -20,7 +20,7 @@ from capsa.core.encryption import is_pack
 from capsa.core.files.restore_paths import Selection
 from capsa.node.blocks.sender import BlockSender
 from capsa.testing.swarm.contents import content
-from capsa.testing.world.members import SHAPE, Circle
+from capsa.testing.world.members import SHAPE, Grid
 from capsa.testing.world.world import simulate
 from tests.node.network import noise
 
@@ -33,10 +33,10 @@ def among(names, work):
     """Run a command at the first of these homes."""
 
     async def main(world):
-        circle = Circle(world, names, copies=len(names) - 1)
-        circle.packs = True
-        await circle.gather()
-        await circle.run(names[0], work)
+        grid = Grid(world, names, copies=len(names) - 1)
+        grid.packs = True
+        await grid.gather()
+        await grid.run(names[0], work)
 
     simulate(main, 0)
 

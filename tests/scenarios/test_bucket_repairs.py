@@ -19,7 +19,7 @@ def test_an_emptied_bucket_has_its_data_again_within_a_minute(seed, is_owner_onl
         expired = list(friends.bucket.objects)
         await friends.put("later")
         if not is_owner_online:
-            await friends.circle.host("ann").stop()
+            await friends.grid.host("ann").stop()
         for name in expired:
             del friends.bucket.objects[name]
         await asyncio.sleep(50)

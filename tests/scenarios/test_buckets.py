@@ -12,7 +12,7 @@ from capsa.core.claims import make_release
 from capsa.core.control.commands import BinEmptied, Done, EmptyBin, EndClaims
 from capsa.core.control.status import Holders, HoldersReply
 from capsa.stores.bucket.store import BucketStore
-from capsa.testing.world.bucket import Trouble
+from capsa.testing.world.bucket import RequestFault
 from tests.scenarios.buckets import scenario
 from tests.scenarios.departures import QUICK
 from tests.stores.bucket.steps import DAY, always, segments
@@ -35,29 +35,29 @@ def test_a_bucket_is_asked_for_few_proofs():
 @pytest.mark.parametrize("seed", few(range(20), 2))
 def test_the_power_fails_in_a_put_and_the_clock_jumps(seed):
     async def main(friends):
-        host, chance = friends.circle.host("cloud"), friends.world.chance
-        host.fail_power_after(chance.randrange(1, 1500))
+        host, rng = friends.grid.host("cloud"), friends.world.rng
+        host.fail_power_after(rng.randrange(1, 1500))
         while host.running:
-            host.clock.offset = chance.choice([0, -40 * DAY, 40 * DAY])
-            await friends.put(str(chance.random()))
+            host.clock.offset = rng.choice([0, -40 * DAY, 40 * DAY])
+            await friends.put(str(rng.random()))
 
     scenario(main, seed)
 
 
 @pytest.mark.parametrize(
-    ("trouble", "seconds"), [(Trouble.HANGS, 900), pytest.param(Trouble.BUSY, DAY, marks=pytest.mark.full)]
+    ("trouble", "seconds"), [(RequestFault.HANGS, 900), pytest.param(RequestFault.BUSY, DAY, marks=pytest.mark.full)]
 )
 def test_without_its_bucket_a_node_is_offline_and_has_lost_nothing(trouble, seconds):
     async def main(friends):
-        friends.bucket.trouble = always(trouble)
+        friends.bucket.choose_fault = always(trouble)
         assert await friends.put("meanwhile", 3000) == 2
         await asyncio.sleep(800)
         assert [line.name for line in (await friends.status("ann")).away] == ["cloud"]
         cloud = await friends.status("cloud")
         assert "The bucket" in cloud.failure and "went offline" in cloud.bucket.remedy
         await asyncio.sleep(seconds - 800)
-        before, friends.bucket.trouble = segments(friends.bucket), always(None)
-        await friends.circle.completed("ann", within=600)
+        before, friends.bucket.choose_fault = segments(friends.bucket), always(None)
+        await friends.grid.wait_replicated("ann", within=600)
         ann, cloud = await friends.status("ann"), await friends.status("cloud")
         assert not (ann.away or ann.distrusted or cloud.missed or cloud.damaged or cloud.failure)
         assert sum(len(data) for name, data in segments(friends.bucket).items() if name not in before) < 30_000
@@ -79,7 +79,7 @@ def test_members_and_heads_are_written_after_changes_at_a_bounded_rate():
         await asyncio.sleep(400)
         [after] = names()
         assert 1 <= after.number - before.number <= 2
-        await friends.circle.host("cloud").restart()
+        await friends.grid.host("cloud").restart()
         await asyncio.sleep(700)
         assert names() == [after]
 
@@ -90,7 +90,7 @@ def test_deleted_objects_come_back_from_other_holders():
     async def main(friends):
         for name in segments(friends.bucket):
             del friends.bucket.objects[name]
-        await friends.circle.host("cloud").restart()
+        await friends.grid.host("cloud").restart()
         await asyncio.sleep(300)
 
     scenario(main)
@@ -112,7 +112,7 @@ def test_objects_that_expire_with_the_marker_come_back_within_minutes():
 def test_a_node_that_no_member_asks_makes_at_most_1500_requests_a_day():
     async def main(friends):
         for name in ("ann", "ben"):
-            await friends.circle.host(name).stop()
+            await friends.grid.host(name).stop()
         await asyncio.sleep(600)
         friends.bucket.requests.clear()
         await asyncio.sleep(DAY / 8)
@@ -129,7 +129,7 @@ def test_at_its_quota_a_node_stays_and_later_gets_the_rest():
         await asyncio.sleep(600)
         assert "quota" in (await friends.status("cloud")).failure and not (await friends.status("ann")).away
         friends.bucket.quota = 10**9
-        await friends.circle.completed("ann", within=1200)
+        await friends.grid.wait_replicated("ann", within=1200)
 
     scenario(main)
 
@@ -139,7 +139,7 @@ def test_hundreds_of_proofs_come_in_time_from_a_distant_bucket():
     async def main(friends):
         await friends.put("large", 300_000)
         ask = Holders(tuple(friends.promises.blocks))
-        reply = await friends.circle.run("ann", lambda client: client.link.ask(ask, HoldersReply))
+        reply = await friends.grid.run("ann", lambda client: client.link.ask(ask, HoldersReply))
         assert len(ask.ids) > 400 and [len(line.indexes) > 400 for line in reply.nodes] == [True] * 3
 
     scenario(main)
@@ -147,17 +147,17 @@ def test_hundreds_of_proofs_come_in_time_from_a_distant_bucket():
 
 def test_a_rebuilt_node_does_not_fetch_what_it_deleted_from_the_bins_of_others():
     async def main(friends):
-        circle, host = friends.circle, friends.circle.host("cloud")
-        await circle.put("ann", {"gone": friends.world.chance.randbytes(20_000)})
+        grid, host = friends.grid, friends.grid.host("cloud")
+        await grid.put("ann", {"gone": friends.world.rng.randbytes(20_000)})
 
         async def release(client):
             claim = (await (await client.files.catalog.contents()).look_up("gone")).current.claim
-            note = make_release(circle.members["ann"].keys.signing, circle.network, [claim])
+            note = make_release(grid.members["ann"].keys.signing, grid.network, [claim])
             await client.link.ask(EndClaims(note.signed), Done)
 
-        await circle.run("ann", release)
+        await grid.run("ann", release)
         await asyncio.sleep(90)
-        assert (await circle.run("cloud", lambda client: client.link.ask(EmptyBin(), BinEmptied))).blocks > 20
+        assert (await grid.run("cloud", lambda client: client.link.ask(EmptyBin(), BinEmptied))).blocks > 20
         await asyncio.sleep(90)
         await host.stop()
         host.disk.replace("store")

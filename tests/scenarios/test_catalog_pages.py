@@ -14,7 +14,7 @@ from capsa.core.ids import BlockId
 from capsa.errors import NotFoundError
 from capsa.node.blocks.fetcher import Fetcher
 from capsa.testing.world.inspection import holdings
-from capsa.testing.world.members import Circle, SimulatedClient
+from capsa.testing.world.members import Grid, SimulatedClient
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.devices import listed, recovered, settle_again
 from tests.scenarios.removals import claims_at, remove
@@ -28,22 +28,22 @@ async def remove_path(path: str, client: SimulatedClient) -> Removed:
     return await remove(client, path)
 
 
-async def put_and_remove(circle: Circle, rounds: int) -> None:
+async def put_and_remove(grid: Grid, rounds: int) -> None:
     """Fill and empty Ann's catalog again and again; each round publishes two heads."""
     for number in range(rounds):
         path = f"key {number}"
-        assert (await circle.put("ann", {path: b"little"}))[path].error is None
-        assert (await circle.run("ann", partial(remove_path, path))).error is None
+        assert (await grid.put("ann", {path: b"little"}))[path].error is None
+        assert (await grid.run("ann", partial(remove_path, path))).error is None
 
 
-async def kept_by(circle: Circle, *names: str) -> set[BlockId]:
+async def kept_by(grid: Grid, *names: str) -> set[BlockId]:
     """What claims keep on the disks of these nodes, which are started anew. Nothing that lies in a bin."""
     found: set[BlockId] = set()
     for name in names:
-        await circle.cut_power(name)
-        found |= {block for _, block in await holdings(circle, name)}
-    circle.start(*names)
-    await circle.met(*names)
+        await grid.cut_power(name)
+        found |= {block for _, block in await holdings(grid, name)}
+    grid.start(*names)
+    await grid.wait_connected(*names)
     return found
 
 
@@ -59,14 +59,14 @@ def lose_all_but(kept: set[BlockId], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Fetcher, "fetch", lacking)
 
 
-async def pages_of(circle: Circle, name: str) -> list[BlockId]:
+async def pages_of(grid: Grid, name: str) -> list[BlockId]:
     """The root of each catalog that a member's home knows of its owner's."""
 
     async def look(client: SimulatedClient) -> list[BlockId]:
         contents = await client.files.catalog.contents()
         return [root.id for root in contents.roots.values() if root is not None]
 
-    return await circle.run(name, look)
+    return await grid.run(name, look)
 
 
 @pytest.mark.parametrize(
@@ -76,37 +76,37 @@ async def pages_of(circle: Circle, name: str) -> list[BlockId]:
 )
 def test_many_puts_and_removals_leave_a_few_claims(names: list[str], copies: int) -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, names, copies=copies)
-        await circle.gather()
-        await put_and_remove(circle, ROUNDS)
+        grid = Grid(world, names, copies=copies)
+        await grid.gather()
+        await put_and_remove(grid, ROUNDS)
         await asyncio.sleep(10)
         for name in names:
-            await circle.cut_power(name)
+            await grid.cut_power(name)
         for name in names:
-            assert 1 <= len(await claims_at(circle, name)) <= 3, name
+            assert 1 <= len(await claims_at(grid, name)) <= 3, name
 
     simulate(main, 1)
 
 
 def test_what_was_kept_while_a_holder_was_away_goes_when_it_is_back() -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, ["ann", "ben", "cat"], copies=2)
-        await circle.gather()
-        await circle.put("ann", {"sea": b"salt"})
-        await circle.cut_power("ben")
-        await put_and_remove(circle, ROUNDS)
+        grid = Grid(world, ["ann", "ben", "cat"], copies=2)
+        await grid.gather()
+        await grid.put("ann", {"sea": b"salt"})
+        await grid.cut_power("ben")
+        await put_and_remove(grid, ROUNDS)
         await asyncio.sleep(10)
         for name in ("ann", "cat"):
-            await circle.cut_power(name)
-            assert len(await claims_at(circle, name)) <= 5, "the file, two trees and what waits for the next head"
-        circle.start()
-        await circle.met()
-        await circle.completed("ann", within=60)
-        await circle.put("ann", {"song": b"la"})
+            await grid.cut_power(name)
+            assert len(await claims_at(grid, name)) <= 5, "the file, two trees and what waits for the next head"
+        grid.start()
+        await grid.wait_connected()
+        await grid.wait_replicated("ann", within=60)
+        await grid.put("ann", {"song": b"la"})
         await asyncio.sleep(10)
         for name in ("ann", "ben", "cat"):
-            await circle.cut_power(name)
-            assert len(await claims_at(circle, name)) == 3, "two files and a page"
+            await grid.cut_power(name)
+            assert len(await claims_at(grid, name)) == 3, "two files and a page"
 
     simulate(main, 1)
 
@@ -118,23 +118,23 @@ def test_the_last_complete_catalog_can_be_read_after_any_number_of_incomplete_on
     """The others are told of new heads, and lose their pages; all that is left is what they have."""
 
     async def main(world: World) -> None:
-        circle = Circle(world, ["ann", "ben", "cat"], copies=2)
-        await circle.gather()
-        await circle.put("ann", {name: world.chance.randbytes(900) for name in ("sand", "sea", "song")})
-        of_complete = await kept_by(circle, "ben", "cat")
-        await circle.met()
-        await circle.cut_power(away)
-        await put_and_remove(circle, 3)
-        circle.start(away)  # to be told of all that was released
-        await circle.met()
+        grid = Grid(world, ["ann", "ben", "cat"], copies=2)
+        await grid.gather()
+        await grid.put("ann", {name: world.rng.randbytes(900) for name in ("sand", "sea", "song")})
+        of_complete = await kept_by(grid, "ben", "cat")
+        await grid.wait_connected()
+        await grid.cut_power(away)
+        await put_and_remove(grid, 3)
+        grid.start(away)  # to be told of all that was released
+        await grid.wait_connected()
         await asyncio.sleep(10)
-        await circle.cut_power("ann")
-        lose_all_but(await kept_by(circle, "ben", "cat") & of_complete, monkeypatch)
-        await settle_again(circle, "anew", of="ann", via="ben")
-        found = await recovered(circle, "anew")
+        await grid.cut_power("ann")
+        lose_all_but(await kept_by(grid, "ben", "cat") & of_complete, monkeypatch)
+        await settle_again(grid, "anew", of="ann", via="ben")
+        found = await recovered(grid, "anew")
         assert (found.paths, found.unreadable) == (3, ())
-        assert found.fallen_back == (circle.members["ann"].device.node,)
-        assert set(await listed(circle, "anew")) == {"sand", "sea", "song"}
+        assert found.fallen_back == (grid.members["ann"].device.node,)
+        assert set(await listed(grid, "anew")) == {"sand", "sea", "song"}
 
     simulate(main, 0)
 
@@ -146,25 +146,25 @@ def test_a_home_that_burns_at_any_step_leaves_a_catalog_that_can_be_read(
     """Where Ben was away for some heads, and is back for the one that makes up for them."""
 
     async def main(world: World) -> None:
-        circle = Circle(world, ["ann", "ben", "cat"], copies=2)
-        await circle.gather()
-        await circle.put("ann", {"sea": world.chance.randbytes(900)})
-        await circle.cut_power("ben")
-        await put_and_remove(circle, 2)
-        circle.start("ben")
-        await circle.met()
-        ann = circle.host("ann")
+        grid = Grid(world, ["ann", "ben", "cat"], copies=2)
+        await grid.gather()
+        await grid.put("ann", {"sea": world.rng.randbytes(900)})
+        await grid.cut_power("ben")
+        await put_and_remove(grid, 2)
+        grid.start("ben")
+        await grid.wait_connected()
+        ann = grid.host("ann")
         ann.fail_power_after(step)
-        await circle.attempt("ann", lambda client: client.put({"song": b"la"}))
+        await grid.attempt("ann", lambda client: client.put({"song": b"la"}))
         if ann.running:
             ann.power_off()
         await ann.ended()
         await asyncio.sleep(10)
-        lose_all_but(await kept_by(circle, "ben", "cat"), monkeypatch)
-        await settle_again(circle, "anew", of="ann", via="ben")
-        found: Recovered = await recovered(circle, "anew")
+        lose_all_but(await kept_by(grid, "ben", "cat"), monkeypatch)
+        await settle_again(grid, "anew", of="ann", via="ben")
+        found: Recovered = await recovered(grid, "anew")
         assert (found.unreadable, found.behind) == ((), ())
-        assert {"sea"} <= set(await listed(circle, "anew")) <= {"sea", "song"}
+        assert {"sea"} <= set(await listed(grid, "anew")) <= {"sea", "song"}
 
     simulate(main, step)
 
@@ -174,24 +174,24 @@ def test_a_power_failure_at_any_step_takes_no_page_from_a_home_that_is_alone(
     step: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, ["ann"], copies=3)
-        await circle.gather()
-        await circle.put("ann", {"sea": b"salt"})
-        await put_and_remove(circle, 1)
-        ann = circle.host("ann")
+        grid = Grid(world, ["ann"], copies=3)
+        await grid.gather()
+        await grid.put("ann", {"sea": b"salt"})
+        await put_and_remove(grid, 1)
+        ann = grid.host("ann")
         ann.fail_power_after(step)
-        await circle.attempt("ann", lambda client: client.put({"song": b"la"}))
+        await grid.attempt("ann", lambda client: client.put({"song": b"la"}))
         if ann.running:
             ann.power_off()
         await ann.ended()
-        circle.start("ann")
-        await circle.met()
-        await circle.put("ann", {"tune": b"la la"})
+        grid.start("ann")
+        await grid.wait_connected()
+        await grid.put("ann", {"tune": b"la la"})
         await asyncio.sleep(10)
-        kept = await kept_by(circle, "ann")
+        kept = await kept_by(grid, "ann")
         lose_all_but(kept, monkeypatch)
-        assert {"sea", "tune"} <= set(await listed(circle, "ann")) <= {"sea", "song", "tune"}
-        await circle.cut_power("ann")
-        assert len(await claims_at(circle, "ann")) <= 6, "three files, two pages, and one of a command that was killed"
+        assert {"sea", "tune"} <= set(await listed(grid, "ann")) <= {"sea", "song", "tune"}
+        await grid.cut_power("ann")
+        assert len(await claims_at(grid, "ann")) <= 6, "three files, two pages, and one of a command that was killed"
 
     simulate(main, step)

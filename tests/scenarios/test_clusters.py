@@ -24,8 +24,8 @@ from capsa.core.health.files import Safety
 from capsa.node.copies.audit import Auditor
 from capsa.node.copies.replicator import Replicator
 from capsa.node.store.refill import Refiller
-from capsa.testing.swarm.servers import cast
-from capsa.testing.swarm.servers.cast import Servers, ask_everything
+from capsa.testing.swarm.servers import cluster as servers_cluster
+from capsa.testing.swarm.servers.cluster import Servers, ask_everything
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.world import simulate
 from tests.variants import few
@@ -39,7 +39,7 @@ def in_cluster(tmp_path):
         async def main(world):
             servers = Servers(world, [f"n{number + 1}" for number in range(nodes)], copies, tmp_path, **options)
             await servers.gather()
-            await story(servers, servers.circle)
+            await story(servers, servers.grid)
 
         simulate(main, 1)
 
@@ -57,10 +57,10 @@ async def agreed(servers):
 @pytest.mark.full
 @pytest.mark.parametrize(("is_lost", "copies"), [(False, Copies(4, 4, 1)), (True, Copies(3, 4))])
 def test_the_files_of_a_dead_node_count_like_all_others(in_cluster, is_lost, copies):
-    async def story(servers, circle):
+    async def story(servers, grid):
         for home in servers.homes:
-            await circle.put(home, {home: home.encode()})
-        await circle.cut_power("n1")
+            await grid.put(home, {home: home.encode()})
+        await grid.cut_power("n1")
         answers = await agreed(servers)
         assert [file.copies for file in (*answers.listed, *answers.described)] == [copies] * 8
         assert (answers.must_wait, answers.is_verified, answers.silent) == (is_lost, not is_lost, {"n1"})
@@ -74,9 +74,9 @@ def test_the_files_of_a_dead_node_count_like_all_others(in_cluster, is_lost, cop
 def test_a_node_that_was_off_during_a_put_counts_on_no_node_until_it_is_back(in_cluster):
     """As in https://github.com/minio/minio/issues/5380."""
 
-    async def story(servers, circle):
-        await circle.cut_power("n3")
-        await circle.put("n1", {"a": b"a"})
+    async def story(servers, grid):
+        await grid.cut_power("n3")
+        await grid.put("n1", {"a": b"a"})
         answers = await agreed(servers)
         assert (answers.listed[0].copies, answers.lacking, answers.must_wait) == (Copies(2, 3), ("a",), True)
         servers.start("n3")
@@ -87,21 +87,21 @@ def test_a_node_that_was_off_during_a_put_counts_on_no_node_until_it_is_back(in_
 
 @pytest.mark.gate
 def test_a_put_on_the_last_holder_of_a_dead_writers_file_reports_the_lack_and_hides_no_edit(in_cluster):
-    async def story(servers, circle):
-        await circle.put("n1", {"data": b"content"})
+    async def story(servers, grid):
+        await grid.put("n1", {"data": b"content"})
         await servers.catch_up()
         proof = await servers.command("n1", lambda home: find_holders(home, "data", None))
         [holder] = [one.name for one in proof.holders if not one.here]
         servers.split("n1")
         await servers.settle()
-        await circle.put("n1", {"data": b"edited"}, NEW_VERSION)
-        await circle.put(holder, {"other": b"advances the logical clock"})
-        stored = (await circle.put(holder, {"data": b"content"}))["data"]
+        await grid.put("n1", {"data": b"edited"}, NEW_VERSION)
+        await grid.put(holder, {"other": b"advances the logical clock"})
+        stored = (await grid.put(holder, {"data": b"content"}))["data"]
         assert (stored.unchanged, stored.durable, stored.wanted) == (True, 1, 2)
         servers.split()
         await servers.settle()
         await servers.catch_up()
-        assert await circle.get_path(holder, "data") == b"edited"
+        assert await grid.get_path(holder, "data") == b"edited"
 
     in_cluster(story, copies=1)
 
@@ -110,16 +110,16 @@ def test_a_put_on_the_last_holder_of_a_dead_writers_file_reports_the_lack_and_hi
 def test_a_removal_while_the_writer_is_off_blames_no_disk(in_cluster):
     """As in https://github.com/minio/minio/issues/6000, where a deleted object looks like a damaged one."""
 
-    async def story(servers, circle):
-        await circle.put("n3", {"keep": b"keep", "old": b"old"})
-        await circle.cut_power("n3")
+    async def story(servers, grid):
+        await grid.put("n3", {"keep": b"keep", "old": b"old"})
+        await grid.cut_power("n3")
         await servers.command("n1", lambda home: remove(home, "old", version=None, recursive=False, expected=None))
         await servers.settle()
-        await circle.cut_power("n1")  # so that the release does not reach the writer
-        await circle.run("n2", lambda client: client.link.ask(EmptyBin(), BinEmptied))
+        await grid.cut_power("n1")  # so that the release does not reach the writer
+        await grid.run("n2", lambda client: client.link.ask(EmptyBin(), BinEmptied))
         servers.start("n3")
         await servers.settle()
-        assert not (await circle.run("n2", lambda client: client.link.ask(Status(), StatusReply))).missed
+        assert not (await grid.run("n2", lambda client: client.link.ask(Status(), StatusReply))).missed
         answers = await agreed(servers)
         assert (answers.safety, [file.key for file in answers.listed]) == (Safety.SAFE, ["keep"])
 
@@ -129,20 +129,20 @@ def test_a_removal_while_the_writer_is_off_blames_no_disk(in_cluster):
 @pytest.mark.gate
 @pytest.mark.parametrize("ending", few(["acknowledgement", "write"]))
 def test_a_later_put_that_loses_is_a_conflict_on_all_nodes_until_it_is_ended(in_cluster, ending):
-    async def story(servers, circle):
-        await circle.put("n2", {"plan": b"first", "in turn": b"first"})
-        await circle.cut_power("n2")
-        await circle.put("n1", {"plan": b"second", "in turn": b"second"}, NEW_VERSION)
-        await circle.put("n1", {"plan": b"third"}, NEW_VERSION)
-        await circle.cut_power("n1")
+    async def story(servers, grid):
+        await grid.put("n2", {"plan": b"first", "in turn": b"first"})
+        await grid.cut_power("n2")
+        await grid.put("n1", {"plan": b"second", "in turn": b"second"}, NEW_VERSION)
+        await grid.put("n1", {"plan": b"third"}, NEW_VERSION)
+        await grid.cut_power("n1")
         servers.start("n2")
-        await circle.put("n2", {"plan": b"last"}, NEW_VERSION)
+        await grid.put("n2", {"plan": b"last"}, NEW_VERSION)
         servers.start("n1")
         answers = await agreed(servers)
         assert (answers.conflicts, [file.key for file in answers.described if file.conflict]) == (1, ["plan"])
-        assert await circle.get_path("n2", "plan") == b"third"
+        assert await grid.get_path("n2", "plan") == b"third"
         if ending == "write":
-            await circle.put("n1", {"plan": b"merged"}, NEW_VERSION)
+            await grid.put("n1", {"plan": b"merged"}, NEW_VERSION)
         else:
             assert await servers.command("n2", acknowledge_conflicts) == 1
         assert not (await agreed(servers)).conflicts
@@ -152,9 +152,9 @@ def test_a_later_put_that_loses_is_a_conflict_on_all_nodes_until_it_is_ended(in_
 
 @pytest.mark.full
 def test_all_nodes_wait_for_the_copies_of_the_last_removal(in_cluster):
-    async def story(servers, circle):
-        await circle.put("n1", {"a": b"a"})
-        await circle.cut_power("n3")
+    async def story(servers, grid):
+        await grid.put("n1", {"a": b"a"})
+        await grid.cut_power("n3")
         await servers.command("n1", lambda home: remove(home, "a", version=None, recursive=False, expected=None))
         assert (await agreed(servers)).must_wait
         servers.start("n3")
@@ -165,14 +165,14 @@ def test_all_nodes_wait_for_the_copies_of_the_last_removal(in_cluster):
 
 @pytest.mark.full
 def test_a_lost_writer_is_named_if_no_node_can_take_the_place_of_its_local_copy(in_cluster):
-    async def story(servers, circle):
-        await circle.cut_power("n3")
-        circle.change("n3", capacity=0)
+    async def story(servers, grid):
+        await grid.cut_power("n3")
+        grid.change("n3", capacity=0)
         servers.start("n3")
         await servers.settle()
-        await circle.put("n1", {"a": b"a"})
+        await grid.put("n1", {"a": b"a"})
         await servers.catch_up()
-        await circle.cut_power("n1")
+        await grid.cut_power("n1")
         await servers.catch_up()
         for home in ("n2", "n3"):
             assert await servers.command(home, lambda home: wait_for_copies(home, [], 0, on_silent=named.append))
@@ -190,12 +190,12 @@ def test_a_repair_on_any_node_makes_the_copies_that_the_writer_has_not_missed_ye
         await asyncio.sleep(seconds)
         await send(*arguments)
 
-    async def story(servers, circle):
-        await circle.put("n1", {"a": b"a"})
+    async def story(servers, grid):
+        await grid.put("n1", {"a": b"a"})
         await servers.catch_up()
         monkeypatch.setattr(Auditor, "on_connected", lambda auditor, node: None)
         monkeypatch.setattr(Refiller, "is_due", AsyncMock(return_value=False))
-        await circle.cut_power("n3")
+        await grid.cut_power("n3")
         servers.host("n3").disk = SimDisk(servers.host("n3").entropy)
         servers.start("n3")
         await servers.settle()
@@ -208,16 +208,16 @@ def test_a_repair_on_any_node_makes_the_copies_that_the_writer_has_not_missed_ye
 
 @pytest.mark.full
 def test_holders_that_were_off_do_not_vouch_for_a_catalog_that_may_have_expired(in_cluster, monkeypatch):
-    monkeypatch.setattr(cast, "_QUICK", replace(cast._QUICK, bin=200.0, collect=30.0))
+    monkeypatch.setattr(servers_cluster, "_QUICK", replace(servers_cluster._QUICK, bin=200.0, collect=30.0))
 
-    async def story(servers, circle):
+    async def story(servers, grid):
         async def go_back(home):
             return [one.error.message async for one in restore_at(home, moment)]
 
-        await circle.put("n1", {"a": b"a"})
+        await grid.put("n1", {"a": b"a"})
         await servers.catch_up()
         servers.split("n1")
-        await circle.put("n1", {"b": b"b"})
+        await grid.put("n1", {"b": b"b"})
         await asyncio.sleep(130)
         moment = datetime.fromtimestamp(servers.host("n1").clock.now(), UTC)
         await asyncio.sleep(130)
@@ -228,6 +228,6 @@ def test_holders_that_were_off_do_not_vouch_for_a_catalog_that_may_have_expired(
         for home in ("n1", "n2"):
             [message] = await servers.command(home, go_back)
             assert "may have expired" in message
-            await circle.cut_power(home)
+            await grid.cut_power(home)
 
     in_cluster(story)

@@ -22,7 +22,7 @@ GONE_AFTER = BIN + 3 * ROUND
 def test_what_was_released_goes_from_everywhere_after_its_days_and_nothing_else(seed: int) -> None:
     async def main(world: World) -> None:
         net = ShortBinNetwork(world, ["ann", "ben", "cat", "dan"])
-        await net.circle.gather()
+        await net.grid.gather()
         kept, retained, released = net.new_blocks(), net.new_blocks(), net.new_blocks()
         shared = [*released, kept[0]]
         await net.keep(kept)
@@ -51,7 +51,7 @@ def test_no_clock_a_year_off_ends_a_retention(wrong: list[str], offset: int) -> 
 
     async def main(world: World) -> None:
         net = ShortBinNetwork(world, ["ann", "ben", "cat", "dan"])
-        await net.circle.gather()
+        await net.grid.gather()
         retained, released = net.new_blocks(), net.new_blocks()
         until = int(START) + YEAR // 2
         claims = [await net.keep(retained, retain_until=until), await net.keep(released)]
@@ -60,7 +60,7 @@ def test_no_clock_a_year_off_ends_a_retention(wrong: list[str], offset: int) -> 
             net.clock(name, offset)
         await asyncio.sleep(GONE_AFTER)
         for name in wrong[:1]:
-            await net.circle.host(name).restart()
+            await net.grid.host(name).restart()
         await asyncio.sleep(GONE_AFTER)
         most_are_wrong_together = len(wrong) == 3 and offset == YEAR
         if not most_are_wrong_together:  # three of four who agree on a time are believed
@@ -79,7 +79,7 @@ def test_no_clock_a_year_off_ends_a_retention(wrong: list[str], offset: int) -> 
 def test_a_node_alone_keeps_what_was_ever_retained_and_counts_a_bins_days_itself(offset: int) -> None:
     async def main(world: World) -> None:
         net = ShortBinNetwork(world, ["ann"], copies=0)
-        net.circle.start()
+        net.grid.start()
         retained, released = net.new_blocks(), net.new_blocks()
         claims = [await net.keep(retained, retain_until=int(START) + 10), await net.keep(released)]
         await net.release(*claims)
@@ -88,7 +88,7 @@ def test_a_node_alone_keeps_what_was_ever_retained_and_counts_a_bins_days_itself
         assert await net.bins("ann") == 3
         net.clock("ann", max(0, offset))
         await asyncio.sleep(BIN / 2)
-        await net.circle.host("ann").restart()
+        await net.grid.host("ann").restart()
         await asyncio.sleep(BIN / 4)
         assert await net.copies(released) == 3, "so long it was not in the bin, whatever the clock says"
         await asyncio.sleep(BIN)
@@ -104,17 +104,17 @@ def test_a_node_alone_keeps_what_was_ever_retained_and_counts_a_bins_days_itself
 def test_a_cluster_of_one_owner_frees_retained_data_once_a_member_without_capacity_is_online() -> None:
     async def main(world: World) -> None:
         net = ShortBinNetwork(world, ["ann", "ben"], copies=1)
-        circle, net.names = net.circle, ["ann", "server"]
-        circle.add(circle.another("server", of="ann", via="ann"))
-        circle.change("server", timing=circle.members["ann"].config.timing)
-        circle.change("ben", capacity=0)
-        circle.start(*net.names)
-        await circle.met(*net.names)
+        grid, net.names = net.grid, ["ann", "server"]
+        grid.add(grid.new_device("server", of="ann", via="ann"))
+        grid.change("server", timing=grid.members["ann"].config.timing)
+        grid.change("ben", capacity=0)
+        grid.start(*net.names)
+        await grid.wait_connected(*net.names)
         retained = net.new_blocks()
         await net.release(await net.keep(retained, retain_until=int(START) + 10))
         await asyncio.sleep(2 * GONE_AFTER)
         assert await net.copies(retained) == 6
-        circle.start("ben")
+        grid.start("ben")
         await asyncio.sleep(2 * GONE_AFTER)
         assert await net.copies(retained) == 0
 
@@ -125,17 +125,17 @@ def test_a_cluster_of_one_owner_frees_retained_data_once_a_member_without_capaci
 def test_nothing_is_collected_while_many_others_are_gone_at_once() -> None:
     async def main(world: World) -> None:
         net = ShortBinNetwork(world, ["ann", "ben", "cat", "dan", "eve"])
-        await net.circle.gather()
+        await net.grid.gather()
         released = net.new_blocks()
         claim = await net.keep(released)
         for name in ("dan", "eve"):
-            await net.circle.cut_power(name)
+            await net.grid.cut_power(name)
         await asyncio.sleep(ROUND)
         await net.release(claim)
         await asyncio.sleep(GONE_AFTER)
         assert [await net.bins(name) for name in ("ann", "ben", "cat")] == [0, 0, 0]
         assert await net.held("ann", released) == 3
-        net.circle.start("dan", "eve")
+        net.grid.start("dan", "eve")
         await asyncio.sleep(GONE_AFTER + ROUND)
         assert await net.copies(released) == 0
 
@@ -146,15 +146,15 @@ def test_nothing_is_collected_while_many_others_are_gone_at_once() -> None:
 def test_a_holder_that_was_away_learns_of_the_release_and_collects_then() -> None:
     async def main(world: World) -> None:
         net = ShortBinNetwork(world, ["ann", "ben", "cat", "dan"], copies=3)
-        await net.circle.gather()
+        await net.grid.gather()
         kept, released = net.new_blocks(), net.new_blocks()
         await net.keep(kept)
         claim = await net.keep(released)
-        await net.circle.cut_power("ben")
+        await net.grid.cut_power("ben")
         await net.release(claim)
         await asyncio.sleep(GONE_AFTER)
-        net.circle.start("ben")
-        await net.circle.met()
+        net.grid.start("ben")
+        await net.grid.wait_connected()
         assert [await net.held(name, released) for name in net.names] == [3, 3, 3, 3]
         await asyncio.sleep(GONE_AFTER)
         assert await net.copies(released) == 0
@@ -167,7 +167,7 @@ def test_a_holder_that_was_away_learns_of_the_release_and_collects_then() -> Non
 def test_emptying_the_bin_is_for_now_and_for_all_but_what_is_kept() -> None:
     async def main(world: World) -> None:
         net = ShortBinNetwork(world, ["ann", "ben", "cat", "dan"], copies=3)
-        await net.circle.gather()
+        await net.grid.gather()
         kept, retained, released = net.new_blocks(), net.new_blocks(), net.new_blocks()
         await net.keep(kept)
         claims = [
@@ -191,7 +191,7 @@ def test_emptying_the_bin_is_for_now_and_for_all_but_what_is_kept() -> None:
 
 async def still_there(net: ShortBinNetwork, name: str, blocks: Sequence[BlockId]) -> bool:
     """Whether a stopped member has all of these on its disk, under claims and with the right bytes."""
-    found = {block for _, block in await holdings(net.circle, name, net.home)}
+    found = {block for _, block in await holdings(net.grid, name, net.home)}
     return found >= set(blocks)
 
 
@@ -200,7 +200,7 @@ async def still_there(net: ShortBinNetwork, name: str, blocks: Sequence[BlockId]
 def test_power_failures_during_collection_cost_nothing_that_is_kept(seed: int) -> None:
     async def main(world: World) -> None:
         net = ShortBinNetwork(world, ["ann", "ben", "cat", "dan"], copies=3)
-        await net.circle.gather()
+        await net.grid.gather()
         kept, released = net.new_blocks(12), net.new_blocks(40)
         mixed = [block for pair in zip(kept, released, strict=False) for block in pair]
         await net.keep(kept)
@@ -208,20 +208,20 @@ def test_power_failures_during_collection_cost_nothing_that_is_kept(seed: int) -
         await net.release(*claims)
         deadline = asyncio.get_running_loop().time() + 2 * GONE_AFTER
         while asyncio.get_running_loop().time() < deadline:
-            name = world.chance.choice(net.names)
-            host = net.circle.host(name)
-            host.fail_power_after(world.chance.randint(1, 30))
-            await asyncio.sleep(world.chance.uniform(10, 2 * ROUND))
+            name = world.rng.choice(net.names)
+            host = net.grid.host(name)
+            host.fail_power_after(world.rng.randint(1, 30))
+            await asyncio.sleep(world.rng.uniform(10, 2 * ROUND))
             host.disk.power_fails_at = None
             if not host.running:
                 await host.ended()
                 host.start()
-        await net.circle.met()
+        await net.grid.wait_connected()
         await asyncio.sleep(2 * GONE_AFTER)
         free = [block for block in released if block not in kept]
         assert await net.copies(free) == 0
         for name in net.names:
-            await net.circle.cut_power(name)
+            await net.grid.cut_power(name)
             assert await still_there(net, name, [block_id(block) for block in kept])
 
     simulate(main, seed)
@@ -234,20 +234,20 @@ def test_bytes_that_are_put_again_while_they_are_collected_stay(seed: int) -> No
 
     async def main(world: World) -> None:
         net = ShortBinNetwork(world, ["ann", "ben", "cat", "dan"], copies=3)
-        await net.circle.gather()
+        await net.grid.gather()
         blocks = net.new_blocks(8)
         claim = await net.keep(blocks)
         for _ in range(6):
             await net.release(claim)
-            await asyncio.sleep(world.chance.choice([BIN, ROUND, 5.0]) + world.chance.uniform(0.0, 2 * ROUND))
+            await asyncio.sleep(world.rng.choice([BIN, ROUND, 5.0]) + world.rng.uniform(0.0, 2 * ROUND))
             emptying = [world.own(_quietly(net, name), "emptying") for name in net.names]
-            await asyncio.sleep(world.chance.uniform(0.0, 0.2))
+            await asyncio.sleep(world.rng.uniform(0.0, 0.2))
             claim = await net.keep(blocks)
             await asyncio.wait(emptying)
-            await net.circle.completed("ann", within=120)
+            await net.grid.wait_replicated("ann", within=120)
             assert await net.copies(blocks) == 32
         for name in net.names:
-            await net.circle.cut_power(name)
+            await net.grid.cut_power(name)
             assert await still_there(net, name, [block_id(block) for block in blocks])
 
     simulate(main, seed)

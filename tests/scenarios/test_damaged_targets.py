@@ -7,7 +7,7 @@ import pytest
 from capsa.api.targets.tasks import import_target
 from capsa.core.bucket.objects import OBJECTS
 from capsa.core.targets.layout import StateName
-from capsa.testing.world.bucket import Trouble
+from capsa.testing.world.bucket import RequestFault
 from capsa.testing.world.places import address_of
 from tests.scenarios.household import take_inventory
 from tests.scenarios.targets import ROT, add_file, change_file, damage, names_in, prefix_of, tell
@@ -25,11 +25,11 @@ def import_at_ben(monkeypatch):
 
     async def run(ann, spoil):
         await ann.invite("ben", capacity=0)
-        await ann.circle.cut_power("ann")
-        ann.circle.change("ben", capacity=10**9)
+        await ann.grid.cut_power("ann")
+        ann.grid.change("ben", capacity=10**9)
         await ann.restart("ben")
         spoil()
-        ann.circle.places("ben").plug(ann.usb, "/mnt/ann")
+        ann.grid.places("ben").plug(ann.usb, "/mnt/ann")
         return await ann.at("ben", import_target, "/mnt/ann", {})
 
     monkeypatch.setattr("capsa.api.targets.tasks.parse_address", parse_address)
@@ -65,10 +65,10 @@ def test_an_import_takes_everything_despite_stray_states(tell, import_at_ben):
 def test_a_check_fails_and_gives_up_nothing_while_requests_for_an_object_fail(tell):
     async def story(ann):
         failing = largest_object(ann.usb)
-        ann.usb.trouble = lambda method, name: Trouble.REFUSED if name == failing else None
+        ann.usb.choose_fault = lambda method, name: RequestFault.REFUSED if name == failing else None
         [done] = await ann.sync(check=True)
         assert (done.state, (await ann.status()).damaged) == ("failed", 0)
-        ann.usb.trouble = lambda method, name: None
+        ann.usb.choose_fault = lambda method, name: None
         assert not (await ann.update(check=True)).repaired
         await ann.check()
 
@@ -78,7 +78,7 @@ def test_a_check_fails_and_gives_up_nothing_while_requests_for_an_object_fail(te
 def test_a_refused_object_of_one_computer_does_not_hide_the_files_of_another(tell):
     @tell
     async def story(ann):
-        await ann.circle.cut_power("ann")
+        await ann.grid.cut_power("ann")
         await ann.recover("next", ann.usb)
         await ann.put("new", at="next", local_copy=False)
         await ann.update("next")
@@ -86,6 +86,6 @@ def test_a_refused_object_of_one_computer_does_not_hide_the_files_of_another(tel
         first = min(prefix_of(ann, "ann"), prefix_of(ann, "next"))
         real = next(name for name in names_in(ann.usb, OBJECTS) if f"/{first}/" in name)
         ann.usb.objects[stray := real[:-32] + "0" * 32] = b"junk"
-        ann.usb.trouble = lambda method, name: Trouble.REFUSED if name == stray else None
+        ann.usb.choose_fault = lambda method, name: RequestFault.REFUSED if name == stray else None
         await ann.recover("third", ann.usb)
         assert await ann.at("third", take_inventory) == ann.now

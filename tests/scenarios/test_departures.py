@@ -12,7 +12,7 @@ from capsa.core.control.copies import Evict, Evicted
 from capsa.core.control.status import Status, StatusReply
 from capsa.testing.world.lying.lies import Lie
 from capsa.testing.world.lying.node import lying
-from capsa.testing.world.members import Circle, SimulatedClient
+from capsa.testing.world.members import Grid, SimulatedClient
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.departures import NAMES, QUICK, REPAIR_AFTER, REPAIRED_SECONDS, Members
 
@@ -24,9 +24,9 @@ def test_three_leave_for_good_one_after_another(seed: int) -> None:
 
     async def main(world: World) -> None:
         members = Members(world, NAMES)
-        await members.circle.gather()
+        await members.grid.gather()
         await members.put("ann")
-        for name in ["ann", *world.chance.sample(NAMES[1:], 2)]:
+        for name in ["ann", *world.rng.sample(NAMES[1:], 2)]:
             await members.leave(name)
             await members.repaired()
         assert max(members.counts().values()) <= members.copies + 2
@@ -43,20 +43,20 @@ def test_machines_that_sleep_at_night_and_on_weekends_are_sent_next_to_nothing()
     day = 600.0
 
     async def main(world: World) -> None:
-        members, chance = Members(world, NAMES, repair_after=day / 2), world.chance
-        await members.circle.gather()
+        members, rng = Members(world, NAMES, repair_after=day / 2), world.rng
+        await members.grid.gather()
         await members.put("ann")
         copies = list[int]()
 
         async def live(name: str) -> None:
-            host = members.circle.host(name)
+            host = members.grid.host(name)
             for number in range(14):
-                evening = day * (0.6 + chance.uniform(-0.04, 0.04))
+                evening = day * (0.6 + rng.uniform(-0.04, 0.04))
                 await asyncio.sleep(evening)
                 await host.stop()
                 night = day * (1 + 2 * (number % 7 == 4)) - evening
-                await asyncio.sleep(night + day * chance.uniform(-0.04, 0.04))
-                members.circle.start(name)
+                await asyncio.sleep(night + day * rng.uniform(-0.04, 0.04))
+                members.grid.start(name)
 
         async with asyncio.TaskGroup() as group:
             for name in NAMES:
@@ -75,16 +75,16 @@ def test_machines_that_sleep_at_night_and_on_weekends_are_sent_next_to_nothing()
 def test_halves_that_both_repair_meet_again(seed: int) -> None:
     async def main(world: World) -> None:
         members = Members(world, NAMES)
-        await members.circle.gather()
+        await members.grid.gather()
         await members.put("ann")
         world.network.partition(NAMES[:4], NAMES[4:])
         await asyncio.sleep(5 * REPAIR_AFTER)
         for half in (NAMES[:4], NAMES[4:]):
-            disks = [members.platters.records(members.circle.host(name)) for name in half]
+            disks = [members.disk_records.records(members.grid.host(name)) for name in half]
             copies = {sum(block in disk for disk in disks) for block in members.promises.blocks}
             assert copies <= {0, 4}  # a half may have none of a block
         world.network.heal()
-        await members.circle.met()
+        await members.grid.wait_connected()
         await members.leave("ann")
         await members.leave("eve")
         await members.repaired()
@@ -100,9 +100,9 @@ def test_a_holder_that_only_says_it_keeps_blocks_is_found_out_and_replaced(more:
     async def main(world: World) -> None:
         members = Members(world, NAMES[:6], copies=2)
         lies = {Lie.FALSE_ACKNOWLEDGEMENT, *more}
-        members.circle.members["eve"] = lying(members.circle.members["eve"], lies, world.chance)
+        members.grid.members["eve"] = lying(members.grid.members["eve"], lies, world.rng)
         members.excused.add("eve")
-        await members.circle.gather()
+        await members.grid.gather()
         await members.put("ann")
         members.here.remove("eve")  # which lives on, and counts for nothing
         await members.repaired()
@@ -116,17 +116,17 @@ def test_a_holder_that_only_says_it_keeps_blocks_is_found_out_and_replaced(more:
 def test_copies_wait_for_room_and_are_made_once_there_is_some() -> None:
     async def main(world: World) -> None:
         members = Members(world, NAMES[:5], copies=2)
-        await members.circle.gather()
+        await members.grid.gather()
         await members.put("ann")
         for name in NAMES[1:5]:
-            host = members.circle.host(name)
+            host = members.grid.host(name)
             free, size = host.disk.space()
             host.disk.capacity = size - free
         await members.leave("ann")
         await asyncio.sleep(3 * REPAIR_AFTER)
         assert min(members.counts().values()) == 2
         for name in NAMES[1:5]:
-            members.circle.host(name).disk.capacity = 2**40
+            members.grid.host(name).disk.capacity = 2**40
         await members.repaired()
 
     simulate(main, 0)
@@ -139,10 +139,10 @@ def test_a_put_that_a_holder_leaves_in_the_middle_has_all_its_copies_later(seed:
 
     async def main(world: World) -> None:
         members = Members(world, NAMES[:6], copies=2)
-        await members.circle.gather()
+        await members.grid.gather()
         async with asyncio.TaskGroup() as group:
-            putting = group.create_task(members.circle.put("ann", {"film": world.chance.randbytes(60_000)}))
-            await asyncio.sleep(world.chance.uniform(0.02, 0.3))
+            putting = group.create_task(members.grid.put("ann", {"film": world.rng.randbytes(60_000)}))
+            await asyncio.sleep(world.rng.uniform(0.02, 0.3))
             await members.leave("ben")
         assert putting.result()["film"].error is None
         await members.leave("ann")
@@ -158,27 +158,27 @@ def test_an_evicted_owner_loses_no_copy(seed: int) -> None:
 
     async def main(world: World) -> None:
         members = Members(world, NAMES[:6], copies=2)
-        await members.circle.gather()
+        await members.grid.gather()
         await members.put("ann")
-        ann = members.circle.members["ann"].keys.owner
+        ann = members.grid.members["ann"].keys.owner
 
         async def evict(client: SimulatedClient) -> Evicted:
             return await client.link.ask(Evict((ann,)), Evicted)
 
         def held() -> int:
-            return len(members.platters.records(members.circle.host("ben")) & members.promises.blocks)
+            return len(members.disk_records.records(members.grid.host("ben")) & members.promises.blocks)
 
         assert held()
-        [line] = (await members.circle.run("ben", evict)).owners
+        [line] = (await members.grid.run("ben", evict)).owners
         assert line.size_bytes
         async with asyncio.timeout(REPAIRED_SECONDS):
-            while (await members.circle.run("ben", evict)).owners[0].size_bytes:
+            while (await members.grid.run("ben", evict)).owners[0].size_bytes:
                 assert min(members.counts().values()) >= 3
                 await asyncio.sleep(1)
         members.here.remove("ben")
         assert min(members.counts().values()) >= 3
         await members.put("ann", "second")
-        await members.circle.completed("ann", within=300)
+        await members.grid.wait_replicated("ann", within=300)
         assert min(members.counts().values()) >= 3
 
     simulate(main, seed)
@@ -190,15 +190,15 @@ def test_a_holder_behind_a_router_takes_every_copy_right_after_it_has_taken_an_o
     """The holder ends its session with the owner then, and the owner cannot dial it."""
 
     async def main(world):
-        circle = Circle(world, NAMES[:2], copies=1)
-        circle.change("ben", listen=())
-        await circle.gather()
-        ann = circle.members["ann"].keys.owner
+        grid = Grid(world, NAMES[:2], copies=1)
+        grid.change("ben", listen=())
+        await grid.gather()
+        ann = grid.members["ann"].keys.owner
         for undo in (False, True):
-            await circle.run("ben", lambda client, undo=undo: client.link.ask(Evict((ann,), undo=undo), Evicted))
+            await grid.run("ben", lambda client, undo=undo: client.link.ask(Evict((ann,), undo=undo), Evicted))
         for number in range(12):
             await asyncio.sleep(0.2)
-            [stored] = (await circle.put("ann", {str(number): b"%d" % number})).values()
+            [stored] = (await grid.put("ann", {str(number): b"%d" % number})).values()
             assert stored.durable == 2
 
     simulate(main, seed)
@@ -209,14 +209,14 @@ def test_an_owner_who_is_taken_back_gets_missing_copies_soon() -> None:
     """Within a few minutes: the home remembers for ten that the node refused its blocks."""
 
     async def main(world: World) -> None:
-        circle = Circle(world, NAMES[:3], copies=2)
-        await circle.gather()
-        ann = circle.members["ann"].keys.owner
-        await circle.run("ben", lambda client: client.link.ask(Evict((ann,)), Evicted))
-        stored = await circle.put("ann", {"film": world.chance.randbytes(60_000)})
+        grid = Grid(world, NAMES[:3], copies=2)
+        await grid.gather()
+        ann = grid.members["ann"].keys.owner
+        await grid.run("ben", lambda client: client.link.ask(Evict((ann,)), Evicted))
+        stored = await grid.put("ann", {"film": world.rng.randbytes(60_000)})
         assert (stored["film"].durable, stored["film"].wanted) == (2, 3)
-        await circle.run("ben", lambda client: client.link.ask(Evict((ann,), undo=True), Evicted))
-        await circle.completed("ann", within=120)
+        await grid.run("ben", lambda client: client.link.ask(Evict((ann,), undo=True), Evicted))
+        await grid.wait_replicated("ann", within=120)
 
     simulate(main, 0)
 
@@ -226,22 +226,22 @@ def test_an_owner_who_is_taken_back_gets_missing_copies_soon() -> None:
 def test_a_full_node_deletes_copies_that_belong_elsewhere_and_others_hold(seed: int) -> None:
     async def main(world: World) -> None:
         members = Members(world, NAMES[:4], copies=2)
-        await members.circle.gather()
+        await members.grid.gather()
         await members.put("ann", files=12)
         for name in NAMES[4:]:
-            newcomer = members.circle.newcomer(name, members.circle.invite(), via="ann")
-            members.circle.add(newcomer)
-            members.circle.change(name, timing=QUICK)
+            newcomer = members.grid.newcomer(name, members.grid.invite(), via="ann")
+            members.grid.add(newcomer)
+            members.grid.change(name, timing=QUICK)
             members.here.append(name)
-            members.circle.start(name)
-        await members.circle.met()
+            members.grid.start(name)
+        await members.grid.wait_connected()
         await asyncio.sleep(300)  # newcomers take their shares
         extra = sum(members.counts().values())
         for name in NAMES[1:4]:
-            await members.circle.host(name).stop()
-            members.circle.change(name, capacity=50_000, timing=replace(QUICK, collect=20.0))
-            members.circle.start(name)
-        await members.circle.met()
+            await members.grid.host(name).stop()
+            members.grid.change(name, capacity=50_000, timing=replace(QUICK, collect=20.0))
+            members.grid.start(name)
+        await members.grid.wait_connected()
         await asyncio.sleep(300)
         counts = await members.claimed()
         assert min(counts.values()) >= 3
@@ -257,12 +257,12 @@ def test_a_node_that_evicts_an_owner_whose_home_is_gone_is_trusted_still(seed: i
 
     async def main(world: World) -> None:
         members = Members(world, NAMES[:6], copies=2)
-        await members.circle.gather()
+        await members.grid.gather()
         for number in range(5):
             await members.put("ann", str(number))
 
         def held() -> dict[str, int]:
-            return {name: len(members.platters.records(members.circle.host(name))) for name in members.here}
+            return {name: len(members.disk_records.records(members.grid.host(name))) for name in members.here}
 
         await members.leave("ann")
         before = held()
@@ -270,12 +270,12 @@ def test_a_node_that_evicts_an_owner_whose_home_is_gone_is_trusted_still(seed: i
             while held() == before:  # noqa: ASYNC110 (disks tell nobody)
                 await asyncio.sleep(5)
         await asyncio.sleep(20)
-        after, ann = held(), members.circle.members["ann"].keys.owner
+        after, ann = held(), members.grid.members["ann"].keys.owner
         for name in sorted(members.here, key=lambda name: after[name] - before[name])[-2:]:
-            await members.circle.run(name, lambda client: client.link.ask(Evict((ann,)), Evicted))
+            await members.grid.run(name, lambda client: client.link.ask(Evict((ann,)), Evicted))
         await asyncio.sleep(600)
         for name in members.here:
-            status = await members.circle.run(name, lambda client: client.link.ask(Status(), StatusReply))
+            status = await members.grid.run(name, lambda client: client.link.ask(Status(), StatusReply))
             assert not status.distrusted, name
 
     simulate(main, seed)

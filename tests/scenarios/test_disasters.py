@@ -22,13 +22,13 @@ def test_a_third_of_the_nodes_is_gone_at_once(gone: str) -> None:
 
     async def main(world: World) -> None:
         members = Members(world, NAMES, copies=4, repair_after=repair_after)
-        await members.circle.gather()
+        await members.grid.gather()
         await members.put("ann", files=2)
         await members.leave(gone)
         await asyncio.sleep(repair_after - cut_off / 2)
         before = members.counts()
         for name in ("fay", "gus", "hal"):
-            members.circle.host(name).power_off()
+            members.grid.host(name).power_off()
         await asyncio.sleep(0.9 * cut_off)
         assert members.counts() == before
         for name in ("fay", "gus", "hal"):
@@ -45,15 +45,15 @@ def test_a_put_in_the_evening_gets_its_copies_as_soon_as_another_node_comes() ->
 
     async def main(world: World) -> None:
         members = Members(world, NAMES, copies=4, repair_after=12 * 3600.0)
-        circle = members.circle
-        await circle.gather()
+        grid = members.grid
+        await grid.gather()
         for name in NAMES[4:]:
-            circle.host(name).power_off()
+            grid.host(name).power_off()
         await asyncio.sleep(60)
-        stored = await circle.put("ann", {"late": world.chance.randbytes(5_000)})
+        stored = await grid.put("ann", {"late": world.rng.randbytes(5_000)})
         assert stored["late"].durable == 4
-        circle.start("hal")
-        await circle.completed("ann", within=120)
+        grid.start("hal")
+        await grid.wait_replicated("ann", within=120)
 
     simulate(main, 0)
 
@@ -64,10 +64,10 @@ def test_the_last_copy_is_on_a_dying_disk() -> None:
 
     async def main(world: World) -> None:
         members = Members(world, NAMES[:4], copies=1)
-        await members.circle.gather()
+        await members.grid.gather()
         await members.put("ann", files=3)
-        ben = members.circle.host("ben")
-        last = members.platters.records(ben) & members.promises.blocks
+        ben = members.grid.host("ben")
+        last = members.disk_records.records(ben) & members.promises.blocks
         assert last
         ben.disk.faults.fail(Operation.WRITE, count=FOREVER)
         ben.disk.faults.fail(Operation.SYNC, count=FOREVER)
@@ -87,21 +87,21 @@ def test_a_node_comes_back_after_a_month_with_blocks_that_were_removed() -> None
     async def main(world: World) -> None:
         members = Members(world, NAMES[:5], copies=2)
         for name in members.here:
-            members.circle.change(name, timing=collecting)
-        await members.circle.gather()
+            members.grid.change(name, timing=collecting)
+        await members.grid.gather()
         await members.put("ann", "old", files=3)
         old = members.promises.blocks
-        eve = members.circle.host("eve")
+        eve = members.grid.host("eve")
         await eve.stop()
-        removed = await members.circle.run("ann", lambda client: remove(client, "old/0", "old/1", "old/2"))
+        removed = await members.grid.run("ann", lambda client: remove(client, "old/0", "old/1", "old/2"))
         assert removed.error is None
         members.here.remove("eve")
         await members.put("ann", "new", files=3)
         await asyncio.sleep(5 * REPAIR_AFTER)
         kept = set(await members.claimed())
         assert not old <= kept
-        members.circle.start("eve")
-        await members.circle.met()
+        members.grid.start("eve")
+        await members.grid.wait_connected()
         members.here.append("eve")
         await asyncio.sleep(5 * REPAIR_AFTER)
         assert set(await members.claimed()) <= kept
@@ -115,9 +115,9 @@ def test_a_node_says_that_it_has_a_petabyte() -> None:
 
     async def main(world: World) -> None:
         members = Members(world, NAMES[:6], copies=2)
-        members.circle.change("eve", capacity=10**15)
-        await members.circle.gather()
-        disk = members.circle.host("eve").disk
+        members.grid.change("eve", capacity=10**15)
+        await members.grid.gather()
+        disk = members.grid.host("eve").disk
         free, size = disk.space()
         disk.capacity = size - free + 200_000
         for folder in range(4):
@@ -135,20 +135,20 @@ def test_the_owner_is_gone_for_a_year_in_which_all_others_are_replaced() -> None
 
     async def main(world: World) -> None:
         members = Members(world, NAMES[:4], copies=2)
-        await members.circle.gather()
-        film = world.chance.randbytes(20_000)
-        cap = (await members.circle.put("ann", {"film": film}))["film"].cap
+        await members.grid.gather()
+        film = world.rng.randbytes(20_000)
+        cap = (await members.grid.put("ann", {"film": film}))["film"].cap
         assert cap is not None
         await members.leave("ann")
         for old, new in zip(NAMES[1:4], NAMES[4:7], strict=True):
-            members.circle.add(members.circle.newcomer(new, members.circle.invite(), via=members.here[-1]))
-            members.circle.change(new, timing=QUICK)
+            members.grid.add(members.grid.newcomer(new, members.grid.invite(), via=members.here[-1]))
+            members.grid.change(new, timing=QUICK)
             members.here.append(new)
-            members.circle.start(new)
-            await members.circle.met(*members.here)
+            members.grid.start(new)
+            await members.grid.wait_connected(*members.here)
             await members.repaired()
             await members.leave(old)
             await members.repaired()
-        assert await members.circle.get(members.here[0], cap) == film
+        assert await members.grid.get(members.here[0], cap) == film
 
     simulate(main, 0)

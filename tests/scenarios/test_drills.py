@@ -33,7 +33,7 @@ from capsa.errors import CapsaError, IntegrityError, LockedError, UnreachableErr
 from capsa.node.members.membership import Members
 from capsa.node.peer_handlers import PeerHandlers
 from capsa.runtime import loop_time
-from capsa.testing.world.members import SHAPE, Circle
+from capsa.testing.world.members import SHAPE, Grid
 from capsa.testing.world.sources import START, SeededEntropy
 from capsa.testing.world.world import simulate
 from tests.fuzz.targets.notes import vectors_of
@@ -77,22 +77,22 @@ class Family:
     def play(self, story, names="ann ben", files=FILES):
         async def main(world):
             self.world, self.entropy = world, SeededEntropy(0, "drills")
-            self.circle = Circle(world, names.split(), bare=["ann"], copies=1)
-            await self.circle.gather()
-            self.stored = await self.circle.put("ann", files) if files else {}
+            self.grid = Grid(world, names.split(), bare=["ann"], copies=1)
+            await self.grid.gather()
+            self.stored = await self.grid.put("ann", files) if files else {}
             await story()
 
         simulate(main, 0)
 
     async def connected(self, work, name="ann"):
-        member = self.circle.members[name]
-        home = DataDirectory(self.root, self.circle.network, member.keys.owner, member.device.node, name)
+        member = self.grid.members[name]
+        home = DataDirectory(self.root, self.grid.network, member.keys.owner, member.device.node, name)
 
         async def command(client):
             facts, workers = await client.link.ask(Greet(), Greeted), client.files.workers
             return await work(Connection(home, client.link, facts, workers, member.keys, self, self.entropy))
 
-        return await self.circle.run(name, command)
+        return await self.grid.run(name, command)
 
     async def drill(self, name="ann", **how):
         return await self.connected(lambda connection: drill(connection, **how), name)
@@ -111,19 +111,19 @@ class Family:
         async def work(client):
             return [block async for block in block_ids(client.link, stored.cap, shape=SHAPE)]
 
-        return await self.circle.run("ann", work)
+        return await self.grid.run("ann", work)
 
     async def pages(self):
         async def work(client):
             return [ref.id async for _, ref in (await client.files.catalog.contents()).pages()]
 
-        return await self.circle.run("ann", work)
+        return await self.grid.run("ann", work)
 
     async def change(self, path, content):
-        return (await self.circle.put("ann", {path: content}, PutOptions(new_version=True)))[path]
+        return (await self.grid.put("ann", {path: content}, PutOptions(new_version=True)))[path]
 
     async def snapshot(self, name):
-        return await self.circle.run("ann", lambda client: snapshots_of(client).make(name=name))
+        return await self.grid.run("ann", lambda client: snapshots_of(client).make(name=name))
 
 
 @pytest.fixture
@@ -154,7 +154,7 @@ def test_a_block_that_only_this_computer_has_is_lost(family, place):
         assert set(done.missed) == {Miss("film", LOST), Miss("song", LOST)}
         assert read_drills(family.root).problem == "2 files could not be recovered"
         assert "film" not in (family.root / "drill.json").read_text()
-        assert await family.circle.get_path("ann", "film") == FILES["film"]
+        assert await family.grid.get_path("ann", "film") == FILES["film"]
 
     family.play(story)
 
@@ -162,7 +162,7 @@ def test_a_block_that_only_this_computer_has_is_lost(family, place):
 @pytest.mark.gate
 def test_a_page_of_the_catalog_that_only_this_computer_has_is_lost_with_the_files_on_it(family):
     async def story():
-        await family.circle.put("ann", {"late": b"late"})
+        await family.grid.put("ann", {"late": b"late"})
         family.rotted = set(await family.pages())
         done = await family.drill()
         assert done.outcome is LOST
@@ -177,7 +177,7 @@ def test_a_head_that_only_this_computer_has_does_not_pass(family, monkeypatch):
     async def story():
         absorb = Members.absorb
         monkeypatch.setattr(Members, "absorb", lambda self, sync: absorb(self, msgspec.structs.replace(sync, heads=())))
-        await family.circle.put("ann", {"late": b"late"})
+        await family.grid.put("ann", {"late": b"late"})
         done = await family.drill()
         assert (done.outcome, done.files, done.missed) == (WAITING, 4, (Miss("", WAITING), Miss("late", WAITING)))
         assert not read_drills(family.root).passed
@@ -197,7 +197,7 @@ def test_a_member_that_withholds_heads_does_no_harm_beside_an_honest_one(family,
             return await handle(handlers, session, message, payload)
 
         monkeypatch.setattr(PeerHandlers, "handle", lying)
-        await restart(family.circle, "ben")
+        await restart(family.grid, "ben")
         assert (await family.drill()).outcome is PASSED
 
     family.play(story, "ann ben cat")
@@ -222,8 +222,8 @@ def test_a_holder_that_is_off_is_no_loss_and_is_not_waited_for_by_each_block(fam
 @pytest.mark.parametrize(("full", "paths"), [({"owner_limit": 1}, ["new"]), ({"capacity": 0}, ["", "new"])])
 def test_a_file_or_a_list_that_waits_for_its_copies_is_named_and_no_failure(family, full, paths):
     async def story():
-        await restart(family.circle, "ben", **full)
-        await family.circle.put("ann", {"new": noise(3000, "new")})
+        await restart(family.grid, "ben", **full)
+        await family.grid.put("ann", {"new": noise(3000, "new")})
         done = await family.drill()
         assert (done.outcome, done.missed) == (WAITING, tuple(Miss(path, WAITING) for path in paths))
         assert not read_drills(family.root).problem
@@ -234,7 +234,7 @@ def test_a_file_or_a_list_that_waits_for_its_copies_is_named_and_no_failure(fami
 @pytest.mark.full
 def test_a_file_without_copies_is_named_and_fails_nothing(family):
     async def story():
-        await family.circle.put("ann", {"scratch": b"scratch"}, PutOptions(copies=0))
+        await family.grid.put("ann", {"scratch": b"scratch"}, PutOptions(copies=0))
         done = await family.drill()
         assert (done.outcome, done.missed) == (PASSED, (Miss("scratch", Outcome.NO_COPIES),))
 
@@ -249,7 +249,7 @@ def test_a_file_that_is_removed_during_the_drill_is_no_failure(family):
         async def remove_it(block):
             if block == root and not family.rotted:
                 family.rotted.add(root)
-                await family.circle.run("ann", lambda client: remove(client, "film"))
+                await family.grid.run("ann", lambda client: remove(client, "film"))
 
         family.on_get = remove_it
         done = await family.drill()
@@ -264,7 +264,7 @@ def test_older_versions_and_what_only_snapshots_show_are_fetched_once(family):
         for name in ("monday", "tuesday"):
             await family.snapshot(name)
             await family.change("note", name.encode())
-        await family.circle.run("ann", lambda client: remove(client, "song"))
+        await family.grid.run("ann", lambda client: remove(client, "song"))
         done = await family.drill(everything=True)
         assert (done.outcome, done.files, done.snapshots, max(family.gave.values())) == (PASSED, 6, 2, 1)
         family.rotted = {family.stored[path].cap.root for path in ("song", "note")}
@@ -289,15 +289,15 @@ def test_a_snapshot_that_only_this_computer_can_read_is_lost(family, part):
 @pytest.mark.gate
 def test_another_computer_of_the_owner_drills_and_keeps_nothing(family):
     async def story():
-        circle = family.circle
+        grid = family.grid
         await family.snapshot("monday")
-        await settle_again(circle, "laptop", of="ann", via="ben", capacity=0)
-        await circle.met()
-        await circle.host("ann").stop()
+        await settle_again(grid, "laptop", of="ann", via="ben", capacity=0)
+        await grid.wait_connected()
+        await grid.host("ann").stop()
         await asyncio.sleep(30)
 
         def disks():
-            return [{n: d for n, d in circle.host(name).disk.contents().items() if "store/" in n} for name in names]
+            return [{n: d for n, d in grid.host(name).disk.contents().items() if "store/" in n} for name in names]
 
         names = ("laptop", "ben")
         before = disks()
@@ -312,12 +312,12 @@ def test_another_computer_of_the_owner_drills_and_keeps_nothing(family):
 @pytest.mark.full
 def test_a_recovered_computer_drills_the_files_of_the_revoked_one(family, monkeypatch):
     async def story():
-        circle, ann = family.circle, family.circle.members["ann"]
+        grid, ann = family.grid, family.grid.members["ann"]
         await family.snapshot("monday")
-        await circle.cut_power("ann")
-        await settle_again(circle, "laptop", of="ann", via="ben", capacity=0)
-        await circle.met("laptop", "ben")
-        monkeypatch.setattr(DataDirectory, "device", lambda home: circle.members[home.name].device)
+        await grid.cut_power("ann")
+        await settle_again(grid, "laptop", of="ann", via="ben", capacity=0)
+        await grid.wait_connected("laptop", "ben")
+        monkeypatch.setattr(DataDirectory, "device", lambda home: grid.members[home.name].device)
         await family.connected(lambda connection: revoke(connection, format_id(ann.device.node)), "laptop")
         done = await family.drill("laptop")
         assert (done.outcome, done.files, done.snapshots, done.silent) == (PASSED, 4, 1, ())
@@ -330,20 +330,20 @@ def test_a_recovered_computer_drills_the_files_of_the_revoked_one(family, monkey
 @pytest.mark.full
 def test_the_last_list_of_a_revoked_computer_on_a_holder_that_is_off_does_not_pass(family):
     async def story():
-        circle = family.circle
-        await settle_again(circle, "laptop", of="ann", via="ben", capacity=0)
-        await circle.met()
-        await circle.host("ann").stop()
-        await circle.host("cat").stop()
-        await circle.put("laptop", {"thesis": b"thesis"})
-        await circle.cut_power("laptop")
-        circle.start("cat")
-        await circle.met("ben", "cat")
+        grid = family.grid
+        await settle_again(grid, "laptop", of="ann", via="ben", capacity=0)
+        await grid.wait_connected()
+        await grid.host("ann").stop()
+        await grid.host("cat").stop()
+        await grid.put("laptop", {"thesis": b"thesis"})
+        await grid.cut_power("laptop")
+        grid.start("cat")
+        await grid.wait_connected("ben", "cat")
         await asyncio.sleep(5)
-        await circle.host("ben").stop()
-        circle.start("ann")
-        await circle.met("ann", "cat")
-        await revoke_laptop(circle)
+        await grid.host("ben").stop()
+        grid.start("ann")
+        await grid.wait_connected("ann", "cat")
+        await revoke_laptop(grid)
         assert (await family.drill()).missed == (Miss("", OFF),)
 
     family.play(story, "ann ben cat", {})
@@ -384,12 +384,12 @@ def test_lost_files_that_are_more_than_a_sample_are_all_tried_again(family):
 @pytest.mark.gate
 def test_a_lost_record_of_a_revoked_computer_fails_the_drill_until_it_is_forgotten(family, monkeypatch):
     async def story():
-        circle, ann = family.circle, family.circle.members["ann"]
+        grid, ann = family.grid, family.grid.members["ann"]
         family.rotted = {(await family.snapshot("monday")).entry.root}
-        await circle.cut_power("ann")
-        await settle_again(circle, "laptop", of="ann", via="ben", capacity=0)
-        await circle.met("laptop", "ben")
-        monkeypatch.setattr(DataDirectory, "device", lambda home: circle.members[home.name].device)
+        await grid.cut_power("ann")
+        await settle_again(grid, "laptop", of="ann", via="ben", capacity=0)
+        await grid.wait_connected("laptop", "ben")
+        monkeypatch.setattr(DataDirectory, "device", lambda home: grid.members[home.name].device)
         await family.connected(lambda connection: revoke(connection, format_id(ann.device.node)), "laptop")
         assert (await family.drill("laptop")).outcome is Outcome.LOST
         [lost] = await family.connected(list_snapshots, "laptop")
@@ -432,7 +432,7 @@ def test_a_node_that_ends_during_the_drill_proves_no_loss(family):
     async def story():
         async def end(block):
             if block == family.stored["film"].cap.root:
-                family.circle.host("ann").power_off()
+                family.grid.host("ann").power_off()
 
         async def work(connection):
             with pytest.raises(UnreachableError):
@@ -481,8 +481,8 @@ def test_the_node_drills_once_a_month(family):
 def test_holders_that_are_never_on_together_pass_in_several_tries(family, name):
     async def story():
         if name == "laptop":  # it has no chunks of its own, only the pages that it has read
-            await settle_again(family.circle, name, of="ann", via="ben", capacity=0)
-            await family.circle.met()
+            await settle_again(family.grid, name, of="ann", via="ben", capacity=0)
+            await family.grid.wait_connected()
 
             async def read(client):
                 for page in await family.pages():
@@ -493,16 +493,16 @@ def test_holders_that_are_never_on_together_pass_in_several_tries(family, name):
                         if len(await client.link.fetch(block)) < 900:
                             await client.link.fetch(block, keep=True)
 
-            await family.circle.run(name, read)
-            await family.circle.host("ann").stop()
+            await family.grid.run(name, read)
+            await family.grid.host("ann").stop()
         outcomes = []
         for hour in range(8):
             family.time = START + hour * HOUR
             on, off = ("ben", "cat") if hour % 2 else ("cat", "ben")
-            await family.circle.host(off).stop()
-            if not family.circle.host(on).running:
-                family.circle.start(on)
-            await family.circle.met(name, on)
+            await family.grid.host(off).stop()
+            if not family.grid.host(on).running:
+                family.grid.start(on)
+            await family.grid.wait_connected(name, on)
             done = await family.look(name)
             outcomes += [done.outcome] if done else []
         assert outcomes[0] is OFF

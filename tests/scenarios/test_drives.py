@@ -35,7 +35,7 @@ async def watch_film(street, work):
     """Store a film, and call `work` on another computer, which has none of it, with a way to read and the volume."""
     await street.run("ann", lambda program: program.put("b/film", FILM))
     await street.add_computer("laptop")
-    await street.circle.host("ann").stop()
+    await street.grid.host("ann").stop()
 
     async def main(program):
         async with open_volume(program.connection) as volume:
@@ -73,10 +73,10 @@ def test_many_readers_get_the_right_bytes_from_a_cache_that_is_too_small(tmp_pat
     monkeypatch.setattr(spans, "CACHE_SIZE", SPAN_SIZE)
 
     async def work(read, volume):
-        async def jump(chance):
+        async def jump(rng):
             for _ in range(3):
-                start = chance.randrange(len(FILM))
-                for step in range(chance.randrange(4)):
+                start = rng.randrange(len(FILM))
+                for step in range(rng.randrange(4)):
                     await read(start + step * SPAN_SIZE)
 
         await asyncio.gather(*(jump(random.Random(seed)) for seed in range(5)))
@@ -88,14 +88,14 @@ def test_many_readers_get_the_right_bytes_from_a_cache_that_is_too_small(tmp_pat
 @pytest.mark.parametrize("trouble", ["silent", "off", "own node"])
 def test_a_read_fails_within_seconds_and_works_again_when_the_nodes_are_back(tmp_path, trouble):
     async def main(street):
-        circle, gone = street.circle, ("laptop",) if trouble == "own node" else HOLDERS
+        grid, gone = street.grid, ("laptop",) if trouble == "own node" else HOLDERS
 
         async def work(read, volume):
             await read(0)
             if trouble == "silent":
                 street.world.network.partition(HOLDERS, ["laptop"])
             else:
-                await asyncio.gather(*(circle.host(name).stop() for name in gone))
+                await asyncio.gather(*(grid.host(name).stop() for name in gone))
             began = loop_time()
             for _ in range(2):  # as the kernel does
                 with pytest.raises(DeadlineError if trouble == "own node" else CapsaError):
@@ -105,7 +105,7 @@ def test_a_read_fails_within_seconds_and_works_again_when_the_nodes_are_back(tmp
             if trouble == "silent":
                 street.world.network.heal()
             else:
-                circle.start(*gone)
+                grid.start(*gone)
             await asyncio.sleep(60)
             await read(5 * SPAN_SIZE)
 
@@ -118,10 +118,10 @@ def test_a_read_fails_within_seconds_and_works_again_when_the_nodes_are_back(tmp
 def test_a_slow_line_and_a_restart_of_the_node_are_waited_for(tmp_path):
     async def main(street):
         async def work(read, volume):
-            await street.circle.host("laptop").stop()
+            await street.grid.host("laptop").stop()
             reading = asyncio.create_task(read(0))
             await asyncio.sleep(3)
-            street.circle.start("laptop")
+            street.grid.start("laptop")
             await reading
             for holder in HOLDERS:
                 street.world.network.narrow(holder, ["laptop"], 40_000)
@@ -141,9 +141,9 @@ def test_a_lost_block_fails_its_own_bytes_alone(tmp_path):
         async def work(read, volume):
             file, _ = await volume.open("/now/b/film")
             for name in ("ann", *HOLDERS):
-                await street.circle.host(name).stop()
-                await forget_block(street.circle, name, among={file.root.entries[7].id})
-                street.circle.start(name)
+                await street.grid.host(name).stop()
+                await forget_block(street.grid, name, among={file.root.entries[7].id})
+                street.grid.start(name)
             await asyncio.sleep(60)
             for index in range(13):
                 with pytest.raises(IntegrityError) if index == 7 else nullcontext():
@@ -204,13 +204,13 @@ def test_an_empty_version_goes_only_if_the_next_upload_begins_within_a_minute(tm
 
 @pytest.mark.parametrize("seed", [*range(2), *(pytest.param(seed, marks=pytest.mark.full) for seed in range(2, 20))])
 def test_each_saving_that_succeeded_outlives_power_failures_and_the_loss_of_the_computer(tmp_path, seed):
-    chance, numbers, saved, progress = random.Random(seed), count(), [], asyncio.Event()
+    rng, numbers, saved, progress = random.Random(seed), count(), [], asyncio.Event()
 
     async def edit(program):
         editor = Editor(program)
         while True:
             with suppress(CapsaError):
-                await editor.save(data := noise(chance.choice([10, 70_000]), f"{next(numbers)}"))
+                await editor.save(data := noise(rng.choice([10, 70_000]), f"{next(numbers)}"))
                 saved.append(data)
                 progress.set()
                 await editor.put("b/old.tmp", b"x")
@@ -220,19 +220,19 @@ def test_each_saving_that_succeeded_outlives_power_failures_and_the_loss_of_the_
         assert [data for data in reversed(await program.history("b/doc")) if data in saved] == saved
 
     async def main(street):
-        circle = street.circle
+        grid = street.grid
         for last in (False, False, True):
-            command = circle.command("ann", street.as_program("ann", edit), failed=lambda error: None)
+            command = grid.command("ann", street.as_program("ann", edit), failed=lambda error: None)
             progress.clear()
             await progress.wait()
-            command.clock.offset = chance.choice([0, -3600, 3600])
-            await asyncio.sleep(chance.uniform(0, 1))
-            await circle.cut_power("ann")
+            command.clock.offset = rng.choice([0, -3600, 3600])
+            await asyncio.sleep(rng.uniform(0, 1))
+            await grid.cut_power("ann")
             if not last:
-                circle.start("ann")
-                await circle.met()
+                grid.start("ann")
+                await grid.wait_connected()
                 await street.run("ann", check)
-        lose_disk(street.world, circle.host("ann"))
+        lose_disk(street.world, grid.host("ann"))
         await street.add_computer("new")
         await street.run("new", check)
 

@@ -9,7 +9,7 @@ import pytest
 
 from capsa.core.control.status import Peers, PeersReply, Status, StatusReply
 from capsa.errors import RefusedError
-from capsa.testing.world.members import CONTROL_PORT, PEER_PORT, Circle, SimulatedClient
+from capsa.testing.world.members import CONTROL_PORT, PEER_PORT, Grid, SimulatedClient
 from capsa.testing.world.world import World, simulate
 
 pytestmark = pytest.mark.full
@@ -18,9 +18,9 @@ NAMES = ["ann", "ben", "cat"]
 COPY = "ben-copy"
 
 
-def add_copy(circle: Circle) -> None:
+def add_copy(grid: Grid) -> None:
     """Ben's home on a second machine."""
-    member = circle.members["ben"]
+    member = grid.members["ben"]
     config = replace(
         member.config,
         name=COPY,
@@ -28,24 +28,24 @@ def add_copy(circle: Circle) -> None:
         control=f"sim://{COPY}:{CONTROL_PORT}",
         bootstrap=(f"sim://ann:{PEER_PORT}",),
     )
-    circle.add(replace(member, config=config))
+    grid.add(replace(member, config=config))
 
 
-async def runs_twice(circle: Circle, name: str) -> bool:
+async def runs_twice(grid: Grid, name: str) -> bool:
     """What the node of a home thinks of it."""
 
     async def ask(client: SimulatedClient) -> bool:
         return (await client.link.ask(Status(), StatusReply)).duplicate
 
-    return await circle.run(name, ask)
+    return await grid.run(name, ask)
 
 
-async def found_by(circle: Circle, *names: str) -> None:
+async def found_by(grid: Grid, *names: str) -> None:
     """Wait until these know that they run twice."""
     waiting = list(names)
     async with asyncio.timeout(60):
         while waiting:
-            if await runs_twice(circle, waiting[0]):
+            if await runs_twice(grid, waiting[0]):
                 waiting.pop(0)
             else:
                 await asyncio.sleep(0.5)
@@ -70,30 +70,30 @@ def peer_dials(world: World) -> int:
 @pytest.mark.parametrize("seed", range(5))
 def test_both_processes_of_a_copied_home_stop_storing_and_go_on_reading(seed: int) -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, NAMES, copies=2)
-        await circle.gather()
-        content = world.chance.randbytes(5_000)
-        await circle.put("ben", {"before": content})
-        add_copy(circle)
-        circle.start(COPY)
-        await found_by(circle, "ben", COPY)
+        grid = Grid(world, NAMES, copies=2)
+        await grid.gather()
+        content = world.rng.randbytes(5_000)
+        await grid.put("ben", {"before": content})
+        add_copy(grid)
+        grid.start(COPY)
+        await found_by(grid, "ben", COPY)
         for name in ("ben", COPY):
-            reply = await circle.attempt(name, lambda client: client.put({"after": b"bytes"}))
+            reply = await grid.attempt(name, lambda client: client.put({"after": b"bytes"}))
             assert isinstance(reply, RefusedError) and "capsa recover" in reply.hint
-        assert await circle.get_path("ben", "before") == content
+        assert await grid.get_path("ben", "before") == content
         # Whoever is a member beside them is not concerned.
-        assert not await runs_twice(circle, "ann") and not await runs_twice(circle, "cat")
-        await circle.put("cat", {"other": content})
+        assert not await runs_twice(grid, "ann") and not await runs_twice(grid, "cat")
+        await grid.put("cat", {"other": content})
 
-        await circle.host(COPY).stop()
+        await grid.host(COPY).stop()
         await asyncio.sleep(60)
-        assert await runs_twice(circle, "ben"), "it lasts until somebody has looked, and started it again"
-        await circle.host("ben").restart()
-        await circle.met(*NAMES)
+        assert await runs_twice(grid, "ben"), "it lasts until somebody has looked, and started it again"
+        await grid.host("ben").restart()
+        await grid.wait_connected(*NAMES)
         await asyncio.sleep(60)
-        assert not await runs_twice(circle, "ben")
-        await circle.put("ben", {"after": content})
-        assert await circle.get_path("ben", "after") == content
+        assert not await runs_twice(grid, "ben")
+        await grid.put("ben", {"after": content})
+        assert await grid.get_path("ben", "after") == content
 
     simulate(main, seed)
 
@@ -101,57 +101,57 @@ def test_both_processes_of_a_copied_home_stop_storing_and_go_on_reading(seed: in
 @pytest.mark.parametrize("seed", range(5))
 def test_a_node_that_is_started_again_is_no_duplicate(seed: int) -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, NAMES, copies=2)
-        await circle.gather()
+        grid = Grid(world, NAMES, copies=2)
+        await grid.gather()
         for _ in range(12):
-            match world.chance.randrange(3):
+            match world.rng.randrange(3):
                 case 0:
-                    await circle.host("ben").restart()
+                    await grid.host("ben").restart()
                 case 1:
-                    await circle.cut_power("ben")
-                    circle.start("ben")
+                    await grid.cut_power("ben")
+                    grid.start("ben")
                 case _:  # its old connections hang for others, and it comes back on another boot
                     world.network.partition(["ben"], ["ann", "cat"])
-                    await circle.cut_power("ben")
-                    circle.start("ben")
+                    await grid.cut_power("ben")
+                    grid.start("ben")
                     world.network.heal()
-            await asyncio.sleep(world.chance.choice([0.0, 0.1, 1.0, 10.0]))
-        await circle.met()
-        assert [await runs_twice(circle, name) for name in NAMES] == [False] * 3
-        await circle.put("ben", {"key": b"bytes"})
+            await asyncio.sleep(world.rng.choice([0.0, 0.1, 1.0, 10.0]))
+        await grid.wait_connected()
+        assert [await runs_twice(grid, name) for name in NAMES] == [False] * 3
+        await grid.put("ben", {"key": b"bytes"})
 
     simulate(main, seed)
 
 
 def test_a_copy_that_comes_back_is_found_again() -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, NAMES, copies=2)
-        await circle.gather()
-        add_copy(circle)
-        circle.start(COPY)
-        await found_by(circle, "ben", COPY)
-        await circle.host("ben").restart()
-        await circle.host(COPY).restart()
-        await found_by(circle, "ben", COPY)
+        grid = Grid(world, NAMES, copies=2)
+        await grid.gather()
+        add_copy(grid)
+        grid.start(COPY)
+        await found_by(grid, "ben", COPY)
+        await grid.host("ben").restart()
+        await grid.host(COPY).restart()
+        await found_by(grid, "ben", COPY)
 
     simulate(main, 1)
 
 
 def test_both_stay_connected_for_as_long_as_they_run() -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, NAMES, copies=2)
-        await circle.gather()
-        content = world.chance.randbytes(5_000)
-        stored = (await circle.put("ann", {"key": content}))["key"]
+        grid = Grid(world, NAMES, copies=2)
+        await grid.gather()
+        content = world.rng.randbytes(5_000)
+        stored = (await grid.put("ann", {"key": content}))["key"]
         assert stored.cap is not None
-        add_copy(circle)
-        circle.start(COPY)
-        await found_by(circle, "ben", COPY)
-        await circle.run(COPY, acquainted)
+        add_copy(grid)
+        grid.start(COPY)
+        await found_by(grid, "ben", COPY)
+        await grid.run(COPY, acquainted)
         before = peer_dials(world)
         for _ in range(60):
             for name in ("ben", COPY):
-                assert await circle.get(name, stored.cap) == content
+                assert await grid.get(name, stored.cap) == content
             await asyncio.sleep(1.0)
         assert peer_dials(world) - before < 30, "they take turns, they do not throw each other out all the time"
 

@@ -1,4 +1,4 @@
-"""Each lie by itself, told to a small circle: it costs time and room, never a byte, and nothing once it is over."""
+"""Each lie by itself, told to a small grid: it costs time and room, never a byte, and nothing once it is over."""
 
 from __future__ import annotations
 
@@ -13,42 +13,42 @@ from capsa.net.rpc import HANDLERS_MAX, REQUESTS_MAX
 from capsa.testing.world.loop import VirtualLoop
 from capsa.testing.world.lying.lies import Lie
 from capsa.testing.world.lying.node import lying
-from capsa.testing.world.members import Circle
+from capsa.testing.world.members import Grid
 from capsa.testing.world.world import World, simulate
 
 pytestmark = pytest.mark.full
 
 
 class Deceived:
-    """A circle in which eve lies, fay has no room, and ann puts two files that ben, too, is to keep."""
+    """A grid in which eve lies, fay has no room, and ann puts two files that ben, too, is to keep."""
 
     def __init__(self, world: World, lies: Iterable[Lie]) -> None:
         self.told: Counter[Lie] = Counter()
         self.lies = set(lies)
-        self.circle = Circle(world, ["ann", "ben", "eve", "fay"], bare=["fay"], copies=2)
-        eve = lying(self.circle.members["eve"], self.lies, world.chance, lambda lie: self.told.update([lie]))
-        self.circle.members["eve"] = eve
-        self._files = {f"key {size}": world.chance.randbytes(size) for size in (100, 20_000)}
+        self.grid = Grid(world, ["ann", "ben", "eve", "fay"], bare=["fay"], copies=2)
+        eve = lying(self.grid.members["eve"], self.lies, world.rng, lambda lie: self.told.update([lie]))
+        self.grid.members["eve"] = eve
+        self._files = {f"key {size}": world.rng.randbytes(size) for size in (100, 20_000)}
 
     async def live(self) -> None:
         """Ann puts and is gone, and fay reads: what she gets is right, whatever eve says."""
-        circle = self.circle
-        await circle.gather()
-        stored = await circle.put("ann", self._files)
+        grid = self.grid
+        await grid.gather()
+        stored = await grid.put("ann", self._files)
         await asyncio.sleep(15)
-        await circle.cut_power("ann")
+        await grid.cut_power("ann")
         for path, content in self._files.items():
             cap = stored[path].cap
             assert cap is not None
-            assert await circle.get("fay", cap) == content
+            assert await grid.get("fay", cap) == content
 
     async def heal(self) -> None:
         """Eve lies no more and ann is back: all copies are made, of what was put before and of what is put now."""
         self.lies.clear()
-        self.circle.start("ann")
-        await self.circle.met()
-        await self.circle.completed("ann", within=120)
-        stored = await self.circle.put("ann", {"later": b"later"})
+        self.grid.start("ann")
+        await self.grid.wait_connected()
+        await self.grid.wait_replicated("ann", within=120)
+        stored = await self.grid.put("ann", {"later": b"later"})
         assert stored["later"].durable == 3
 
 
@@ -79,7 +79,7 @@ def test_a_fork_is_told_of_by_all_who_heard_of_it() -> None:
         deceived = Deceived(world, [Lie.FORKED_HEAD])
         await deceived.live()
         for name in ("ben", "fay"):
-            status = await deceived.circle.run(name, lambda client: client.link.ask(Status(), StatusReply))
+            status = await deceived.grid.run(name, lambda client: client.link.ask(Status(), StatusReply))
             assert status.forks == 1
 
     simulate(main, seed=1)
@@ -88,7 +88,7 @@ def test_a_fork_is_told_of_by_all_who_heard_of_it() -> None:
 def test_what_is_under_way_has_a_bound_and_comes_to_an_end() -> None:
     async def main(world: World) -> None:
         deceived = Deceived(world, [])
-        await deceived.circle.gather()
+        await deceived.grid.gather()
         await asyncio.sleep(10)
         loop = asyncio.get_running_loop()
         assert isinstance(loop, VirtualLoop)
@@ -100,6 +100,6 @@ def test_what_is_under_way_has_a_bound_and_comes_to_an_end() -> None:
         assert set(deceived.told) == deceived.lies
         deceived.lies.clear()
         await asyncio.sleep(60)
-        assert len(loop.tasks()) <= before + len(deceived.circle.members)
+        assert len(loop.tasks()) <= before + len(deceived.grid.members)
 
     simulate(main, seed=1)

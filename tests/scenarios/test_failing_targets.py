@@ -9,7 +9,7 @@ from capsa.core.control.targets import Task
 from capsa.core.targets.layout import STATES, StateName
 from capsa.errors import OverstrainedError
 from capsa.stores.bucket.base import UnreadableError
-from capsa.testing.world.bucket import Trouble
+from capsa.testing.world.bucket import RequestFault
 from tests.scenarios.household import take_inventory
 from tests.scenarios.targets import add_file, carry_to_ben, names_in, prefix_of, states_on, tell, work
 
@@ -17,9 +17,9 @@ __all__ = ["tell"]
 pytestmark = pytest.mark.full
 
 
-def fail(drive, part, trouble=Trouble.REFUSED, methods=("get",)):
+def fail(drive, part, trouble=RequestFault.REFUSED, methods=("get",)):
     """Let the requests fail whose names contain a text."""
-    drive.trouble = lambda method, name: trouble if method in methods and part in name else None
+    drive.choose_fault = lambda method, name: trouble if method in methods and part in name else None
 
 
 @pytest.mark.parametrize("place", ["newer", "older", "another prefix"])
@@ -31,7 +31,7 @@ def test_a_state_that_cannot_be_opened_causes_only_a_warning(tell, place):
         fail(ann.usb, add_file(ann.usb, stray))
         await ann.put("new")
         await ann.update()
-        await ann.circle.cut_power("ann")
+        await ann.grid.cut_power("ann")
         done = await ann.recover("next", ann.usb)
         assert (done.skipped, done.may_lack_newer, done.lacking) == ((str(stray),), place != "older", 0)
         assert await ann.at("next", take_inventory) == ann.now
@@ -50,7 +50,7 @@ def test_a_target_that_refuses_all_its_files_is_not_taken_for_damaged(tell):
 def test_an_update_does_not_skip_a_state_that_times_out(tell):
     @tell
     async def story(ann):
-        fail(ann.usb, (before := names_in(ann.usb, STATES))[-1], Trouble.HANGS)
+        fail(ann.usb, (before := names_in(ann.usb, STATES))[-1], RequestFault.HANGS)
         with pytest.raises(OverstrainedError):
             await work(ann, Task.UPDATE)
         assert names_in(ann.usb, STATES) == before
@@ -71,7 +71,7 @@ def test_a_recovery_goes_on_after_the_folder_of_another_computer_has_failed(tell
 def test_a_second_recovery_finds_what_a_bad_cable_has_hidden(tell):
     @tell
     async def story(ann):
-        await ann.circle.cut_power("ann")
+        await ann.grid.cut_power("ann")
         get, largest = ann.usb.get, max(names_in(ann.usb, OBJECTS), key=lambda name: len(ann.usb.objects[name]))
 
         async def get_without_tail(name, start, stop):
@@ -103,8 +103,8 @@ def test_a_recovery_skips_a_state_that_times_out(tell):
         before = ann.now
         await ann.put("new")
         await ann.update()
-        await ann.circle.cut_power("ann")
-        fail(ann.usb, names_in(ann.usb, STATES)[-1], Trouble.HANGS)
+        await ann.grid.cut_power("ann")
+        fail(ann.usb, names_in(ann.usb, STATES)[-1], RequestFault.HANGS)
         assert (await ann.recover("next", ann.usb)).may_lack_newer
         assert await ann.at("next", take_inventory) == before
 

@@ -86,12 +86,12 @@ def test_a_lower_number_does_not_cost_a_renamed_file_its_copy_at_a_full_holder(a
     @among("ann ben cat", copies=2, capacity=14_000_000)
     async def story(net):
         await net.switch_off("cat")
-        net.circle.change("cat", capacity=100_000_000)
+        net.grid.change("cat", capacity=100_000_000)
         await net.switch_on("cat")
         net.docs.mkdir()
-        (net.docs / "thesis").write_bytes(net.world.chance.randbytes(10_000_000))
+        (net.docs / "thesis").write_bytes(net.world.rng.randbytes(10_000_000))
         await net.at("ann", run_with_hooks, BackupRequest(BackupSettings(str(net.docs), "docs", movable=True), INTERIM))
-        (net.docs / "film").write_bytes(net.world.chance.randbytes(12_000_000))
+        (net.docs / "film").write_bytes(net.world.rng.randbytes(12_000_000))
         await net.back_up(forget=LAST)
         old = (await net.version("thesis")).claim
         (net.docs / "thesis").rename(net.docs / "final")

@@ -9,22 +9,22 @@ import pytest
 from capsa.core.catalog import folds
 from capsa.core.catalog.heads import Head
 from capsa.core.control import commands as c
-from capsa.testing.world.members import Circle, SimulatedClient
+from capsa.testing.world.members import Grid, SimulatedClient
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.devices import listed, only, recovered, settle_again
 
 NAMES = ["ann", "ben", "cat"]
 
 
-async def read_of(circle: Circle, name: str) -> list[str]:
+async def read_of(grid: Grid, name: str) -> list[str]:
     """The devices whose catalogs a home reads."""
 
     async def work(client: SimulatedClient) -> list[str]:
         heads = (await client.link.ask(c.Heads(), c.HeadsReply)).heads
-        devices = {member.device.node: host for host, member in circle.members.items()}
-        return sorted(devices[Head.parse(head, circle.network).device] for head in heads)
+        devices = {member.device.node: host for host, member in grid.members.items()}
+        return sorted(devices[Head.parse(head, grid.network).device] for head in heads)
 
-    return await circle.run(name, work)
+    return await grid.run(name, work)
 
 
 @pytest.fixture(autouse=True)
@@ -35,29 +35,29 @@ def _every_device_counts_as_silent(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.full
 def test_a_lost_devices_catalog_is_taken_over_and_one_that_speaks_again_is_read_again() -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, NAMES, copies=1)
-        await circle.gather()
-        files = {f"folder/{number}": world.chance.randbytes(40) for number in range(5)}
-        await circle.put("ann", files)
-        await settle_again(circle, "anew", of="ann", via="ben")
-        assert await read_of(circle, "anew") == ["ann"]
-        await circle.cut_power("ann")
+        grid = Grid(world, NAMES, copies=1)
+        await grid.gather()
+        files = {f"folder/{number}": world.rng.randbytes(40) for number in range(5)}
+        await grid.put("ann", files)
+        await settle_again(grid, "anew", of="ann", via="ben")
+        assert await read_of(grid, "anew") == ["ann"]
+        await grid.cut_power("ann")
         files["new"] = b"from the new one"
-        await circle.put("anew", {"new": files["new"]})
-        assert await read_of(circle, "anew") == ["anew"]
-        assert await listed(circle, "anew") == only(files)
-        await circle.cut_power("anew")
-        circle.start("anew")
-        assert await read_of(circle, "anew") == ["anew"], "it is known after a power cut, too"
-        assert await listed(circle, "anew") == only(files)
-        circle.start("ann")
-        await circle.met("ann", "ben", "anew")
+        await grid.put("anew", {"new": files["new"]})
+        assert await read_of(grid, "anew") == ["anew"]
+        assert await listed(grid, "anew") == only(files)
+        await grid.cut_power("anew")
+        grid.start("anew")
+        assert await read_of(grid, "anew") == ["anew"], "it is known after a power cut, too"
+        assert await listed(grid, "anew") == only(files)
+        grid.start("ann")
+        await grid.wait_connected("ann", "ben", "anew")
         files["back"] = b"from the old one"
-        await circle.put("ann", {"back": files["back"]})
-        assert await read_of(circle, "anew") == ["anew", "ann"]
-        assert await listed(circle, "anew") == await listed(circle, "ann") == only(files)
-        await settle_again(circle, "third", of="ann", via="ben")
-        assert (await recovered(circle, "third")).paths == len(files)
+        await grid.put("ann", {"back": files["back"]})
+        assert await read_of(grid, "anew") == ["anew", "ann"]
+        assert await listed(grid, "anew") == await listed(grid, "ann") == only(files)
+        await settle_again(grid, "third", of="ann", via="ben")
+        assert (await recovered(grid, "third")).paths == len(files)
 
     simulate(main, 0)
 
@@ -66,26 +66,26 @@ def test_a_lost_devices_catalog_is_taken_over_and_one_that_speaks_again_is_read_
 @pytest.mark.parametrize("seed", range(6))
 def test_nothing_is_missing_after_a_power_cut_at_any_moment(seed: int) -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, NAMES, copies=1)
-        await circle.gather()
-        files = {f"folder/{number}": world.chance.randbytes(40) for number in range(5)}
-        await circle.put("ann", files)
-        await settle_again(circle, "anew", of="ann", via="ben")
+        grid = Grid(world, NAMES, copies=1)
+        await grid.gather()
+        files = {f"folder/{number}": world.rng.randbytes(40) for number in range(5)}
+        await grid.put("ann", files)
+        await settle_again(grid, "anew", of="ann", via="ben")
         for number in range(4):
             content = {f"new/{number}": b"%d" % number}
 
             async def put(client: SimulatedClient, content: dict[str, bytes] = content) -> None:
                 await client.put(content)
 
-            circle.command("anew", put, failed=lambda error: None)
-            await asyncio.sleep(world.chance.random() * 0.5)
-            await circle.cut_power("anew")
-            circle.start("anew")
-            await circle.met("anew", "ben")
-            there = await listed(circle, "anew")
+            grid.command("anew", put, failed=lambda error: None)
+            await asyncio.sleep(world.rng.random() * 0.5)
+            await grid.cut_power("anew")
+            grid.start("anew")
+            await grid.wait_connected("anew", "ben")
+            there = await listed(grid, "anew")
             assert there.items() >= only(files).items()
-            await circle.put("anew", content)
+            await grid.put("anew", content)
             files |= content
-            assert await listed(circle, "anew") == only(files)
+            assert await listed(grid, "anew") == only(files)
 
     simulate(main, seed)

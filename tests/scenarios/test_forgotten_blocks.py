@@ -11,7 +11,7 @@ from capsa.core.control.status import Holders, HoldersReply
 from capsa.core.ids import BlockId
 from capsa.node.copies import orphans
 from capsa.testing.world.inspection import forget_block
-from capsa.testing.world.members import TIMING, Circle
+from capsa.testing.world.members import TIMING, Grid
 from capsa.testing.world.world import World, simulate
 
 NAMES = ["ann", "ben", "cat", "dan"]
@@ -19,28 +19,28 @@ CONFIRM = 60.0
 QUICK = replace(TIMING, repair_after=30.0, confirm=CONFIRM, tick=4.0, sync=15.0, announce=20.0, replicate=10.0)
 
 
-async def circle_with_files(world: World) -> Circle:
+async def circle_with_files(world: World) -> Grid:
     """Members, and a claim part of the first of which few blocks are in a sample."""
-    circle = Circle(world, NAMES, copies=2)
+    grid = Grid(world, NAMES, copies=2)
     for name in NAMES:
-        circle.change(name, timing=QUICK)
-    await circle.gather()
-    await circle.put("ann", {str(number): world.chance.randbytes(1_000) for number in range(120)})
-    return circle
+        grid.change(name, timing=QUICK)
+    await grid.gather()
+    await grid.put("ann", {str(number): world.rng.randbytes(1_000) for number in range(120)})
+    return grid
 
 
-async def holds(circle: Circle, name: str, block: BlockId) -> bool:
+async def holds(grid: Grid, name: str, block: BlockId) -> bool:
     ask = Holders((block,), here_only=True)
-    return bool((await circle.run(name, lambda client: client.link.ask(ask, HoldersReply))).nodes)
+    return bool((await grid.run(name, lambda client: client.link.ask(ask, HoldersReply))).nodes)
 
 
-async def lose_one(world: World, circle: Circle, name: str) -> BlockId:
+async def lose_one(world: World, grid: Grid, name: str) -> BlockId:
     """A node loses a block while it is down for a moment."""
-    await circle.host(name).stop()
-    block = await forget_block(circle, name, index=world.chance.randrange(50))
-    circle.start(name)
+    await grid.host(name).stop()
+    block = await forget_block(grid, name, index=world.rng.randrange(50))
+    grid.start(name)
     await asyncio.sleep(1)
-    assert not await holds(circle, name, block)
+    assert not await holds(grid, name, block)
     return block
 
 
@@ -48,11 +48,11 @@ async def lose_one(world: World, circle: Circle, name: str) -> BlockId:
 @pytest.mark.parametrize("seed", range(2))
 def test_a_home_finds_a_single_lost_block(seed: int) -> None:
     async def main(world: World) -> None:
-        circle = await circle_with_files(world)
+        grid = await circle_with_files(world)
         await asyncio.sleep(2 * CONFIRM)
-        block = await lose_one(world, circle, "ben")
+        block = await lose_one(world, grid, "ben")
         await asyncio.sleep(CONFIRM)
-        assert await holds(circle, "ben", block)
+        assert await holds(grid, "ben", block)
 
     simulate(main, seed)
 
@@ -63,11 +63,11 @@ def test_other_holders_find_it_once_the_home_is_gone(seed: int, monkeypatch: pyt
     monkeypatch.setattr(orphans, "_SAMPLED", 0)  # of so few parts, a sample would find it
 
     async def main(world: World) -> None:
-        circle = await circle_with_files(world)
-        await circle.cut_power("ann")
+        grid = await circle_with_files(world)
+        await grid.cut_power("ann")
         await asyncio.sleep(3 * CONFIRM)
-        block = await lose_one(world, circle, "ben")
+        block = await lose_one(world, grid, "ben")
         await asyncio.sleep(2 * CONFIRM)
-        assert await holds(circle, "ben", block)
+        assert await holds(grid, "ben", block)
 
     simulate(main, seed)

@@ -18,7 +18,7 @@ from capsa.core.members.statements import revoke
 from capsa.errors import NoSpaceError
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.inspection import copy_disk
-from capsa.testing.world.members import Circle, SimulatedClient
+from capsa.testing.world.members import Grid, SimulatedClient
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.devices import agree, listed, only, settle_again
@@ -28,61 +28,61 @@ NAMES = ["ann", "ben", "cat"]
 OTHERS = ["ben", "cat", "desk"]
 
 
-async def chain_of(circle: Circle, name: str) -> NodeId:
+async def chain_of(grid: Grid, name: str) -> NodeId:
     """The device whose heads a home signs."""
-    return NodeId((await circle.run(name, lambda client: client.link.ask(TellChain(), ChainReply))).device)
+    return NodeId((await grid.run(name, lambda client: client.link.ask(TellChain(), ChainReply))).device)
 
 
-async def put_by(circle: Circle, name: str, path: str) -> NodeId:
+async def put_by(grid: Grid, name: str, path: str) -> NodeId:
     """The home that stored a file, as its list names it."""
 
     async def work(client: SimulatedClient) -> NodeId:
         return (await (await client.files.catalog.contents()).look_up(path)).versions[0].dot.device
 
-    return await circle.run(name, work)
+    return await grid.run(name, work)
 
 
-async def forks_known(circle: Circle, *names: str) -> list[int]:
-    return [(await circle.run(name, lambda client: client.link.ask(Status(), StatusReply))).forks for name in names]
+async def forks_known(grid: Grid, *names: str) -> list[int]:
+    return [(await grid.run(name, lambda client: client.link.ask(Status(), StatusReply))).forks for name in names]
 
 
-async def begin(world: World) -> tuple[Circle, SimDisk]:
+async def begin(world: World) -> tuple[Grid, SimDisk]:
     """Ann, with a second device, and a copy of her home."""
-    circle = Circle(world, NAMES, copies=1)
-    await circle.gather()
-    await circle.put("ann", {"common": b"common", "ended": b"ended"})
-    await settle_again(circle, "desk", of="ann", via="ben")
-    await circle.met("ann", "desk")  # a write's dot tells whether its computer knew of a second one
-    await circle.host("ann").stop()
-    return circle, copy_disk(world, circle.host("ann").disk)
+    grid = Grid(world, NAMES, copies=1)
+    await grid.gather()
+    await grid.put("ann", {"common": b"common", "ended": b"ended"})
+    await settle_again(grid, "desk", of="ann", via="ben")
+    await grid.wait_connected("ann", "desk")  # a write's dot tells whether its computer knew of a second one
+    await grid.host("ann").stop()
+    return grid, copy_disk(world, grid.host("ann").disk)
 
 
-async def signs(circle: Circle, disk: SimDisk) -> NodeId:
+async def signs(grid: Grid, disk: SimDisk) -> NodeId:
     """The device whose heads a copy of Ann's home signs."""
-    circle.host("ann").disk = disk
-    circle.start("ann")
-    chain = await chain_of(circle, "ann")
-    await circle.host("ann").stop()
+    grid.host("ann").disk = disk
+    grid.start("ann")
+    chain = await chain_of(grid, "ann")
+    await grid.host("ann").stop()
     return chain
 
 
 async def use(
-    circle: Circle, world: World, disk: SimDisk, files: dict[str, bytes], *, alone: bool, removes: str = ""
+    grid: Grid, world: World, disk: SimDisk, files: dict[str, bytes], *, alone: bool, removes: str = ""
 ) -> SimDisk:
     """Store files one by one from a copy of Ann's home, which is stopped then; its disk."""
     if alone:
         world.network.partition(["ann"], OTHERS)
-    circle.host("ann").disk = disk
-    circle.start("ann")
+    grid.host("ann").disk = disk
+    grid.start("ann")
     if not alone:
-        await circle.met("ann", *OTHERS)
+        await grid.wait_connected("ann", *OTHERS)
     for path, content in files.items():
-        await circle.put("ann", {path: content})
+        await grid.put("ann", {path: content})
     if removes:
-        await circle.run("ann", lambda client: remove(client, removes))
-    await circle.host("ann").stop()
+        await grid.run("ann", lambda client: remove(client, removes))
+    await grid.host("ann").stop()
     world.network.heal()
-    return circle.host("ann").disk
+    return grid.host("ann").disk
 
 
 @pytest.mark.gate
@@ -91,26 +91,26 @@ async def use(
 )
 def test_an_old_backup_that_was_used_while_nobody_was_reached_loses_nothing(there: int, alone: int) -> None:
     async def main(world: World) -> None:
-        circle, backup = await begin(world)
+        grid, backup = await begin(world)
         files = {"common": b"common", "ended": b"ended"}
         first = {f"there/{number}": b"there %d" % number for number in range(there)}
         second = {f"alone/{number}": b"alone %d" % number for number in range(alone)}
-        await use(circle, world, circle.host("ann").disk, first, alone=False)
-        disk = await use(circle, world, backup, second, alone=True)
+        await use(grid, world, grid.host("ann").disk, first, alone=False)
+        disk = await use(grid, world, backup, second, alone=True)
         files |= first | second | {"after": b"after"}
-        await use(circle, world, disk, {"after": b"after"}, alone=False)
-        circle.start("ann")
-        await circle.met("ann", *OTHERS)
-        assert await agree(circle, "ann", "desk") == only(files)
-        await circle.put("ann", {"again": b"again"})
+        await use(grid, world, disk, {"after": b"after"}, alone=False)
+        grid.start("ann")
+        await grid.wait_connected("ann", *OTHERS)
+        assert await agree(grid, "ann", "desk") == only(files)
+        await grid.put("ann", {"again": b"again"})
         await asyncio.sleep(10)
-        assert await forks_known(circle, "ann", *OTHERS) == [0] * 4
-        chain = await chain_of(circle, "ann")
-        assert chain != circle.members["ann"].device.node
-        peers = (await circle.run("ben", lambda client: client.link.ask(Peers(), PeersReply))).nodes
+        assert await forks_known(grid, "ann", *OTHERS) == [0] * 4
+        chain = await chain_of(grid, "ann")
+        assert chain != grid.members["ann"].device.node
+        peers = (await grid.run("ben", lambda client: client.link.ask(Peers(), PeersReply))).nodes
         assert len(peers) == 4 and chain not in {line.node for line in peers}
-        assert await agree(circle, "ann", "desk") == only(files | {"again": b"again"})
-        assert await put_by(circle, "ann", "again") == circle.members["ann"].device.node, "it is a file of this home"
+        assert await agree(grid, "ann", "desk") == only(files | {"again": b"again"})
+        assert await put_by(grid, "ann", "again") == grid.members["ann"].device.node, "it is a file of this home"
 
     simulate(main, 0)
 
@@ -119,22 +119,22 @@ def test_an_old_backup_that_was_used_while_nobody_was_reached_loses_nothing(ther
 @pytest.mark.parametrize("seed", range(2))
 def test_what_both_copies_stored_under_one_name_stays_and_what_either_removed_is_gone(seed: int) -> None:
     async def main(world: World) -> None:
-        circle, second = await begin(world)
-        first = await use(circle, world, circle.host("ann").disk, {"same": b"one", "one": b"1"}, alone=False)
-        second = await use(circle, world, second, {"same": b"two", "two": b"2"}, alone=True, removes="ended")
-        second = await use(circle, world, second, {"two again": b"2"}, alone=False)
-        second_chain = await signs(circle, second)
-        first = await use(circle, world, first, {"one again": b"1"}, alone=False)
-        assert await signs(circle, first) != second_chain
-        circle.start("ann")
-        await circle.met("ann", *OTHERS)
-        listing = await agree(circle, "ann", "desk")
+        grid, second = await begin(world)
+        first = await use(grid, world, grid.host("ann").disk, {"same": b"one", "one": b"1"}, alone=False)
+        second = await use(grid, world, second, {"same": b"two", "two": b"2"}, alone=True, removes="ended")
+        second = await use(grid, world, second, {"two again": b"2"}, alone=False)
+        second_chain = await signs(grid, second)
+        first = await use(grid, world, first, {"one again": b"1"}, alone=False)
+        assert await signs(grid, first) != second_chain
+        grid.start("ann")
+        await grid.wait_connected("ann", *OTHERS)
+        listing = await agree(grid, "ann", "desk")
         assert sorted(listing.pop("same")) == [b"one", b"two"]
         single = {"common": b"common", "one": b"1", "two": b"2", "one again": b"1", "two again": b"2"}
         assert listing == only(single)
         # Each of the two is a version of its own, and can be removed alone.
-        await circle.run("ann", lambda client: remove(client, "same"))
-        assert (await agree(circle, "ann", "desk")).keys() == single.keys()
+        await grid.run("ann", lambda client: remove(client, "same"))
+        assert (await agree(grid, "ann", "desk")).keys() == single.keys()
 
     simulate(main, seed)
 
@@ -142,20 +142,20 @@ def test_what_both_copies_stored_under_one_name_stays_and_what_either_removed_is
 @pytest.mark.full
 def test_the_new_chain_may_fork_again() -> None:
     async def main(world: World) -> None:
-        circle, backup = await begin(world)
-        await use(circle, world, circle.host("ann").disk, {"a": b"a"}, alone=False)
-        disk = await use(circle, world, backup, {"b": b"b"}, alone=True)
-        disk = await use(circle, world, disk, {"c": b"c", "d": b"d"}, alone=False)
-        backup, chain = copy_disk(world, disk), await signs(circle, disk)
-        await use(circle, world, disk, {"e": b"e", "f": b"f"}, alone=False)
-        disk = await use(circle, world, backup, {"g": b"g"}, alone=True)
-        disk = await use(circle, world, disk, {"h": b"h", "i": b"i"}, alone=False)
-        assert await signs(circle, disk) not in (chain, circle.members["ann"].device.node)
-        circle.start("ann")
-        await circle.met("ann", *OTHERS)
+        grid, backup = await begin(world)
+        await use(grid, world, grid.host("ann").disk, {"a": b"a"}, alone=False)
+        disk = await use(grid, world, backup, {"b": b"b"}, alone=True)
+        disk = await use(grid, world, disk, {"c": b"c", "d": b"d"}, alone=False)
+        backup, chain = copy_disk(world, disk), await signs(grid, disk)
+        await use(grid, world, disk, {"e": b"e", "f": b"f"}, alone=False)
+        disk = await use(grid, world, backup, {"g": b"g"}, alone=True)
+        disk = await use(grid, world, disk, {"h": b"h", "i": b"i"}, alone=False)
+        assert await signs(grid, disk) not in (chain, grid.members["ann"].device.node)
+        grid.start("ann")
+        await grid.wait_connected("ann", *OTHERS)
         files = {"common": b"common", "ended": b"ended"} | {path: path.encode() for path in "abcdefghi"}
-        assert await agree(circle, "ann", "desk") == only(files)
-        assert await forks_known(circle, "ann", *OTHERS) == [0] * 4
+        assert await agree(grid, "ann", "desk") == only(files)
+        assert await forks_known(grid, "ann", *OTHERS) == [0] * 4
 
     simulate(main, 0)
 
@@ -164,27 +164,27 @@ def test_the_new_chain_may_fork_again() -> None:
 @pytest.mark.parametrize("seed", range(8))
 def test_a_power_cut_at_any_moment_leaves_the_rest_to_the_next_command(seed: int) -> None:
     async def main(world: World) -> None:
-        circle, backup = await begin(world)
+        grid, backup = await begin(world)
         files = {"common": b"common", "ended": b"ended", "a": b"a", "b": b"b"}
-        await use(circle, world, circle.host("ann").disk, {"a": b"a"}, alone=False)
-        circle.host("ann").disk = await use(circle, world, backup, {"b": b"b"}, alone=True)
+        await use(grid, world, grid.host("ann").disk, {"a": b"a"}, alone=False)
+        grid.host("ann").disk = await use(grid, world, backup, {"b": b"b"}, alone=True)
         for number in range(4):
-            circle.start("ann")
-            await circle.met("ann", "ben")
+            grid.start("ann")
+            await grid.wait_connected("ann", "ben")
 
             async def put(client: SimulatedClient, path: str = f"try {number}") -> None:
                 await client.put({path: b"try"})
 
-            circle.command("ann", put, failed=lambda error: None)
-            await asyncio.sleep(world.chance.random() * 0.3)
-            await circle.cut_power("ann")
-        circle.start("ann")
-        await circle.met("ann", *OTHERS)
+            grid.command("ann", put, failed=lambda error: None)
+            await asyncio.sleep(world.rng.random() * 0.3)
+            await grid.cut_power("ann")
+        grid.start("ann")
+        await grid.wait_connected("ann", *OTHERS)
         files |= {f"try {number}": b"try" for number in range(4)}
-        await circle.put("ann", {path: content for path, content in files.items() if path.startswith("try")})
-        assert await agree(circle, "ann", "desk") == only(files)
-        await circle.put("ann", {"last": b"last"})
-        assert await forks_known(circle, "ann", *OTHERS) == [0] * 4
+        await grid.put("ann", {path: content for path, content in files.items() if path.startswith("try")})
+        assert await agree(grid, "ann", "desk") == only(files)
+        await grid.put("ann", {"last": b"last"})
+        assert await forks_known(grid, "ann", *OTHERS) == [0] * 4
 
     simulate(main, seed)
 
@@ -192,21 +192,21 @@ def test_a_power_cut_at_any_moment_leaves_the_rest_to_the_next_command(seed: int
 @pytest.mark.full
 def test_another_device_keeps_what_both_stored_though_neither_copy_runs_again() -> None:
     async def main(world: World) -> None:
-        circle, backup = await begin(world)
-        await use(circle, world, circle.host("ann").disk, {"one": b"1"}, alone=False)
-        disk = await use(circle, world, backup, {"two": b"2"}, alone=True)
-        circle.host("ann").disk = disk
-        circle.start("ann")
-        await circle.met("ann", *OTHERS)
-        await circle.completed("ann", within=60)
-        await circle.host("ann").stop()
+        grid, backup = await begin(world)
+        await use(grid, world, grid.host("ann").disk, {"one": b"1"}, alone=False)
+        disk = await use(grid, world, backup, {"two": b"2"}, alone=True)
+        grid.host("ann").disk = disk
+        grid.start("ann")
+        await grid.wait_connected("ann", *OTHERS)
+        await grid.wait_replicated("ann", within=60)
+        await grid.host("ann").stop()
         files = only({"common": b"common", "ended": b"ended", "one": b"1", "two": b"2"})
-        assert await forks_known(circle, *OTHERS) == [1] * 3
-        assert await listed(circle, "desk") == files
-        await circle.put("desk", {"three": b"3"})
-        heads = (await circle.run("desk", lambda client: client.link.ask(Heads(), HeadsReply))).heads
+        assert await forks_known(grid, *OTHERS) == [1] * 3
+        assert await listed(grid, "desk") == files
+        await grid.put("desk", {"three": b"3"})
+        heads = (await grid.run("desk", lambda client: client.link.ask(Heads(), HeadsReply))).heads
         assert len(heads) == 2, "its own catalog has what the newest of the two lacks"
-        assert await listed(circle, "desk") == files | only({"three": b"3"})
+        assert await listed(grid, "desk") == files | only({"three": b"3"})
 
     simulate(main, 0)
 
@@ -217,24 +217,24 @@ def test_a_whole_branch_is_continued_when_the_pages_of_a_higher_one_are_lost() -
         return bytes(await client.link.fetch((await client.files.catalog.contents()).roots[client.files.device].id))
 
     async def main(world: World) -> None:
-        circle, backup = await begin(world)
-        circle.start("ann")
-        await circle.met("ann", *OTHERS)
+        grid, backup = await begin(world)
+        grid.start("ann")
+        await grid.wait_connected("ann", *OTHERS)
         for name in ("one", "two"):
-            await circle.put("ann", {name: b"1"})
-        page = await circle.run("ann", root)
-        await circle.host("ann").stop()
-        for disk in (circle.host(name).disk for name in OTHERS):
+            await grid.put("ann", {name: b"1"})
+        page = await grid.run("ann", root)
+        await grid.host("ann").stop()
+        for disk in (grid.host(name).disk for name in OTHERS):
             for file, content in disk.contents().items():
                 if "segments" in file and (start := content.find(page)) >= 0:
                     disk.rot(file, start + len(page) // 2)
             disk.drop_caches()
-        await use(circle, world, backup, {"alone": b"2"}, alone=True)
-        circle.start("ann")
-        await circle.met("ann", *OTHERS)
+        await use(grid, world, backup, {"alone": b"2"}, alone=True)
+        grid.start("ann")
+        await grid.wait_connected("ann", *OTHERS)
         await asyncio.sleep(60)
-        await circle.put("ann", {"later": b"3"})
-        assert (await agree(circle, "ann", "desk")).keys() == {"common", "ended", "one", "alone", "later"}
+        await grid.put("ann", {"later": b"3"})
+        assert (await agree(grid, "ann", "desk")).keys() == {"common", "ended", "one", "alone", "later"}
 
     simulate(main, 0)
 
@@ -243,30 +243,30 @@ def test_a_whole_branch_is_continued_when_the_pages_of_a_higher_one_are_lost() -
 @pytest.mark.parametrize("offline", [0, pytest.param(1, marks=pytest.mark.full), 5])
 def test_an_old_disk_image_gets_the_last_complete_catalog_when_full_holders_refused_the_newest(offline) -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, ["ann", "ben"], copies=1)
-        await circle.gather()
-        await circle.put("ann", {"common": b"common"})
-        await circle.host("ann").stop()
-        image = copy_disk(world, circle.host("ann").disk)
-        circle.start("ann")
-        await circle.met()
+        grid = Grid(world, ["ann", "ben"], copies=1)
+        await grid.gather()
+        await grid.put("ann", {"common": b"common"})
+        await grid.host("ann").stop()
+        image = copy_disk(world, grid.host("ann").disk)
+        grid.start("ann")
+        await grid.wait_connected()
         for name in ("one", "two"):
-            await circle.put("ann", {name: b"1"})
-        await circle.host("ben").stop()
-        circle.change("ben", capacity=1, has_page_allowance=False)
-        circle.start("ben")
-        await circle.met()
-        await circle.put("ann", {"refused": b"2"})
-        await circle.host("ann").stop()
-        circle.host("ann").disk = image
+            await grid.put("ann", {name: b"1"})
+        await grid.host("ben").stop()
+        grid.change("ben", capacity=1, has_page_allowance=False)
+        grid.start("ben")
+        await grid.wait_connected()
+        await grid.put("ann", {"refused": b"2"})
+        await grid.host("ann").stop()
+        grid.host("ann").disk = image
         alone = {f"alone {number}": b"3" for number in range(offline)}
         if alone:  # after five puts, the image has the highest head
-            await use(circle, world, image, alone, alone=True)
-        circle.start("ann")
-        await circle.met()
+            await use(grid, world, image, alone, alone=True)
+        grid.start("ann")
+        await grid.wait_connected()
         await asyncio.sleep(60)
-        await circle.put("ann", {"later": b"4"})
-        assert (await listed(circle, "ann")).keys() == {"common", "one", "two", "later", *alone}
+        await grid.put("ann", {"later": b"4"})
+        assert (await listed(grid, "ann")).keys() == {"common", "one", "two", "later", *alone}
 
     simulate(main, 0)
 
@@ -274,34 +274,34 @@ def test_an_old_disk_image_gets_the_last_complete_catalog_when_full_holders_refu
 @pytest.mark.full
 def test_a_branch_that_is_out_of_reach_blocks_no_command_while_the_others_are_joined() -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, NAMES, copies=2)
-        await circle.gather()
-        await circle.put("ann", {"common": b"common"})
-        await circle.host("ann").stop()
-        image = copy_disk(world, circle.host("ann").disk)
-        circle.start("ann")
-        await circle.met()
-        await circle.put("ann", {"both": b"of the later life"})
-        await circle.put("ann", {"one": b"1"})
+        grid = Grid(world, NAMES, copies=2)
+        await grid.gather()
+        await grid.put("ann", {"common": b"common"})
+        await grid.host("ann").stop()
+        image = copy_disk(world, grid.host("ann").disk)
+        grid.start("ann")
+        await grid.wait_connected()
+        await grid.put("ann", {"both": b"of the later life"})
+        await grid.put("ann", {"one": b"1"})
         for name in ("ben", "cat"):
-            await circle.host(name).stop()
-            circle.change(name, capacity=1, has_page_allowance=False)
-            circle.start(name)
-        await circle.met()
-        await circle.put("ann", {"refused": b"2"})
-        await circle.host("ann").stop()
+            await grid.host(name).stop()
+            grid.change(name, capacity=1, has_page_allowance=False)
+            grid.start(name)
+        await grid.wait_connected()
+        await grid.put("ann", {"refused": b"2"})
+        await grid.host("ann").stop()
         alone = {f"alone {number}": b"3" for number in range(5)}
-        await use(circle, world, image, {"both": b"of the image, under the same dot"} | alone, alone=True)
-        await circle.host("cat").stop()
-        circle.start("ann")
+        await use(grid, world, image, {"both": b"of the image, under the same dot"} | alone, alone=True)
+        await grid.host("cat").stop()
+        grid.start("ann")
         await asyncio.sleep(120)
-        await circle.put("ann", {"meanwhile": b"4"})
-        await circle.run("ann", lambda client: remove(client, "both"))
-        circle.start("cat")
-        await circle.met()
+        await grid.put("ann", {"meanwhile": b"4"})
+        await grid.run("ann", lambda client: remove(client, "both"))
+        grid.start("cat")
+        await grid.wait_connected()
         await asyncio.sleep(60)
-        await circle.put("ann", {"later": b"5"})
-        assert (await listed(circle, "ann")).keys() == {"common", "one", "meanwhile", "later", *alone}
+        await grid.put("ann", {"later": b"5"})
+        assert (await listed(grid, "ann")).keys() == {"common", "one", "meanwhile", "later", *alone}
 
     simulate(main, 0)
 
@@ -310,34 +310,34 @@ def test_a_branch_that_is_out_of_reach_blocks_no_command_while_the_others_are_jo
 @pytest.mark.parametrize("offline", [2, 5])  # after five puts, the image has the highest head
 def test_another_device_reads_the_last_complete_catalog_of_a_branch_whose_pages_were_refused(offline) -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, ["ann", "ben"], copies=1)
-        await circle.gather()
-        await circle.put("ann", {"common": b"common"})
-        await circle.host("ann").stop()
-        image = copy_disk(world, circle.host("ann").disk)
+        grid = Grid(world, ["ann", "ben"], copies=1)
+        await grid.gather()
+        await grid.put("ann", {"common": b"common"})
+        await grid.host("ann").stop()
+        image = copy_disk(world, grid.host("ann").disk)
 
         async def restart_ben(capacity: int) -> None:
-            await circle.host("ben").stop()
-            circle.change("ben", capacity=capacity, has_page_allowance=False)
-            circle.start("ben")
+            await grid.host("ben").stop()
+            grid.change("ben", capacity=capacity, has_page_allowance=False)
+            grid.start("ben")
 
-        circle.start("ann")
-        await circle.met()
-        await circle.put("ann", {"one": b"1"})
+        grid.start("ann")
+        await grid.wait_connected()
+        await grid.put("ann", {"one": b"1"})
         await restart_ben(1)
-        await circle.met()
-        await circle.put("ann", {"refused": b"2"})
-        await circle.host("ann").stop()
+        await grid.wait_connected()
+        await grid.put("ann", {"refused": b"2"})
+        await grid.host("ann").stop()
         alone = {f"alone {number}": b"3" for number in range(offline)}
-        await use(circle, world, image, alone, alone=True)
+        await use(grid, world, image, alone, alone=True)
         await restart_ben(10**8)
-        circle.start("ann")
+        grid.start("ann")
         await asyncio.sleep(120)
-        await settle_again(circle, "desk", of="ann", via="ben")
-        assert (await listed(circle, "desk")).keys() == {"common", "one", *alone}
-        await circle.put("desk", {"later": b"4"})
-        await circle.host("ann").stop()
-        assert (await listed(circle, "desk")).keys() == {"common", "one", "later", *alone}
+        await settle_again(grid, "desk", of="ann", via="ben")
+        assert (await listed(grid, "desk")).keys() == {"common", "one", *alone}
+        await grid.put("desk", {"later": b"4"})
+        await grid.host("ann").stop()
+        assert (await listed(grid, "desk")).keys() == {"common", "one", "later", *alone}
 
     simulate(main, 0)
 
@@ -348,27 +348,27 @@ def test_another_device_gives_versions_that_share_a_dot_new_ones_and_a_revocatio
         return {one.dot for one in (await (await client.files.catalog.contents()).look_up("same")).versions}
 
     async def main(world: World) -> None:
-        circle, backup = await begin(world)
-        await use(circle, world, circle.host("ann").disk, {"same": b"1"}, alone=False)
-        circle.host("ann").disk = await use(circle, world, backup, {"same": b"2"}, alone=True)
-        circle.start("ann")
-        await circle.met("ann", *OTHERS)
-        await circle.completed("ann", within=60)
-        await circle.host("ann").stop()
-        assert len(await circle.run("desk", dots)) == 1
-        await circle.put("desk", {"three": b"3"})
-        assert len(await circle.run("desk", dots)) == 2
-        assert await forks_known(circle, *OTHERS) == [1] * 3
-        ann = circle.members["ann"]
-        keeps = (await circle.run("desk", lambda client: read_roster(client.link, circle.network))).works_of(
+        grid, backup = await begin(world)
+        await use(grid, world, grid.host("ann").disk, {"same": b"1"}, alone=False)
+        grid.host("ann").disk = await use(grid, world, backup, {"same": b"2"}, alone=True)
+        grid.start("ann")
+        await grid.wait_connected("ann", *OTHERS)
+        await grid.wait_replicated("ann", within=60)
+        await grid.host("ann").stop()
+        assert len(await grid.run("desk", dots)) == 1
+        await grid.put("desk", {"three": b"3"})
+        assert len(await grid.run("desk", dots)) == 2
+        assert await forks_known(grid, *OTHERS) == [1] * 3
+        ann = grid.members["ann"]
+        keeps = (await grid.run("desk", lambda client: read_roster(client.link, grid.network))).works_of(
             ann.device.node
         )
-        statement = revoke(ann.keys.signing, circle.network, subject=ann.device.node, created=int(START), keeps=keeps)
-        await circle.run("desk", lambda client: publish(client.link, [statement]))
+        statement = revoke(ann.keys.signing, grid.network, subject=ann.device.node, created=int(START), keeps=keeps)
+        await grid.run("desk", lambda client: publish(client.link, [statement]))
         await asyncio.sleep(10)
-        assert await forks_known(circle, *OTHERS) == [0] * 3
-        await circle.run("desk", lambda client: remove(client, "same"))
-        assert not await circle.run("desk", dots)
+        assert await forks_known(grid, *OTHERS) == [0] * 3
+        await grid.run("desk", lambda client: remove(client, "same"))
+        assert not await grid.run("desk", dots)
 
     simulate(main, 0)
 
@@ -379,17 +379,17 @@ def test_where_the_disk_is_too_full_to_join_both_copies_files_can_be_removed(mon
         raise NoSpaceError("The disk is full.")
 
     async def main(world: World) -> None:
-        circle, backup = await begin(world)
-        await use(circle, world, circle.host("ann").disk, {"there": b"there"}, alone=False)
-        disk = await use(circle, world, backup, {"alone": b"alone"}, alone=True)
+        grid, backup = await begin(world)
+        await use(grid, world, grid.host("ann").disk, {"there": b"there"}, alone=False)
+        disk = await use(grid, world, backup, {"alone": b"alone"}, alone=True)
         with monkeypatch.context() as patch:
             patch.setattr(CatalogTransaction, "merge", merge)
-            await use(circle, world, disk, {}, alone=False, removes="ended")
-        circle.start("ann")
-        await circle.met("ann", *OTHERS)
+            await use(grid, world, disk, {}, alone=False, removes="ended")
+        grid.start("ann")
+        await grid.wait_connected("ann", *OTHERS)
         files = {"common": b"common", "there": b"there", "alone": b"alone"}
-        assert await agree(circle, "ann", "desk") == only(files)
-        await circle.put("ann", {"after": b"after"})
-        assert await agree(circle, "ann", "desk") == only(files | {"after": b"after"})
+        assert await agree(grid, "ann", "desk") == only(files)
+        await grid.put("ann", {"after": b"after"})
+        assert await agree(grid, "ann", "desk") == only(files | {"after": b"after"})
 
     simulate(main, 0)

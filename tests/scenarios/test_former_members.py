@@ -26,29 +26,29 @@ class Outcasts(ShortBinNetwork):
     def __init__(self, world: World) -> None:
         super().__init__(world, ["ann", "cat", "dan"], copies=3)
         one_time = Ed25519Key(bytes(32))
-        cat = self.circle.members["cat"].keys.signing
-        grant = invite(cat, self.circle.network, one_time=one_time.public, created=int(START))
-        self.circle.add(self.circle.newcomer("eve", (encode_signed(grant), one_time), via="ann"))
+        cat = self.grid.members["cat"].keys.signing
+        grant = invite(cat, self.grid.network, one_time=one_time.public, created=int(START))
+        self.grid.add(self.grid.newcomer("eve", (encode_signed(grant), one_time), via="ann"))
         self.home = "eve"
         for name in [*OTHERS, "eve"]:
             timing = replace(TIMING, tick=4.0, sync=30.0, collect=ROUND, bin=BIN, former=KEPT)
-            self.circle.change(name, timing=timing)
+            self.grid.change(name, timing=timing)
 
     async def begin(self) -> None:
         """Start all, Cat first: she has to be a member when Eve shows her invite."""
-        self.circle.start(*OTHERS)
-        await self.circle.met(*OTHERS)
-        self.circle.start("eve")
-        await self.circle.met()
+        self.grid.start(*OTHERS)
+        await self.grid.wait_connected(*OTHERS)
+        self.grid.start("eve")
+        await self.grid.wait_connected()
 
     async def revoke(self) -> None:
-        eve = self.circle.members["eve"].keys.owner
-        cat = self.circle.members["cat"].keys.signing
-        await self._publish(revoke(cat, self.circle.network, subject=eve, created=int(START)))
+        eve = self.grid.members["eve"].keys.owner
+        cat = self.grid.members["cat"].keys.signing
+        await self._publish(revoke(cat, self.grid.network, subject=eve, created=int(START)))
 
     async def let_in(self) -> None:
         """Ann invites Eve, who accepts, and Ann's node admits her."""
-        ann, eve, network = self.circle.members["ann"], self.circle.members["eve"], self.circle.network
+        ann, eve, network = self.grid.members["ann"], self.grid.members["eve"], self.grid.network
         one_time = Ed25519Key(bytes([1]) * 32)
         joining = join(one_time, eve.keys.signing, network, created=int(START))
         await self._publish(
@@ -58,7 +58,7 @@ class Outcasts(ShortBinNetwork):
         )
 
     async def _publish(self, *statements: Signed) -> None:
-        await self.circle.run("ann", lambda client: publish(client.link, statements))
+        await self.grid.run("ann", lambda client: publish(client.link, statements))
 
     async def left(self, blocks: list[bytes]) -> int:
         """How many copies of the blocks the others have."""
@@ -76,7 +76,7 @@ def test_a_revoked_owners_files_stay_for_their_time_and_go_then(trouble: str) ->
         await net.keep(retained, retain_until=int(START) + 600)
         await net.revoke()
         revoked_at = asyncio.get_running_loop().time()
-        assert (await net.circle.put("eve", {"new": b"new"}))["new"].durable == 1
+        assert (await net.grid.put("eve", {"new": b"new"}))["new"].durable == 1
         if trouble == "clocks":
             net.clock("cat", YEAR)
             await asyncio.sleep(KEPT / 3)
@@ -88,7 +88,7 @@ def test_a_revoked_owners_files_stay_for_their_time_and_go_then(trouble: str) ->
             for _ in range(4):
                 await asyncio.sleep(KEPT / 6)
                 for name in OTHERS:
-                    await net.circle.host(name).restart()
+                    await net.grid.host(name).restart()
         await asyncio.sleep(revoked_at + KEPT + BIN - ROUND - asyncio.get_running_loop().time())
         assert await net.left(kept) == await net.left(retained) == 9, "not before their time"
         await asyncio.sleep(KEPT + 4 * ROUND)
@@ -116,7 +116,7 @@ def test_who_is_let_in_again_finds_everything(in_time: bool) -> None:
         await asyncio.sleep(KEPT + 2 * BIN)
         assert await net.left(kept) == 9
         assert sum([await net.bins(name) for name in OTHERS]) == 0
-        await net.circle.met()
-        await net.circle.completed("eve", within=60.0)
+        await net.grid.wait_connected()
+        await net.grid.wait_replicated("eve", within=60.0)
 
     simulate(main, 1)

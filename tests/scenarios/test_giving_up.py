@@ -11,26 +11,26 @@ from capsa.core.control import commands as c
 from capsa.core.control import status as q
 from capsa.core.messages import Message
 from capsa.errors import CapsaError, LostConnectionError, NoSpaceError
-from capsa.testing.world.members import Circle, SimulatedClient
+from capsa.testing.world.members import Grid, SimulatedClient
 from capsa.testing.world.world import World, simulate
 
 pytestmark = pytest.mark.full
 
 
-async def blocks_here(circle: Circle, name: str) -> int:
+async def blocks_here(grid: Grid, name: str) -> int:
     async def ask(client: SimulatedClient) -> int:
         return (await client.link.ask(q.Status(), q.StatusReply)).blocks
 
-    return await circle.run(name, ask)
+    return await grid.run(name, ask)
 
 
-async def empty_bin(circle: Circle, name: str) -> c.BinEmptied:
-    return await circle.run(name, lambda client: client.link.ask(c.EmptyBin(), c.BinEmptied))
+async def empty_bin(grid: Grid, name: str) -> c.BinEmptied:
+    return await grid.run(name, lambda client: client.link.ask(c.EmptyBin(), c.BinEmptied))
 
 
-def leave_room(circle: Circle, name: str, size: int) -> int:
+def leave_room(grid: Grid, name: str, size: int) -> int:
     """Let a disk have room for so many bytes before it counts as full; what it had in all."""
-    disk = circle.host(name).disk
+    disk = grid.host(name).disk
     capacity = disk.capacity
     disk.capacity = (capacity - disk.space()[0] + size) * 100 // 95
     return capacity
@@ -42,11 +42,11 @@ def leave_room(circle: Circle, name: str, size: int) -> int:
 )
 def test_emptying_the_bin_gives_back_what_nobody_works_on_and_nothing_else(size: int) -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, ["ann"], copies=0)
-        await circle.gather()
-        old, killed, going = (world.chance.randbytes(count) for count in (5_000, size, 50_000))
-        await circle.put("ann", {"old": old})
-        before = await blocks_here(circle, "ann")
+        grid = Grid(world, ["ann"], copies=0)
+        await grid.gather()
+        old, killed, going = (world.rng.randbytes(count) for count in (5_000, size, 50_000))
+        await grid.put("ann", {"old": old})
+        before = await blocks_here(grid, "ann")
 
         async def put_and_die(client: SimulatedClient) -> None:
             async def die(*args: object, **kwargs: object) -> None:
@@ -55,8 +55,8 @@ def test_emptying_the_bin_gives_back_what_nobody_works_on_and_nothing_else(size:
             client.files._signer.commit_all = die  # type: ignore[method-assign, assignment]
             await client.put({"killed": killed})
 
-        assert isinstance(await circle.attempt("ann", put_and_die), LostConnectionError)
-        left = await blocks_here(circle, "ann")
+        assert isinstance(await grid.attempt("ann", put_and_die), LostConnectionError)
+        left = await blocks_here(grid, "ann")
         assert left > before + 5
 
         async def put_while_emptying(client: SimulatedClient) -> None:
@@ -64,7 +64,7 @@ def test_emptying_the_bin_gives_back_what_nobody_works_on_and_nothing_else(size:
 
             async def empty_and_commit(*args: object, **kwargs: object) -> list[int]:
                 client.files._signer.commit_all = commit  # type: ignore[method-assign]
-                emptied = await empty_bin(circle, "ann")
+                emptied = await empty_bin(grid, "ann")
                 assert emptied.unfinished > 0
                 return await commit(*args, **kwargs)  # type: ignore[arg-type]
 
@@ -72,15 +72,15 @@ def test_emptying_the_bin_gives_back_what_nobody_works_on_and_nothing_else(size:
             [stored] = await client.put({"going": going})
             assert stored.error is None
 
-        await circle.run("ann", put_while_emptying)
-        assert await circle.get_path("ann", "going") == going
-        assert (await empty_bin(circle, "ann")).unfinished == 0
-        stored = (await circle.put("ann", {"killed": killed}))["killed"]
+        await grid.run("ann", put_while_emptying)
+        assert await grid.get_path("ann", "going") == going
+        assert (await empty_bin(grid, "ann")).unfinished == 0
+        stored = (await grid.put("ann", {"killed": killed}))["killed"]
         assert stored.new_bytes > 0
-        await circle.cut_power("ann")
-        circle.start("ann")
+        await grid.cut_power("ann")
+        grid.start("ann")
         for path, content in {"old": old, "killed": killed, "going": going}.items():
-            assert await circle.get_path("ann", path) == content
+            assert await grid.get_path("ann", path) == content
 
     simulate(main, 1)
 
@@ -88,12 +88,12 @@ def test_emptying_the_bin_gives_back_what_nobody_works_on_and_nothing_else(size:
 @pytest.mark.parametrize("step", [1, 5, 13])
 def test_a_home_that_dies_while_it_gives_up_loses_nothing_and_gives_back_later(step: int) -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, ["ann"], copies=0)
-        await circle.gather()
-        old, large = world.chance.randbytes(20_000), world.chance.randbytes(150_000)
-        await circle.put("ann", {"old": old, "part of it": large[:30_000]})
-        before = await blocks_here(circle, "ann")
-        capacity = leave_room(circle, "ann", 70_000)
+        grid = Grid(world, ["ann"], copies=0)
+        await grid.gather()
+        old, large = world.rng.randbytes(20_000), world.rng.randbytes(150_000)
+        await grid.put("ann", {"old": old, "part of it": large[:30_000]})
+        before = await blocks_here(grid, "ann")
+        capacity = leave_room(grid, "ann", 70_000)
 
         dying: list[str] = []
 
@@ -103,23 +103,23 @@ def test_a_home_that_dies_while_it_gives_up_loses_nothing_and_gives_back_later(s
             async def ask_and_die(message: Message, *args: Any) -> Any:
                 if isinstance(message, c.EndClaims):
                     dying.append("of a power failure")
-                    circle.host("ann").fail_power_after(step)
+                    grid.host("ann").fail_power_after(step)
                 return await ask(message, *args)
 
             client.link.ask = ask_and_die  # type: ignore[method-assign, assignment]
             await client.put({"large": large})
 
-        assert isinstance(await circle.attempt("ann", put), CapsaError)
+        assert isinstance(await grid.attempt("ann", put), CapsaError)
         assert dying
-        circle.host("ann").disk.capacity = capacity
-        await circle.cut_power("ann")
-        await circle.host("ann").restart()
-        await empty_bin(circle, "ann")
-        assert await blocks_here(circle, "ann") == before
-        assert await circle.get_path("ann", "old") == old
-        assert await circle.get_path("ann", "part of it") == large[:30_000]
-        await circle.put("ann", {"large": large})
-        assert await circle.get_path("ann", "large") == large
+        grid.host("ann").disk.capacity = capacity
+        await grid.cut_power("ann")
+        await grid.host("ann").restart()
+        await empty_bin(grid, "ann")
+        assert await blocks_here(grid, "ann") == before
+        assert await grid.get_path("ann", "old") == old
+        assert await grid.get_path("ann", "part of it") == large[:30_000]
+        await grid.put("ann", {"large": large})
+        assert await grid.get_path("ann", "large") == large
 
     simulate(main, step)
 
@@ -134,55 +134,55 @@ def test_a_put_that_finds_no_room_midway_leaves_what_a_neighbours_put_shares_wit
     """Two commands of one home put the same first bytes; the one whose file does not fit gives up."""
 
     async def main(world: World) -> None:
-        circle = Circle(world, ["ann", *holders], copies=len(holders))
-        await circle.gather()
-        shared = world.chance.randbytes(40_000)
-        large = shared + world.chance.randbytes(250_000)
-        await circle.put("ann", {"old": large[-30_000:]})
-        before = await blocks_here(circle, "ann")
-        leave_room(circle, "ann", 180_000)
+        grid = Grid(world, ["ann", *holders], copies=len(holders))
+        await grid.gather()
+        shared = world.rng.randbytes(40_000)
+        large = shared + world.rng.randbytes(250_000)
+        await grid.put("ann", {"old": large[-30_000:]})
+        before = await blocks_here(grid, "ann")
+        leave_room(grid, "ann", 180_000)
         async with asyncio.TaskGroup() as group:
-            group.create_task(circle.run("ann", lambda client: fail_for_want_of_room(client, {"large": large})))
-            neighbours = group.create_task(circle.attempt("ann", lambda client: client.put({"shared": shared})))
+            group.create_task(grid.run("ann", lambda client: fail_for_want_of_room(client, {"large": large})))
+            neighbours = group.create_task(grid.attempt("ann", lambda client: client.put({"shared": shared})))
         if isinstance(neighbours.result(), NoSpaceError):  # it came when the other one had filled the disk
-            await circle.put("ann", {"shared": shared})
-        assert await circle.get_path("ann", "shared") == shared
-        assert await circle.get_path("ann", "large") is None
+            await grid.put("ann", {"shared": shared})
+        assert await grid.get_path("ann", "shared") == shared
+        assert await grid.get_path("ann", "large") is None
         # All but the neighbour's is back, and so the same fits that did before.
-        here = await blocks_here(circle, "ann")
+        here = await blocks_here(grid, "ann")
         assert before < here < before + 60
-        assert (await empty_bin(circle, "ann")).unfinished == 0
-        await circle.cut_power("ann")
-        await circle.host("ann").restart()
-        fits = world.chance.randbytes(40_000)
-        await circle.put("ann", {"fits": fits})
+        assert (await empty_bin(grid, "ann")).unfinished == 0
+        await grid.cut_power("ann")
+        await grid.host("ann").restart()
+        fits = world.rng.randbytes(40_000)
+        await grid.put("ann", {"fits": fits})
         for path, content in {"old": large[-30_000:], "shared": shared, "fits": fits}.items():
-            assert await circle.get_path("ann", path) == content
+            assert await grid.get_path("ann", path) == content
 
     simulate(main, 3)
 
 
 def test_a_clock_that_jumps_gives_up_no_put_that_a_command_works_on() -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, ["ann"], copies=0)
-        await circle.gather()
-        content = world.chance.randbytes(50_000)
+        grid = Grid(world, ["ann"], copies=0)
+        await grid.gather()
+        content = world.rng.randbytes(50_000)
 
         async def put_amid_a_jump(client: SimulatedClient) -> None:
             commit = client.files._signer.commit_all
 
             async def jump_and_commit(*args: object, **kwargs: object) -> list[int]:
                 client.files._signer.commit_all = commit  # type: ignore[method-assign]
-                circle.host("ann").clock.offset = 365 * 24 * 3600.0
-                await circle.put("ann", {"another": b"releases what was given up"})
+                grid.host("ann").clock.offset = 365 * 24 * 3600.0
+                await grid.put("ann", {"another": b"releases what was given up"})
                 return await commit(*args, **kwargs)  # type: ignore[arg-type]
 
             client.files._signer.commit_all = jump_and_commit  # type: ignore[method-assign]
             [stored] = await client.put({"film": content})
             assert stored.error is None
 
-        await circle.run("ann", put_amid_a_jump)
-        assert await circle.get_path("ann", "film") == content
+        await grid.run("ann", put_amid_a_jump)
+        assert await grid.get_path("ann", "film") == content
 
     simulate(main, 1)
 
@@ -190,10 +190,10 @@ def test_a_clock_that_jumps_gives_up_no_put_that_a_command_works_on() -> None:
 @pytest.mark.parametrize("seed", range(3))
 def test_what_a_put_shares_with_a_file_that_is_removed_meanwhile_is_sent_after_all(seed: int) -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, ["ann"], copies=0)
-        await circle.gather()
-        content = world.chance.randbytes(20_000)
-        await circle.put("ann", {"old": content})
+        grid = Grid(world, ["ann"], copies=0)
+        await grid.gather()
+        content = world.rng.randbytes(20_000)
+        await grid.put("ann", {"old": content})
 
         async def remove(client: SimulatedClient) -> None:
             assert [removed.error async for removed in client.files.remover.remove(["old"])] == [None]
@@ -203,15 +203,15 @@ def test_what_a_put_shares_with_a_file_that_is_removed_meanwhile_is_sent_after_a
 
             async def remove_and_commit(*args: object, **kwargs: object) -> list[int]:
                 client.files._signer.commit_all = commit  # type: ignore[method-assign]
-                await circle.run("ann", remove)
-                assert (await empty_bin(circle, "ann")).size_bytes > 19_000
+                await grid.run("ann", remove)
+                assert (await empty_bin(grid, "ann")).size_bytes > 19_000
                 return await commit(*args, **kwargs)  # type: ignore[arg-type]
 
             client.files._signer.commit_all = remove_and_commit  # type: ignore[method-assign]
             [stored] = await client.put({"new": content})
             assert stored.error is None
 
-        await circle.run("ann", put_while_removing)
-        assert await circle.get_path("ann", "new") == content
+        await grid.run("ann", put_while_removing)
+        assert await grid.get_path("ann", "new") == content
 
     simulate(main, seed)

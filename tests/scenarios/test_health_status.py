@@ -30,9 +30,9 @@ from capsa.node.control.grades import GradeHandlers
 from capsa.node.gossip.gossiper import Gossiper
 from capsa.node.peer_handlers import PeerHandlers
 from capsa.stores.segments import SegmentStore
-from capsa.testing.swarm.snapshots.cast import MemoryNotes
+from capsa.testing.swarm.snapshots.cluster import MemoryNotes
 from capsa.testing.world.inspection import forget_block, lose_store
-from capsa.testing.world.members import PAGE_SIZE, SHAPE, TIMING, Circle
+from capsa.testing.world.members import PAGE_SIZE, SHAPE, TIMING, Grid
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import simulate
 from tests.scenarios.gaps import snapshots_of
@@ -48,13 +48,13 @@ class Household:
 
     def __init__(self, world, folder, names, copies):
         self.world, self.folder = world, folder
-        self.circle = Circle(world, names.split(), copies=copies)
-        for name in self.circle.members:
-            self.circle.change(name, timing=QUICK)
+        self.grid = Grid(world, names.split(), copies=copies)
+        for name in self.grid.members:
+            self.grid.change(name, timing=QUICK)
 
     async def connect(self, client, name, *, locked=False):
-        member, host = self.circle.members[name], self.circle.host(name)
-        home = DataDirectory(self.folder, self.circle.network, member.keys.owner, member.device.node, name)
+        member, host = self.grid.members[name], self.grid.host(name)
+        home = DataDirectory(self.folder, self.grid.network, member.keys.owner, member.device.node, name)
         facts, keys = await client.link.ask(Greet(), Greeted), None if locked else member.keys
         return CommandContext(home, client.link, facts, host.workers, keys, host.clock, host.entropy)
 
@@ -62,7 +62,7 @@ class Household:
         async def work(client):
             return await ask_health(await self.connect(client, name, locked=locked))
 
-        return await self.circle.run(name, work)
+        return await self.grid.run(name, work)
 
     async def says(self, name, safety, words=""):
         """Check the health status with open keys, and that it is the same with locked ones."""
@@ -72,22 +72,22 @@ class Household:
         return health
 
     async def put(self, name, *paths, size=5_000, **options):
-        await self.circle.put(name, {path: self.world.chance.randbytes(size) for path in paths}, PutOptions(**options))
+        await self.grid.put(name, {path: self.world.rng.randbytes(size) for path in paths}, PutOptions(**options))
 
     async def add(self, name, **settings):
-        self.circle.add(self.circle.another(name, of="ann", via="ben"))
-        self.circle.change(name, timing=QUICK, **settings)
-        self.circle.start(name)
-        await self.circle.met(name, "ben")
+        self.grid.add(self.grid.new_device(name, of="ann", via="ben"))
+        self.grid.change(name, timing=QUICK, **settings)
+        self.grid.start(name)
+        await self.grid.wait_connected(name, "ben")
         await asyncio.sleep(QUICK.sync)
 
     async def off(self, *names):
         for name in names:
-            await self.circle.cut_power(name)
+            await self.grid.cut_power(name)
         await asyncio.sleep(NOTICED_SECONDS)
 
     async def on(self, name):
-        self.circle.start(name)
+        self.grid.start(name)
         await asyncio.sleep(NOTICED_SECONDS)
 
 
@@ -98,7 +98,7 @@ def story(tmp_path, monkeypatch):
     def tell(main, names="ann ben", copies=1):
         async def whole(world):
             household = Household(world, tmp_path, names, copies)
-            await household.circle.gather()
+            await household.grid.gather()
             await main(household)
 
         simulate(whole, 1)
@@ -162,7 +162,7 @@ def test_it_is_not_green_while_a_put_is_under_way(story):
             await client.link.ask(OpenPuts((bytes(32),), (bytes(16),)), PutsOpened)
             return await ann.ask("ann"), await ann.ask("ann", locked=True)
 
-        assert {one.sentence for one in await ann.circle.run("ann", begin)} == {"Files are being stored."}
+        assert {one.sentence for one in await ann.grid.run("ann", begin)} == {"Files are being stored."}
         await ann.says("ann", "safe")
 
     story(main)
@@ -179,7 +179,7 @@ def test_the_files_of_a_lost_computer_are_safe_before_it_is_revoked(story):
             await SnapshotService(client.files, MemoryNotes(), shape=SHAPE).make()
             assert [one async for one in client.files.remover.remove(["b"])]
 
-        await ann.circle.run("ann", rearrange)
+        await ann.grid.run("ann", rearrange)
         await ann.says("ann", "safe", "Your 4 files")
         await ann.off("ann")
         await ann.add("new")
@@ -191,7 +191,7 @@ def test_the_files_of_a_lost_computer_are_safe_before_it_is_revoked(story):
             large = (await (await client.files.catalog.contents()).look_up("large")).current
             return await client.link.ask(GradeClaims((large.claim,) * 2, (large.blocks, large.blocks + 1)), Grades)
 
-        assert (await ann.circle.run("new", grade)).grades == (Grade.SAFE, Grade.UNKNOWN)  # as if a part were gone
+        assert (await ann.grid.run("new", grade)).grades == (Grade.SAFE, Grade.UNKNOWN)  # as if a part were gone
         await ann.off("new")
         await ann.on("new")
         await ann.put("new", "note")
@@ -210,7 +210,7 @@ def test_a_file_that_its_last_holder_lost_is_missed(story, seen):
         if seen:
             await ann.says("new", "safe", "Your 2 files")
         await ann.off("new", "ben")
-        lose_store(ann.circle.host("ben"))
+        lose_store(ann.grid.host("ben"))
         await ann.on("ben")
         await ann.on("new")
         assert (await ann.ask("new", locked=True)).safety in ("working", "risk")
@@ -225,7 +225,7 @@ def test_any_missing_block_of_a_lost_computer_counts_not_only_the_first(story):
     async def main(ann):
         await ann.put("ann", "thesis", size=20_000)
         await ann.off("ann", "ben")
-        await forget_block(ann.circle, "ben", index=7)
+        await forget_block(ann.grid, "ben", index=7)
         await ann.on("ben")
         await ann.add("new")
         assert (await ann.says("new", "risk", "One file could not be found.")).unknown == 1
@@ -241,14 +241,14 @@ def test_a_put_that_the_lost_computer_never_ended_is_no_fault(story):
         async def claim_only(client):
             client.files.recorder.transact = Mock(side_effect=InterruptedError)
             with suppress(InterruptedError):
-                await client.put({"half": ann.world.chance.randbytes(5_000)}, PutOptions(copies=2))
+                await client.put({"half": ann.world.rng.randbytes(5_000)}, PutOptions(copies=2))
 
-        await ann.circle.run("ann", claim_only)
+        await ann.grid.run("ann", claim_only)
         await ann.off("ann")
         await ann.says("new", "safe", "Your file is safe")
         await ann.put("new", "note")
         assert (await ann.ask("new", locked=True)).safety == "safe"
-        assert (await ann.circle.run("new", lambda client: ask_summary(client.link))).worst
+        assert (await ann.grid.run("new", lambda client: ask_summary(client.link))).worst
 
     story(main)
 
@@ -256,16 +256,16 @@ def test_a_put_that_the_lost_computer_never_ended_is_no_fault(story):
 def test_an_unfinished_put_is_excused_only_until_it_is_continued(story):
     async def main(ann):
         await ann.put("ann", "a")
-        contents, options = {"half": ann.world.chance.randbytes(5_000)}, PutOptions(copies=0)
+        contents, options = {"half": ann.world.rng.randbytes(5_000)}, PutOptions(copies=0)
 
         async def claim_only(client):
             client.files.recorder.transact = Mock(side_effect=InterruptedError)
             with suppress(InterruptedError):
                 await client.put(contents, options)
 
-        await ann.circle.run("ann", claim_only)
+        await ann.grid.run("ann", claim_only)
         await ann.says("ann", "safe", "Your file is safe")
-        await ann.circle.put("ann", contents, options)
+        await ann.grid.put("ann", contents, options)
         assert (await ann.ask("ann", locked=True)).safety == "risk"
 
     story(main)
@@ -277,7 +277,7 @@ def test_a_restart_at_night_is_calm_and_leaves_no_alarm_behind(story):
         await ann.put("ann", "a")
         await ann.says("desktop", "safe")
         await ann.off("ben", "ann")
-        await ann.circle.host("desktop").stop()
+        await ann.grid.host("desktop").stop()
         await ann.on("desktop")
         assert (await ann.ask("desktop", locked=True)).safety == "working"
         await ann.says("desktop", "working", "have been off since")
@@ -312,7 +312,7 @@ def test_open_keys_have_figures_while_no_count_is_due(story):
             await client.link.ask(OpenPuts((bytes(32),), (bytes(16),)), PutsOpened)
             return await ann.ask("ann")
 
-        health = await ann.circle.run("ann", begin)
+        health = await ann.grid.run("ann", begin)
         assert (health.safety, health.files, health.complete) == ("working", 1, 1)
 
     story(main)
@@ -339,12 +339,12 @@ def test_a_file_that_was_removed_while_this_computer_was_off_is_not_missed(story
         await ann.put("ann", "goes")
         await ann.says("desktop", "safe")
         await ann.off("desktop")
-        await ann.circle.run("ann", lambda client: anext(client.files.remover.remove(["goes"])))
+        await ann.grid.run("ann", lambda client: anext(client.files.remover.remove(["goes"])))
         await asyncio.sleep(NOTICED_SECONDS)
-        assert (await ann.circle.run("ben", lambda client: client.link.ask(EmptyBin(), BinEmptied))).blocks
+        assert (await ann.grid.run("ben", lambda client: client.link.ask(EmptyBin(), BinEmptied))).blocks
         await ann.off("ann")
         await ann.on("desktop")
-        assert (await ann.circle.run("desktop", lambda client: ask_summary(client.link))).worst is Grade.SAFE
+        assert (await ann.grid.run("desktop", lambda client: ask_summary(client.link))).worst is Grade.SAFE
 
     story(main)
 
@@ -391,16 +391,16 @@ async def lose_with_the_computer(ann, *blocks):
     """Have Ben lose some blocks, and Ann her computer, which a new one revokes."""
     await ann.off("ann", "ben")
     for block in blocks:
-        await forget_block(ann.circle, "ben", among={block})
+        await forget_block(ann.grid, "ben", among={block})
     await ann.on("ben")
     await ann.add("new")
-    old = ann.circle.members["ann"]
+    old = ann.grid.members["ann"]
     roster, node = (
-        await ann.circle.run("new", lambda client: read_roster(client.link, old.config.network)),
+        await ann.grid.run("new", lambda client: read_roster(client.link, old.config.network)),
         old.device.node,
     )
     statement = revoke(old.keys.signing, roster.network, subject=node, created=int(START), keeps=roster.works_of(node))
-    await ann.circle.run("new", lambda client: publish(client.link, [statement]))
+    await ann.grid.run("new", lambda client: publish(client.link, [statement]))
     await asyncio.sleep(NOTICED_SECONDS)
 
 
@@ -411,10 +411,10 @@ def test_a_snapshot_that_cannot_be_read_is_an_alarm_until_it_is_forgotten(story)
 
     async def main(ann):
         await ann.put("ann", "a", size=100)
-        made = await ann.circle.run("ann", lambda client: snapshots_of(client).make())
+        made = await ann.grid.run("ann", lambda client: snapshots_of(client).make())
         await lose_with_the_computer(ann, made.entry.root)
         await ann.says("new", "lost")
-        await ann.circle.run("new", forget)
+        await ann.grid.run("new", forget)
         await ann.says("new", "safe")
 
     story(main)
@@ -423,8 +423,8 @@ def test_a_snapshot_that_cannot_be_read_is_an_alarm_until_it_is_forgotten(story)
 def test_files_are_counted_beside_a_snapshot_that_has_lost_its_list(story):
     async def main(ann):
         await ann.put("ann", "a", size=100)
-        made = await ann.circle.run("ann", lambda client: snapshots_of(client).make())
-        stored = await ann.circle.put("ann", {"b": b"later"})
+        made = await ann.grid.run("ann", lambda client: snapshots_of(client).make())
+        stored = await ann.grid.put("ann", {"b": b"later"})
         await lose_with_the_computer(ann, made.record.listing.id, stored["b"].cap.root)
         health = await ann.ask("new")
         assert (health.safety, health.files, health.lost) == ("lost", 2, 1)
@@ -434,11 +434,11 @@ def test_files_are_counted_beside_a_snapshot_that_has_lost_its_list(story):
 
 def test_a_lost_file_that_is_removed_is_not_missed_while_the_node_rests(story, monkeypatch):
     async def main(ann):
-        stored = await ann.circle.put("ann", {"a": b"stays", "b": b"is lost"})
+        stored = await ann.grid.put("ann", {"a": b"stays", "b": b"is lost"})
         await lose_with_the_computer(ann, stored["b"].cap.root)
         monkeypatch.setattr("capsa.node.control.grades.rest_after", lambda _: 600.0)
         await ann.says("new", "lost")
-        await ann.circle.run("new", lambda client: anext(client.files.remover.remove(["b"])))
+        await ann.grid.run("new", lambda client: anext(client.files.remover.remove(["b"])))
         await ann.says("new", "safe", "Your file is safe")
 
     story(main)
@@ -446,27 +446,27 @@ def test_a_lost_file_that_is_removed_is_not_missed_while_the_node_rests(story, m
 
 def test_an_offloaded_file_whose_holders_stay_off_is_not_called_lost(story):
     async def main(ann):
-        old = ann.circle.members["ann"]
+        old = ann.grid.members["ann"]
 
         async def offload(client):
             contents = await client.files.catalog.contents()
             offloader = FileOffloader(client.link, contents, home=old.device.node, small=PAGE_SIZE)
             assert (await anext(offloader.offload(["film"]))).error is None
 
-        ann.circle.change("ann", timing=replace(QUICK, repair_after=30.0))
+        ann.grid.change("ann", timing=replace(QUICK, repair_after=30.0))
         await ann.off("ann", "dora")
         await ann.on("ann")
         await ann.put("ann", "film")
-        await ann.circle.run("ann", offload)
+        await ann.grid.run("ann", offload)
         await ann.says("ann", "safe")
         await ann.off("ben", "cleo")
         await ann.on("dora")
         await asyncio.sleep(60)
         health = await ann.says("ann", "working", "One file could not be found.")
         assert (health.lost, health.unknown) == (0, 1)
-        gone = [ann.circle.members[name].keys.owner for name in ("ben", "cleo")]
-        statements = [revoke(old.keys.signing, ann.circle.network, subject=one, created=int(START)) for one in gone]
-        await ann.circle.run("ann", lambda client: publish(client.link, statements))
+        gone = [ann.grid.members[name].keys.owner for name in ("ben", "cleo")]
+        statements = [revoke(old.keys.signing, ann.grid.network, subject=one, created=int(START)) for one in gone]
+        await ann.grid.run("ann", lambda client: publish(client.link, statements))
         await ann.says("ann", "lost")
 
     story(main, "ann ben cleo dora")
@@ -475,8 +475,8 @@ def test_an_offloaded_file_whose_holders_stay_off_is_not_called_lost(story):
 def test_snapshots_without_a_current_file_are_something_stored(story):
     async def main(ann):
         await ann.put("ann", "a")
-        await ann.circle.run("ann", lambda client: snapshots_of(client).make())
-        await ann.circle.run("ann", lambda client: anext(client.files.remover.remove(["a"])))
+        await ann.grid.run("ann", lambda client: snapshots_of(client).make())
+        await ann.grid.run("ann", lambda client: anext(client.files.remover.remove(["a"])))
         await ann.says("ann", "safe", "Your snapshots are safe at ben's.")
 
     story(main)
@@ -485,12 +485,12 @@ def test_snapshots_without_a_current_file_are_something_stored(story):
 def test_copies_at_a_member_who_was_revoked_a_moment_ago_do_not_count_with_locked_keys(story):
     async def main(ann):
         await ann.put("ann", "a")
-        ann.circle.change("ann", timing=replace(QUICK, tick=5.0))  # so that it does not look by itself just then
+        ann.grid.change("ann", timing=replace(QUICK, tick=5.0))  # so that it does not look by itself just then
         await ann.off("ann")
         await ann.on("ann")
-        key, network = ann.circle.members["ann"].keys.signing, ann.circle.network
-        statement = revoke(key, network, subject=ann.circle.members["ben"].keys.owner, created=int(START) + 1)
-        await ann.circle.run("ann", lambda client: publish(client.link, [statement]))
+        key, network = ann.grid.members["ann"].keys.signing, ann.grid.network
+        statement = revoke(key, network, subject=ann.grid.members["ben"].keys.owner, created=int(START) + 1)
+        await ann.grid.run("ann", lambda client: publish(client.link, [statement]))
         assert (await ann.ask("ann", locked=True)).safety == "working"
 
     story(main, "ann ben cat", copies=2)
@@ -502,7 +502,7 @@ def test_a_snapshot_that_was_made_while_a_file_was_out_of_reach_is_no_loss(story
         await ann.add("new", capacity=0)
         await ann.says("new", "safe")
         await ann.off("ann", "ben")
-        assert (await ann.circle.run("new", lambda client: snapshots_of(client).make())).record.lacking
+        assert (await ann.grid.run("new", lambda client: snapshots_of(client).make())).record.lacking
         await ann.on("ben")
         await ann.on("ann")
         await ann.says("ann", "safe")

@@ -43,29 +43,29 @@ class Turns(Family):
         self.files, self.friends = {}, names.split()[1:]
         self.docs, self.back = folder / "docs", folder / "back"
         for name in names.split():
-            self.circle.change(name, segment_size=4 * MIB, preallocation=0)
+            self.grid.change(name, segment_size=4 * MIB, preallocation=0)
 
     async def back_up_folder(self, sizes):
         for name, size in sizes.items():
             (self.docs / name).parent.mkdir(parents=True, exist_ok=True)
-            (self.docs / name).write_bytes(self.world.chance.randbytes(size))
+            (self.docs / name).write_bytes(self.world.rng.randbytes(size))
         await self.at("ann", run_with_hooks, BackupRequest(BackupSettings(str(self.docs), "docs", local_copy="no")))
 
     async def visit(self, name):
         """Switch all other friends off, and then this one on."""
         for other in self.friends:
-            if other != name and self.circle.host(other).running:
-                await self.circle.cut_power(other)
-        if not self.circle.host(name).running:
-            self.circle.start(name)
+            if other != name and self.grid.host(other).running:
+                await self.grid.cut_power(other)
+        if not self.grid.host(name).running:
+            self.grid.start(name)
         await asyncio.sleep(90)
 
     async def lose_ann(self, via):
-        await self.circle.cut_power("ann")
+        await self.grid.cut_power("ann")
         await self.visit(via)
-        self.circle.add(self.circle.another("new", of="ann", via=via))
-        self.circle.change("new", timing=QUICK, capacity=0)
-        self.circle.start("new")
+        self.grid.add(self.grid.new_device("new", of="ann", via=via))
+        self.grid.change("new", timing=QUICK, capacity=0)
+        self.grid.start("new")
         await asyncio.sleep(30)
 
     def restore(self, name, on_wait=lambda names: None, progress=lambda size: None, **options):
@@ -76,8 +76,8 @@ class Turns(Family):
         assert tree(self.back / "docs") == tree(self.docs)
 
     async def lose_store(self, name):
-        await self.circle.cut_power(name)
-        lose_store(self.circle.host(name))
+        await self.grid.cut_power(name)
+        lose_store(self.grid.host(name))
 
 
 @pytest.fixture
@@ -86,7 +86,7 @@ def among(tmp_path):
         def decorate(story):
             async def main(world):
                 net = Turns(world, tmp_path, names, copies)
-                await net.circle.gather()
+                await net.grid.gather()
                 await story(net)
 
             simulate(main, seed)
@@ -112,7 +112,7 @@ def test_one_visit_of_each_holder_restores_a_folder_across_restarts(among, compu
             with pytest.raises(UnreachableError, match=f"waiting for .*{name}") as raised:
                 await net.restore(computer)
             assert first not in raised.value.message.partition("waiting for")[2]
-            await net.circle.host(computer).restart()
+            await net.grid.host(computer).restart()
             await net.visit(name)
         assert not (await net.restore(computer)).failed
         net.check_restored()
@@ -142,7 +142,7 @@ def test_the_snapshot_is_still_known_when_its_holder_has_left(among, first, seco
     @among()
     async def story(net):
         await net.back_up_folder({"film.mov": 10 * MIB})
-        await net.circle.cut_power("ann")
+        await net.grid.cut_power("ann")
         await net.add("new", of="ann", capacity=0)
         await asyncio.sleep(90)
         snapshot = (await net.restore("new", dry_run=True)).snapshot
@@ -158,7 +158,7 @@ def test_the_files_of_an_incomplete_catalog_are_no_success_and_their_blocks_are_
     @among()
     async def story(net):
         await net.back_up_folder({"film.mov": 10 * MIB})
-        await net.circle.cut_power("ann")
+        await net.grid.cut_power("ann")
         await net.add("new", of="ann", capacity=0)
         await net.restore("new")
         record = (await net.at("new", find_snapshots))[-1].entry.root
@@ -321,8 +321,8 @@ def test_proofs_of_the_last_week_count_for_further_copies(among, days, is_droppe
         assert (await net.back_up())["film"].local
         await net.switch_off("ben")
         for name in ("ann", "cat"):
-            net.circle.host(name).clock.offset = days * DAY
-        await net.circle.host("ann").restart()
+            net.grid.host(name).clock.offset = days * DAY
+        await net.grid.host("ann").restart()
         await net.visit("cat")
         assert await net.is_freed() == is_dropped
 
@@ -338,7 +338,7 @@ def test_the_proof_of_a_holder_that_no_longer_has_the_block_does_not_count(among
             await net.at("ann", revoke, "ben", now=True)
         else:
             await net.lose_store("ben")
-            net.circle.change("ben", capacity=0)
+            net.grid.change("ben", capacity=0)
             await net.visit("ben")
         await net.visit("cat")
         await net.switch_off("cat")
@@ -357,7 +357,7 @@ def test_a_restore_that_failed_does_not_acknowledge_the_late_backup(among):
         await net.lose_ann("ben")
         await net.at("new", replace_computer, "ann")
         await net.restore("new")
-        net.circle.start("cat")
+        net.grid.start("cat")
         await asyncio.sleep(90)
         assert (await net.restore("new")).failed == 1  # the thesis differs, and is not overwritten
         rule = BackupSettings(str(net.back / "docs"), "docs", forget=KeepRules(last=1), local_copy="no")
@@ -389,7 +389,7 @@ def test_a_last_backup_that_turns_up_after_the_restore_is_kept_and_named(among, 
         assert (done.restored, done.unasked) == (1, ("cat",))
         if not restores_again:
             assert (await back_up_restored()).late is None
-        net.circle.start("cat")
+        net.grid.start("cat")
         await asyncio.sleep(90)
         if restores_again:
             assert not (await net.restore("new", overwrite=True)).unasked

@@ -32,7 +32,7 @@ def tell(tmp_path, monkeypatch):
     def run(story):
         async def main(world):
             ann = CloudHousehold(world, tmp_path / str(next(numbers)))
-            ann.circle.start("ann")
+            ann.grid.start("ann")
             await story(ann)
 
         simulate(main, 0)

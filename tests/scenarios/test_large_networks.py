@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from capsa.client.members import publish
 from capsa.core.control.status import Peers, PeersReply
 from capsa.core.members.statements import revoke
-from capsa.testing.world.members import Circle, SimulatedClient
+from capsa.testing.world.members import Grid, SimulatedClient
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.departures import QUICK
@@ -20,9 +20,9 @@ pytestmark = pytest.mark.full
 NAMES = [f"n{number}" for number in range(42)]
 
 
-async def agree(circle: Circle, names: list[str]) -> None:
+async def agree(grid: Grid, names: list[str]) -> None:
     """Wait until each of these nodes counts all of them as alive, and nobody else."""
-    here = {bytes(circle.members[name].device.node) for name in names}
+    here = {bytes(grid.members[name].device.node) for name in names}
 
     async def see(client: SimulatedClient) -> None:
         while True:
@@ -33,26 +33,26 @@ async def agree(circle: Circle, names: list[str]) -> None:
 
     async with asyncio.timeout(120), asyncio.TaskGroup() as group:
         for name in names:
-            group.create_task(circle.run(name, see))
+            group.create_task(grid.run(name, see))
 
 
 def test_forty_nodes_store_files_and_agree_on_a_revocation() -> None:
     async def main(world: World) -> None:
-        circle, here = Circle(world, NAMES, copies=2), list(NAMES)
+        grid, here = Grid(world, NAMES, copies=2), list(NAMES)
         for name in NAMES:
-            circle.change(name, timing=replace(QUICK, tick=1.0))
-        circle.start()
-        await agree(circle, here)
+            grid.change(name, timing=replace(QUICK, tick=1.0))
+        grid.start()
+        await agree(grid, here)
         await asyncio.sleep(30)  # idle sessions end
 
-        files = {f"folder/{number}": world.chance.randbytes(size) for number, size in enumerate([10, 600, 9_000])}
-        stored = await circle.put("n7", files)
+        files = {f"folder/{number}": world.rng.randbytes(size) for number, size in enumerate([10, 600, 9_000])}
+        stored = await grid.put("n7", files)
         assert {(one.error, one.durable) for one in stored.values()} == {(None, 3)}
 
-        founder, out = circle.members["n0"].keys.signing, circle.members["n9"].keys.owner
-        statement = revoke(founder, circle.network, subject=out, created=int(START))
-        await circle.run("n0", lambda client: publish(client.link, [statement]))
+        founder, out = grid.members["n0"].keys.signing, grid.members["n9"].keys.owner
+        statement = revoke(founder, grid.network, subject=out, created=int(START))
+        await grid.run("n0", lambda client: publish(client.link, [statement]))
         here.remove("n9")
-        await agree(circle, here)
+        await agree(grid, here)
 
     simulate(main, 1)

@@ -20,18 +20,18 @@ def test_the_last_copy_is_not_left_to_a_node_that_sleeps_at_night(sleeper: str, 
 
     async def main(world: World) -> None:
         members = Members(world, ["ann", "ben", "dan"], copies=1, repair_after=DAY / 2)
-        await members.circle.gather()
+        await members.grid.gather()
         await members.put("ann")
-        dan, host = members.circle.host("dan"), members.circle.host(sleeper)
+        dan, host = members.grid.host("dan"), members.grid.host(sleeper)
 
         def lacking() -> int:
-            return len(members.promises.blocks - members.platters.records(dan))
+            return len(members.promises.blocks - members.disk_records.records(dan))
 
         for _ in range(4):
             await asyncio.sleep(EVENING)
             await host.stop()
             await asyncio.sleep(DAY - EVENING)
-            members.circle.start(sleeper)
+            members.grid.start(sleeper)
         await asyncio.sleep(DAY / 5)
         assert lacking()
         await members.leave(gone)

@@ -14,7 +14,7 @@ from capsa.core.catalog.scan import Cursor, PathRange
 from capsa.core.control.commands import HeadLockTaken
 from capsa.core.encoding import encode
 from capsa.core.ids import NodeId
-from capsa.testing.world.members import Circle, SimulatedClient
+from capsa.testing.world.members import Grid, SimulatedClient
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.devices import listed, only, recovered, settle_again
 
@@ -34,7 +34,7 @@ async def writes_later_values(before: CatalogView, taken: HeadLockTaken, own: No
     return [MergeBatch(Fold(bytes(32), 0), tuple(sorted(entries, key=lambda entry: (entry.key, entry.dot))))]
 
 
-async def kept(circle: Circle, name: str) -> list[bytes]:
+async def kept(grid: Grid, name: str) -> list[bytes]:
     """What lies in the catalogs that a device reads, and is of a later version."""
 
     async def work(client: SimulatedClient) -> list[bytes]:
@@ -45,36 +45,36 @@ async def kept(circle: Circle, name: str) -> list[bytes]:
                 found += entries
         return sorted(entry.written for entry in found if isinstance(entry, NewerEntry))
 
-    return await circle.run(name, work)
+    return await grid.run(name, work)
 
 
 @pytest.mark.full
 def test_listing_putting_getting_removing_and_recovering_go_on(monkeypatch: pytest.MonkeyPatch) -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, NAMES, copies=1)
-        await circle.gather()
+        grid = Grid(world, NAMES, copies=1)
+        await grid.gather()
         files = {"album/sea": b"waves", "album/sky": b"clouds"}
-        await circle.put("ann", files)
+        await grid.put("ann", files)
         with monkeypatch.context() as later:
             later.setattr(recorder, "find_entries_to_merge", writes_later_values)
-            await circle.put("ann", {"new": b"from a later capsa"})
+            await grid.put("ann", {"new": b"from a later capsa"})
         files["new"] = b"from a later capsa"
-        written = await kept(circle, "ann")
+        written = await kept(grid, "ann")
         assert len(written) == 6
 
-        await settle_again(circle, "anew", of="ann", via="ben")
-        assert (await recovered(circle, "anew")).paths == len(files)
-        shown = await listed(circle, "anew")
+        await settle_again(grid, "anew", of="ann", via="ben")
+        assert (await recovered(grid, "anew")).paths == len(files)
+        shown = await listed(grid, "anew")
         assert shown.pop("album/sea") == [b"waves"] * 2, "the version with more fields is one of its own"
         assert shown == {path: [content] for path, content in files.items() if path != "album/sea"}
 
         # The device itself is taken back to today's capsa, and the other one puts, too.
         for name in ("ann", "anew"):
             files[f"album/{name}"] = name.encode()
-            await circle.put(name, {f"album/{name}": name.encode()})
-        assert await kept(circle, "ann") == written
+            await grid.put(name, {f"album/{name}": name.encode()})
+        assert await kept(grid, "ann") == written
         for name in ("ann", "anew"):
-            shown = await listed(circle, name)
+            shown = await listed(grid, name)
             assert shown.pop("album/sea")
             assert shown == only({path: content for path, content in files.items() if path != "album/sea"})
 
@@ -82,9 +82,9 @@ def test_listing_putting_getting_removing_and_recovering_go_on(monkeypatch: pyte
             removed = [one async for one in client.files.remover.remove(["album/sea", "new"])]
             assert [one.error for one in removed] == [None, None]
 
-        await circle.run("anew", remove)
+        await grid.run("anew", remove)
         del files["album/sea"], files["new"]
-        assert await listed(circle, "ann") == await listed(circle, "anew") == only(files)
-        assert await kept(circle, "ann") == written
+        assert await listed(grid, "ann") == await listed(grid, "anew") == only(files)
+        assert await kept(grid, "ann") == written
 
     simulate(main, 0)

@@ -1,4 +1,4 @@
-"""One node of a circle writes what the others do not understand, more of it with each word: all goes on as ever."""
+"""One node of a grid writes what the others do not understand, more of it with each word: all goes on as ever."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from capsa.net.rpc import Answer, Reply
 from capsa.net.session import Handler, Session
 from capsa.node.app import Node
 from capsa.node.settings import NodeConfig
-from capsa.testing.world.members import Circle
+from capsa.testing.world.members import Grid
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.devices import listed, recovered, settle_again
 
@@ -81,17 +81,17 @@ class _NewerSession(Session):
 @pytest.mark.full
 def test_gossip_putting_listing_and_recovering_go_on_beside_a_newer_node() -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, ["ann", "ben", "cat", "eve"], copies=2)
-        circle.members["eve"] = replace(circle.members["eve"], make_node=NewerNode)
-        await circle.gather()
-        files = {f"key {number}": world.chance.randbytes(5_000) for number in range(3)}
-        stored = await circle.put("ann", files)
+        grid = Grid(world, ["ann", "ben", "cat", "eve"], copies=2)
+        grid.members["eve"] = replace(grid.members["eve"], make_node=NewerNode)
+        await grid.gather()
+        files = {f"key {number}": world.rng.randbytes(5_000) for number in range(3)}
+        stored = await grid.put("ann", files)
         assert {one.durable for one in stored.values()} == {3}
         await asyncio.sleep(30)
-        await circle.cut_power("ann")
-        await settle_again(circle, "desk", of="ann", via="ben")
-        assert (await recovered(circle, "desk")).answered >= 2
-        assert await listed(circle, "desk") == {path: [content] for path, content in files.items()}
-        await circle.put("desk", {"later": b"later"})
+        await grid.cut_power("ann")
+        await settle_again(grid, "desk", of="ann", via="ben")
+        assert (await recovered(grid, "desk")).answered >= 2
+        assert await listed(grid, "desk") == {path: [content] for path, content in files.items()}
+        await grid.put("desk", {"later": b"later"})
 
     simulate(main, seed=1)

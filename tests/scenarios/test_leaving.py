@@ -20,7 +20,7 @@ from tests.scenarios.retention import held, put_and_release
 async def ask(
     members: Members, step: LeaveStep = LeaveStep.ASK, revocation: bytes = b"", *, name: str = "ben"
 ) -> LeaveReply:
-    return await members.circle.run(name, lambda client: client.link.ask(Leave(step, revocation), LeaveReply))
+    return await members.grid.run(name, lambda client: client.link.ask(Leave(step, revocation), LeaveReply))
 
 
 async def ready(members: Members, name: str) -> None:
@@ -35,29 +35,29 @@ async def ready(members: Members, name: str) -> None:
 def test_who_leaves_takes_no_copy_along(crash: bool) -> None:
     async def main(world: World) -> None:
         members = Members(world, NAMES[:6], copies=2)
-        await members.circle.gather()
+        await members.grid.gather()
         await members.put("ann")
         await members.put("ben", "own")
         reply = await ask(members, LeaveStep.BEGIN)
         assert reply.leaving and judge_readiness(reply) is Readiness.MOVING
         if crash:
             await asyncio.sleep(1.0)
-            await members.circle.cut_power("ben")
-            members.circle.start("ben")
-            await members.circle.met()
+            await members.grid.cut_power("ben")
+            members.grid.start("ben")
+            await members.grid.wait_connected()
         async with asyncio.timeout(REPAIRED_SECONDS):
             while judge_readiness(reply := await ask(members)) is not Readiness.READY:
                 assert min(members.counts().values()) >= 3
                 await asyncio.sleep(1)
         assert reply.leaving
-        ben, network = members.circle.members["ben"], members.circle.network
+        ben, network = members.grid.members["ben"], members.grid.network
         statement = revoke(ben.keys.signing, network, subject=ben.device.node, created=int(START))
         reply = await ask(members, LeaveStep.END, encode_signed(statement))
         assert reply.left and reply.told
-        refused = await members.circle.attempt("ben", lambda client: client.put({"late": b"late"}))
+        refused = await members.grid.attempt("ben", lambda client: client.put({"late": b"late"}))
         assert isinstance(refused, CapsaError) and "left" in refused.message
         await members.leave("ben")
-        roster = await members.circle.run("cat", lambda client: read_roster(client.link, network))
+        roster = await members.grid.run("cat", lambda client: read_roster(client.link, network))
         assert roster.owner_of(ben.device.node) is None and roster.is_member(ben.keys.owner)
         assert min(members.counts().values()) >= 2  # Ben's own files had one copy more at his home
         await members.repaired()
@@ -69,7 +69,7 @@ def test_who_leaves_takes_no_copy_along(crash: bool) -> None:
 def test_where_others_take_nothing_it_is_said_and_can_be_undone() -> None:
     async def main(world: World) -> None:
         members = Members(world, NAMES[:3], copies=2)
-        await members.circle.gather()
+        await members.grid.gather()
         await members.put("ann")
         await ask(members, LeaveStep.BEGIN)
         async with asyncio.timeout(REPAIRED_SECONDS):
@@ -88,7 +88,7 @@ def test_what_is_retained_after_its_release_is_not_lost_with_those_who_leave() -
 
     async def main(world: World) -> None:
         members = Members(world, NAMES[:5], copies=1, repair_after=100_000.0)
-        await members.circle.gather()
+        await members.grid.gather()
         film = await put_and_release(members)
         await members.leave("ann")
         for name in NAMES[1:3]:
@@ -105,15 +105,15 @@ def test_what_is_retained_after_its_release_is_not_lost_with_those_who_leave() -
 def test_of_an_owners_computers_the_last_to_leave_takes_nothing_of_a_lost_one_along() -> None:
     async def main(world: World) -> None:
         members = Members(world, NAMES[:2], copies=1, repair_after=100_000.0)
-        circle = members.circle
-        circle.change("ben", capacity=0)
-        await circle.gather()
-        circle.add(circle.another("laptop", of="ann", via="ben"))
-        circle.change("laptop", timing=circle.members["ann"].config.timing)
-        circle.start("laptop")
+        grid = members.grid
+        grid.change("ben", capacity=0)
+        await grid.gather()
+        grid.add(grid.new_device("laptop", of="ann", via="ben"))
+        grid.change("laptop", timing=grid.members["ann"].config.timing)
+        grid.start("laptop")
         members.here.append("laptop")
-        await circle.met()
-        stored = await circle.put("ann", {"film": world.chance.randbytes(60_000)})
+        await grid.wait_connected()
+        stored = await grid.put("ann", {"film": world.rng.randbytes(60_000)})
         assert stored["film"].durable == 2
         await members.leave("ann")
         await ask(members, LeaveStep.BEGIN, name="laptop")
@@ -129,15 +129,15 @@ def test_of_an_owners_computers_the_last_to_leave_takes_nothing_of_a_lost_one_al
 def test_nobody_leaves_while_the_only_other_copy_of_its_files_is_on_a_node_that_does_not_answer() -> None:
     async def main(world: World) -> None:
         members = Members(world, NAMES[:3], copies=1, repair_after=100_000.0)
-        await members.circle.gather()
+        await members.grid.gather()
         await members.put("ann")
         await ask(members, LeaveStep.BEGIN, name="ann")
         await ready(members, "ann")
-        await members.circle.cut_power("cat")
+        await members.grid.cut_power("cat")
         await asyncio.sleep(60.0)
         assert judge_readiness(await ask(members, name="ann")) is Readiness.ALONE
-        members.circle.start("cat")
-        await members.circle.met()
+        members.grid.start("cat")
+        await members.grid.wait_connected()
         await ready(members, "ann")
 
     simulate(main, 0)

@@ -15,39 +15,39 @@ from capsa.errors import CapsaError
 from capsa.testing.world.inspection import holdings, lose_store
 from capsa.testing.world.lying.lies import Lie
 from capsa.testing.world.lying.node import lying
-from capsa.testing.world.members import Circle, SimulatedClient
+from capsa.testing.world.members import Grid, SimulatedClient
 from capsa.testing.world.world import World, simulate
 
 NAMES = ["ann", "ben", "cat", "dan", "eve", "fay"]
 LIARS = ["cat", "dan", "eve"]
 
 
-def deceived(world: World, liars: Collection[str]) -> tuple[Circle, set[Lie]]:
-    """A circle in which some acknowledge all and keep nothing, and their lies, to which more may be added."""
+def deceived(world: World, liars: Collection[str]) -> tuple[Grid, set[Lie]]:
+    """A grid in which some acknowledge all and keep nothing, and their lies, to which more may be added."""
     lies = {Lie.FALSE_ACKNOWLEDGEMENT, Lie.FALSE_HAVE}
-    circle = Circle(world, NAMES, bare=["fay"], copies=4)
+    grid = Grid(world, NAMES, bare=["fay"], copies=4)
     for name in liars:
-        circle.members[name] = lying(circle.members[name], lies, world.chance)
-    return circle, lies
+        grid.members[name] = lying(grid.members[name], lies, world.rng)
+    return grid, lies
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", range(6))
 def test_one_holder_that_keeps_its_word_suffices(seed: int) -> None:
     async def main(world: World) -> None:
-        circle, lies = deceived(world, LIARS)
-        await circle.gather()
-        files = {f"key {size}": world.chance.randbytes(size) for size in (100, 5_000, 30_000)}
-        stored = await circle.put("ann", files)
+        grid, lies = deceived(world, LIARS)
+        await grid.gather()
+        files = {f"key {size}": world.rng.randbytes(size) for size in (100, 5_000, 30_000)}
+        stored = await grid.put("ann", files)
         assert {one.durable for one in stored.values()} == {5}
-        await circle.cut_power("ann")
+        await grid.cut_power("ann")
         lies.update(Lie)
         loop = asyncio.get_running_loop()
         begun = loop.time()
         for path, content in files.items():
             cap = stored[path].cap
             assert cap is not None
-            assert await circle.get("fay", cap) == content
+            assert await grid.get("fay", cap) == content
         assert loop.time() - begun < 300
 
     simulate(main, seed)
@@ -57,19 +57,19 @@ def test_one_holder_that_keeps_its_word_suffices(seed: int) -> None:
 @pytest.mark.parametrize("seed", range(3))
 def test_where_all_lie_the_reader_gets_an_error_and_no_byte(seed: int) -> None:
     async def main(world: World) -> None:
-        circle, lies = deceived(world, ["ben", *LIARS])
-        await circle.gather()
-        stored = await circle.put("ann", {"key": world.chance.randbytes(5_000)})
+        grid, lies = deceived(world, ["ben", *LIARS])
+        await grid.gather()
+        stored = await grid.put("ann", {"key": world.rng.randbytes(5_000)})
         cap = stored["key"].cap
         assert cap is not None
-        await circle.cut_power("ann")
+        await grid.cut_power("ann")
         lies.update(Lie)
 
         async def read(client: SimulatedClient) -> None:
             with pytest.raises(CapsaError):
                 await client.get(cap)
 
-        await circle.run("fay", read)
+        await grid.run("fay", read)
 
     simulate(main, seed)
 
@@ -78,21 +78,21 @@ def test_where_all_lie_the_reader_gets_an_error_and_no_byte(seed: int) -> None:
 @pytest.mark.parametrize("seed", range(3))
 def test_who_cannot_prove_to_hold_a_block_is_not_told_of_as_a_holder(seed: int) -> None:
     async def main(world: World) -> None:
-        circle, _ = deceived(world, LIARS)
-        await circle.gather()
+        grid, _ = deceived(world, LIARS)
+        await grid.gather()
         await asyncio.sleep(60)  # a liar whose home is new fetches what it should have, as others do, and has it then
-        stored = await circle.put("ann", {"key": b"content"})
+        stored = await grid.put("ann", {"key": b"content"})
         cap = stored["key"].cap
         assert cap is not None
-        reply = await circle.run("ann", lambda client: client.link.ask(Holders((cap.root,)), HoldersReply))
+        reply = await grid.run("ann", lambda client: client.link.ask(Holders((cap.root,)), HoldersReply))
         nodes = {line.node for line in reply.nodes}
         holding = set()
         for name in ["ann", "ben", *LIARS]:  # a liar may have fetched the block by itself, to make a lost copy again
-            await circle.cut_power(name)
-            if any(block == cap.root for _, block in await holdings(circle, name)):
-                holding.add(circle.members[name].device.node)
+            await grid.cut_power(name)
+            if any(block == cap.root for _, block in await holdings(grid, name)):
+                holding.add(grid.members[name].device.node)
         assert nodes == holding
-        assert nodes >= {circle.members[name].device.node for name in ("ann", "ben")}
+        assert nodes >= {grid.members[name].device.node for name in ("ann", "ben")}
 
     simulate(main, seed)
 
@@ -101,17 +101,17 @@ def test_who_cannot_prove_to_hold_a_block_is_not_told_of_as_a_holder(seed: int) 
 @pytest.mark.parametrize("seed", range(3))
 def test_a_home_refills_though_others_lie(seed: int) -> None:
     async def main(world: World) -> None:
-        circle, lies = deceived(world, LIARS)
-        await circle.gather()
-        files = {f"key {size}": world.chance.randbytes(size) for size in (100, 5_000)}
-        await circle.put("ann", files)
-        await circle.host("ann").stop()
-        before = await holdings(circle, "ann")
+        grid, lies = deceived(world, LIARS)
+        await grid.gather()
+        files = {f"key {size}": world.rng.randbytes(size) for size in (100, 5_000)}
+        await grid.put("ann", files)
+        await grid.host("ann").stop()
+        before = await holdings(grid, "ann")
         lies.update(set(Lie) - {Lie.FLOOD})
-        lose_store(circle.host("ann"))
-        circle.start("ann")
+        lose_store(grid.host("ann"))
+        grid.start("ann")
         await asyncio.sleep(120)
-        await circle.host("ann").stop()
-        assert await holdings(circle, "ann") == before
+        await grid.host("ann").stop()
+        assert await holdings(grid, "ann") == before
 
     simulate(main, seed)

@@ -17,7 +17,7 @@ from capsa.client.scan.jobs import Stored
 from capsa.core.ids import ClaimId
 from capsa.errors import DiskError
 from capsa.testing.world.inspection import copies
-from capsa.testing.world.members import Circle, SimulatedClient
+from capsa.testing.world.members import Grid, SimulatedClient
 from capsa.testing.world.wires import Link
 from capsa.testing.world.world import Host, World, simulate
 
@@ -41,21 +41,21 @@ class Life:
 
     def __init__(self, world: World) -> None:
         self.world = world
-        self.circle = Circle(world, NAMES, copies=COPIES)
+        self.grid = Grid(world, NAMES, copies=COPIES)
         self.owned = {name: Owned() for name in NAMES[:2]}
 
     async def live(self, troubles: int) -> None:
         """Gather, put amid troubles, heal, and check everything."""
         for one, other in combinations(NAMES, 2):
-            link = Link(self.world.chance.uniform(0.001, 0.2), reset_chance=0.001)
+            link = Link(self.world.rng.uniform(0.001, 0.2), reset_chance=0.001)
             self.world.network.set_link(one, other, link)
         for name in NAMES:
             self._start(name)
-        await self.circle.met()
+        await self.grid.wait_connected()
         async with asyncio.TaskGroup() as group:
             putters = [group.create_task(self._put_files(name)) for name in self.owned]
             for _ in range(troubles):
-                await asyncio.sleep(self.world.chance.expovariate(1 / 5))
+                await asyncio.sleep(self.world.rng.expovariate(1 / 5))
                 await self._trouble()
             await self._heal()
             async with asyncio.timeout(HEALING_SECONDS):
@@ -64,13 +64,13 @@ class Life:
 
     async def _put_files(self, name: str) -> None:
         """One file after the other; what fails is put again until it succeeds."""
-        chance, owned = self.world.chance, self.owned[name]
+        rng, owned = self.world.rng, self.owned[name]
         for number in range(5):
             path = f"folder {number % 2}/{number}"
-            owned.contents[path] = chance.randbytes(chance.choice([0, 100, 3_000, 20_000]))
+            owned.contents[path] = rng.randbytes(rng.choice([0, 100, 3_000, 20_000]))
             while path not in owned.acknowledged:
                 await self._try(name, path)
-                await asyncio.sleep(chance.expovariate(1 / 3))
+                await asyncio.sleep(rng.expovariate(1 / 3))
 
     async def _try(self, name: str, path: str) -> None:
         owned = self.owned[name]
@@ -80,40 +80,40 @@ class Life:
                 assert stored.error is None, stored.error
                 owned.acknowledged[path] = stored
 
-        await self.circle.attempt(name, put)
+        await self.grid.attempt(name, put)
 
     def _start(self, name: str) -> None:
         """A node that cannot go on for its disk ends, and is started again some day."""
 
         async def serve(host: Host) -> None:
             try:
-                await self.circle.members[name].serve(host)
+                await self.grid.members[name].serve(host)
             except DiskError:
                 self.world.trace.note("ended by its disk", name)
 
-        self.circle.host(name).start(serve)
+        self.grid.host(name).start(serve)
 
     async def _trouble(self) -> None:
         """Something happens."""
-        chance, circle = self.world.chance, self.circle
-        name = chance.choice(NAMES)
-        host = circle.host(name)
-        match chance.randrange(6):
+        rng, grid = self.world.rng, self.grid
+        name = rng.choice(NAMES)
+        host = grid.host(name)
+        match rng.randrange(6):
             case 0 if host.running:
-                await circle.cut_power(name)
+                await grid.cut_power(name)
             case 1 if host.running:
-                host.fail_power_after(chance.randint(1, 300))
+                host.fail_power_after(rng.randint(1, 300))
             case 2 if host.running:
                 await host.restart()
             case 3:
-                away = chance.sample(NAMES, chance.randint(1, 3))
+                away = rng.sample(NAMES, rng.randint(1, 3))
                 self.world.network.partition([one for one in NAMES if one not in away], away)
             case 4:
                 self.world.network.heal()
             case 5 if host.running:
-                host.disk.fail_syncs(chance.randint(1, 3))
+                host.disk.fail_syncs(rng.randint(1, 3))
         for other in NAMES:
-            if not circle.host(other).running and chance.random() < 0.5:
+            if not grid.host(other).running and rng.random() < 0.5:
                 self._start(other)
 
     async def _heal(self) -> None:
@@ -121,25 +121,25 @@ class Life:
         for one, other in combinations(NAMES, 2):
             self.world.network.set_link(one, other, Link(0.01))
         for name in NAMES:
-            host = self.circle.host(name)
+            host = self.grid.host(name)
             host.disk.fail_syncs(0)
             host.disk.power_fails_at = None
             await host.stop()
             self._start(name)
 
     async def _check(self) -> None:
-        await self.circle.met()
+        await self.grid.wait_connected()
         for name in NAMES:
-            await self.circle.completed(name, within=HEALING_SECONDS)
+            await self.grid.wait_replicated(name, within=HEALING_SECONDS)
         claims: dict[str, set[ClaimId]] = {}
         for name, owned in self.owned.items():
             assert list(owned.acknowledged) == list(owned.contents)
-            claims[name] = await self.circle.run(name, partial(self._read_all, owned))
-            await self.circle.run(NAMES[-1], partial(self._read_by_caps, owned))
+            claims[name] = await self.grid.run(name, partial(self._read_all, owned))
+            await self.grid.run(NAMES[-1], partial(self._read_by_caps, owned))
         for name in NAMES:
-            await self.circle.host(name).stop()
+            await self.grid.host(name).stop()
         for name in self.owned:
-            counts = await copies(self.circle, NAMES, name)
+            counts = await copies(self.grid, NAMES, name)
             assert claims[name] == {claim for claim, _ in counts} & claims[name]
             short = {holding: count for holding, count in counts.items() if count <= COPIES}
             assert not {holding: count for holding, count in short.items() if holding[0] in claims[name]}

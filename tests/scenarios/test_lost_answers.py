@@ -10,7 +10,7 @@ from capsa.core.gossip.sync import Learned
 from capsa.core.messages import Admit, Admitted
 from capsa.net.identity import Peer
 from capsa.node.members.admission import Admissions
-from capsa.testing.world.members import PEER_PORT, Circle
+from capsa.testing.world.members import PEER_PORT, Grid
 from capsa.testing.world.world import World, simulate
 
 
@@ -21,29 +21,29 @@ def test_newcomer_learns_that_it_was_admitted(comes_back: bool, monkeypatch: pyt
     admit = Admissions.admit
 
     async def main(world: World) -> None:
-        circle = Circle(world, ["ann", "ben", "cat"], copies=1)
-        await circle.gather()
+        grid = Grid(world, ["ann", "ben", "cat"], copies=1)
+        await grid.gather()
         vanished = asyncio.Event()
 
         async def admit_and_vanish(self: Admissions, peer: Peer, message: Admit) -> tuple[Admitted, Learned]:
             answer = await admit(self, peer, message)
             if not vanished.is_set():
                 vanished.set()
-                circle.host("ben").power_off()
+                grid.host("ben").power_off()
             return answer
 
         monkeypatch.setattr(Admissions, "admit", admit_and_vanish)
-        circle.add(circle.newcomer("dan", circle.invite(), via="ben"))
-        circle.start("dan")
+        grid.add(grid.newcomer("dan", grid.invite(), via="ben"))
+        grid.start("dan")
         await vanished.wait()
-        await circle.host("ben").ended()
+        await grid.host("ben").ended()
         if comes_back:
-            circle.start("ben")
-            await circle.met()
+            grid.start("ben")
+            await grid.wait_connected()
             return
-        await circle.host("dan").stop()
-        circle.change("dan", bootstrap=(f"sim://ben:{PEER_PORT}", f"sim://cat:{PEER_PORT}"))
-        circle.start("dan")
-        await circle.met("ann", "cat", "dan")
+        await grid.host("dan").stop()
+        grid.change("dan", bootstrap=(f"sim://ben:{PEER_PORT}", f"sim://cat:{PEER_PORT}"))
+        grid.start("dan")
+        await grid.wait_connected("ann", "cat", "dan")
 
     simulate(main, 1)

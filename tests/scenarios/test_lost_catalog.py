@@ -37,12 +37,12 @@ async def health_of(ann, at="new", *, locked=False):
 
 
 async def replace(ann, old, by):
-    return await ann.at(by, replace_computer, format_id(ann.circle.members[old].device.node))
+    return await ann.at(by, replace_computer, format_id(ann.grid.members[old].device.node))
 
 
 async def restart(ann):
     await ann.restart("new")
-    await ann.circle.met("new", "ben")
+    await ann.grid.wait_connected("new", "ben")
     await asyncio.sleep(60)
 
 
@@ -137,14 +137,14 @@ def test_the_warning_ends_by_itself_when_the_drive_is_found(tmp_path):
 def test_the_status_asks_for_the_found_drive_if_it_is_pulled_before_the_copies_are_made(tmp_path):
     async def main(world):
         ann = await lose_the_catalog(world, tmp_path, replaces=True)
-        await ann.circle.cut_power("ben")
+        await ann.grid.cut_power("ben")
         await ann.add(ann.usb, at="new")
         await ann.update("new")
-        ann.circle.places("new").pull(ann.usb)
-        ann.circle.start("ben")
+        ann.grid.places("new").pull(ann.usb)
+        ann.grid.start("ben")
         await restart(ann)
         assert (await health_of(ann)).advice == "Plug in usb until the copies are made."
-        ann.circle.places("new").plug(ann.usb, USB)
+        ann.grid.places("new").plug(ann.usb, USB)
 
         async def is_safe():
             return (await health_of(ann)).safety is Safety.SAFE
@@ -170,12 +170,12 @@ def test_each_computer_warns_until_the_loss_is_acknowledged_there(tmp_path):
         ann = await lose_the_catalog(world, tmp_path)
         await ann.at("new", acknowledge_lost_catalogs)
         ann.add_computer("laptop", via="ben")
-        await ann.circle.met("laptop", "new", "ben")
+        await ann.grid.wait_connected("laptop", "new", "ben")
         await asyncio.sleep(60)
         await ann.add(SimDrive(), SECOND, at="laptop")
         assert (await ann.update("laptop", locked=True)).may_lack_inherited
         assert WARNING in (await health_of(ann, "laptop")).sentence
-        await ann.circle.cut_power("new")
+        await ann.grid.cut_power("new")
         await asyncio.sleep(400)
         for _ in range(2):  # the first one counts again
             assert (await ann.at("laptop", verify_and_count)).lost_catalogs == ("ann",)
@@ -189,16 +189,16 @@ def test_an_acknowledgement_does_not_cover_a_later_loss(tmp_path):
     async def main(world):
         ann = await lose_the_catalog(world, tmp_path)
         await ann.at("new", acknowledge_lost_catalogs)
-        await ann.circle.cut_power("new")
+        await ann.grid.cut_power("new")
         ann.add_computer("laptop", via="ben")
-        await ann.circle.met("laptop", "ben")
+        await ann.grid.wait_connected("laptop", "ben")
         await ann.put("later", at="laptop", wait=True)
         for name in ("laptop", "ben"):
-            await ann.circle.cut_power(name)
-        lose_store(ann.circle.host("ben"))
+            await ann.grid.cut_power(name)
+        lose_store(ann.grid.host("ben"))
         for name in ("new", "ben"):
-            ann.circle.start(name)
-        await ann.circle.met("new", "ben")
+            ann.grid.start(name)
+        await ann.grid.wait_connected("new", "ben")
         await asyncio.sleep(60)
         [note] = [one for one in (await replace(ann, "laptop", by="new")).notes if "catalog" in one]
         assert "revoked computer " in note
@@ -214,7 +214,7 @@ def test_the_warning_stays_while_the_friend_sleeps_and_if_the_disk_refuses_the_a
 
     async def main(world):
         ann = await lose_the_catalog(world, tmp_path)
-        await ann.circle.cut_power("ben")
+        await ann.grid.cut_power("ben")
         await asyncio.sleep(60)
         monkeypatch.setattr("capsa.node.copies.last_count.LastFileCount._save_value", refuse)
         with pytest.raises(NoSpaceError):
@@ -228,14 +228,14 @@ def test_the_warning_stays_while_the_friend_sleeps_and_if_the_disk_refuses_the_a
 def test_computers_that_replace_each_other_from_new_drives_report_no_loss(tmp_path):
     async def main(world):
         ann = Household(world, tmp_path)
-        await ann.circle.gather()
+        await ann.grid.gather()
         for old, new in (("ann", "second"), ("second", "third"), ("third", "fourth")):
             await ann.put(old, at=old)
             await ann.add(drive := SimDrive(), at=old)
             await ann.update(old)
             await ann.outlast_bin(old)
             await ann.update(old)
-            await ann.circle.cut_power(old)
+            await ann.grid.cut_power(old)
             await ann.recover(new, drive)
             await asyncio.sleep(1)
             await replace(ann, old, by=new)

@@ -9,7 +9,7 @@ import pytest
 
 from capsa.client.members import publish, read_roster
 from capsa.core.members.statements import name_follower, take_over
-from capsa.testing.swarm.members.plans import Does
+from capsa.testing.swarm.members.plans import ActionKind
 from capsa.testing.swarm.members.watched import until
 from capsa.testing.world.members import SimulatedClient
 from capsa.testing.world.sources import START
@@ -33,7 +33,7 @@ def tell(names: str, story: Callable[[Town], Awaitable[None]]) -> None:
 
 def test_both_halves_of_a_partition_invite_revoke_and_write() -> None:
     async def story(town: Town) -> None:
-        town.cast.fall_apart(["dan", "eve", "fay"])
+        town.cluster.partition(["dan", "eve", "fay"])
         await town.invites("ben", "gus")
         await town.revokes("ann", "fay")
         await town.invites("dan", "hal")
@@ -49,12 +49,12 @@ def test_founder_is_gone_for_ever_and_another_follows() -> None:
     """The follower revokes a member, and the founder, whose machine a thief starts later."""
 
     async def story(town: Town) -> None:
-        ann, ben = (town.cast.circle.members[name].keys for name in ("ann", "ben"))
-        witnesses = tuple(town.cast.owner(name) for name in ("cat", "dan", "eve"))
-        network = town.cast.circle.network
+        ann, ben = (town.cluster.grid.members[name].keys for name in ("ann", "ben"))
+        witnesses = tuple(town.cluster.owner(name) for name in ("cat", "dan", "eve"))
+        network = town.cluster.grid.network
         naming = name_follower(ann.signing, network, follower=ben.owner, witnesses=witnesses, created=int(START))
-        await town.cast.circle.run("ann", lambda client: publish(client.link, [naming]))
-        await town.cast.host("ann").stop()
+        await town.cluster.grid.run("ann", lambda client: publish(client.link, [naming]))
+        await town.cluster.host("ann").stop()
         await town.invites("cat", "gus")
 
         async def follow(client: SimulatedClient) -> None:
@@ -62,12 +62,12 @@ def test_founder_is_gone_for_ever_and_another_follows() -> None:
             assert known is not None
             await publish(client.link, [take_over(ben.signing, network, naming=known.digest, created=int(START))])
 
-        await town.cast.circle.run("ben", follow)
+        await town.cluster.grid.run("ben", follow)
         assert await until(lambda: town.roster("ben").leader == ben.owner, within=60)
-        town.cast.leader = ben.owner
+        town.cluster.leader = ben.owner
         await town.revokes("ben", "dan")
         await town.revokes("ben", "ann")
-        town.cast.circle.start("ann")
+        town.cluster.grid.start("ann")
         await town.ends_with("ben cat eve gus")
 
     tell("ann ben cat dan eve", story)
@@ -91,7 +91,7 @@ def test_revocations_cross_each_other() -> None:
     async def story(town: Town) -> None:
         await town.invites("ben", "gus")
         await asyncio.sleep(10)
-        town.cast.fall_apart(["ben", "dan"])
+        town.cluster.partition(["ben", "dan"])
         await town.revokes("ben", "gus")
         await town.revokes("ann", "ben")
         await town.ends_with("ann cat dan eve gus")
@@ -103,13 +103,13 @@ def test_thief_uses_a_leaked_invite_first() -> None:
     """The guest is refused, the thief revoked, and the guest joins with another invite."""
 
     async def story(town: Town) -> None:
-        await town.does("ben", Does.LEAK, "cat", "thief")
+        await town.kind("ben", ActionKind.LEAK, "cat", "thief")
         await asyncio.sleep(20)
-        assert town.cast.device("thief") in town.roster("ann").nodes
-        assert town.cast.device("thief-late") not in town.roster("ann").nodes
+        assert town.cluster.device("thief") in town.roster("ann").nodes
+        assert town.cluster.device("thief-late") not in town.roster("ann").nodes
         await town.revokes("ben", "thief")
-        await town.cast.host("thief-late").stop()
-        town.cast.gone.add("thief-late")
+        await town.cluster.host("thief-late").stop()
+        town.cluster.gone.add("thief-late")
         await town.invites("ben", "guest")
         await town.ends_with("ann ben cat dan guest")
 
@@ -122,7 +122,7 @@ def test_computer_leaves_while_it_keeps_files_of_a_revoked_owner() -> None:
     async def story(town: Town) -> None:
         await town.revokes("ann", "dan")
         await asyncio.sleep(10)
-        await town.does("ben", Does.LEAVE)
+        await town.kind("ben", ActionKind.LEAVE)
         await town.ends_with("ann cat eve")
 
     tell("ann ben cat dan eve", story)
@@ -130,12 +130,12 @@ def test_computer_leaves_while_it_keeps_files_of_a_revoked_owner() -> None:
 
 def test_replay_of_old_records() -> None:
     async def story(town: Town) -> None:
-        await town.does("cat", Does.MOVE)
+        await town.kind("cat", ActionKind.MOVE)
         await town.revokes("ann", "dan")
         await asyncio.sleep(30)
         before = town.roster("ann")
         for _ in range(3):
-            await town.does("ben", Does.REPLAY)
+            await town.kind("ben", ActionKind.REPLAY)
         assert town.roster("ann").statements == before.statements
         await town.ends_with("ann ben cat eve")
 
@@ -147,11 +147,11 @@ def test_clock_is_a_day_off() -> None:
 
     async def story(town: Town) -> None:
         await town.invites("ben", "gus")
-        town.cast.host("ann").clock.offset = DAY
-        town.cast.host("cat").clock.offset = -DAY
+        town.cluster.host("ann").clock.offset = DAY
+        town.cluster.host("cat").clock.offset = -DAY
         await town.revokes("ann", "ben")
         await town.invites("cat", "hal")
-        town.cast.host("ann").clock.offset = -DAY
+        town.cluster.host("ann").clock.offset = -DAY
         await town.revokes("ann", "ben", with_invitees=True)
         await town.ends_with("ann cat dan hal")
 
@@ -160,10 +160,10 @@ def test_clock_is_a_day_off() -> None:
 
 def test_home_is_restored_from_a_backup_older_than_its_revocation() -> None:
     async def story(town: Town) -> None:
-        await town.does("dan", Does.BACK_UP)
+        await town.kind("dan", ActionKind.BACK_UP)
         await town.revokes("ann", "dan")
         await asyncio.sleep(30)
-        await town.does("dan", Does.RESTORE)
+        await town.kind("dan", ActionKind.RESTORE)
         await town.ends_with("ann ben cat")
 
     tell("ann ben cat dan", story)
@@ -174,11 +174,11 @@ def test_all_first_addresses_are_gone_while_others_are_known() -> None:
 
     async def story(town: Town) -> None:
         for name in ("ann", "ben", "cat", "dan"):
-            await town.does(name, Does.MOVE)
+            await town.kind(name, ActionKind.MOVE)
             await asyncio.sleep(30)
         for name in ("ann", "ben", "cat", "dan"):
-            await town.cast.circle.cut_power(name)
-        town.cast.circle.start()
+            await town.cluster.grid.cut_power(name)
+        town.cluster.grid.start()
         await town.ends_with("ann ben cat dan")
 
     tell("ann ben cat dan", story)
@@ -190,7 +190,7 @@ def test_node_flaps_every_minute() -> None:
     async def story(town: Town) -> None:
         before = len(town.roster("ann").statements)
         for _ in range(12):
-            await town.does("cat", Does.FLAP)
+            await town.kind("cat", ActionKind.FLAP)
         await town.stores("cat")
         assert len(town.roster("ann").statements) == before
         await town.ends_with("ann ben cat dan")

@@ -14,12 +14,12 @@ from capsa.client.scan.exclusions import Exclusions
 from capsa.client.scan.jobs import PutOptions, ignore_progress
 from capsa.client.scan.mounts import ScanLimits
 from capsa.core.files.mirror import MirrorLimit
-from capsa.testing.world.members import Circle, SimulatedClient
+from capsa.testing.world.members import Grid, SimulatedClient
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.devices import agree, settle_again
 
 
-async def mirror(circle: Circle, name: str, folder: Path) -> list[str]:
+async def mirror(grid: Grid, name: str, folder: Path) -> list[str]:
     """Store a folder of a device under `shared`, and take out what is no longer there; the keys that went."""
 
     async def work(client: SimulatedClient) -> list[str]:
@@ -30,7 +30,7 @@ async def mirror(circle: Circle, name: str, folder: Path) -> list[str]:
         removals = Mirror(client.files, sources, MirrorLimit()).carry_out(no_snapshot)
         return [one.path async for one in removals if isinstance(one, Removed)]
 
-    return await circle.run(name, work)
+    return await grid.run(name, work)
 
 
 async def no_snapshot() -> None:
@@ -46,18 +46,18 @@ def test_two_devices_mirror_different_folders_into_one_prefix(tmp_path: Path) ->
             (folder / file).write_text("both" if file == "both" else name)
 
     async def main(world: World) -> None:
-        circle = Circle(world, ["ann", "ben", "cat"], copies=2)
-        await circle.gather()
-        await settle_again(circle, "desk", of="ann", via="ben")
-        assert await mirror(circle, "ann", folders["ann"]) == []
-        await agree(circle, "ann", "desk")
-        assert await mirror(circle, "desk", folders["desk"]) == []
+        grid = Grid(world, ["ann", "ben", "cat"], copies=2)
+        await grid.gather()
+        await settle_again(grid, "desk", of="ann", via="ben")
+        assert await mirror(grid, "ann", folders["ann"]) == []
+        await agree(grid, "ann", "desk")
+        assert await mirror(grid, "desk", folders["desk"]) == []
         for name, folder in folders.items():
             (folder / f"{name} too").unlink()
         (folders["desk"] / "both").unlink()  # it was stored by the other
-        await agree(circle, "ann", "desk")
-        assert await mirror(circle, "desk", folders["desk"]) == ["shared/desk too"]
-        assert await mirror(circle, "ann", folders["ann"]) == ["shared/ann too"]
-        assert list(await agree(circle, "ann", "desk")) == ["shared/ann", "shared/both", "shared/desk"]
+        await agree(grid, "ann", "desk")
+        assert await mirror(grid, "desk", folders["desk"]) == ["shared/desk too"]
+        assert await mirror(grid, "ann", folders["ann"]) == ["shared/ann too"]
+        assert list(await agree(grid, "ann", "desk")) == ["shared/ann", "shared/both", "shared/desk"]
 
     simulate(main, 0)

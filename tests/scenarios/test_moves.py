@@ -18,7 +18,7 @@ from capsa.core.files.pages import parse_root
 from capsa.core.files.tree import seal_page
 from capsa.core.keys import Label
 from capsa.errors import CapsaError, IncompleteError, LostConnectionError, NotFoundError, UnreachableError
-from capsa.testing.world.members import PAGE_SIZE, SHAPE, TIMING, Circle
+from capsa.testing.world.members import PAGE_SIZE, SHAPE, TIMING, Grid
 from capsa.testing.world.world import simulate
 from tests.scenarios.gaps import household, leave_with_note, seen
 
@@ -41,35 +41,35 @@ def removing(path):
 
 
 async def gathered(world, names="ann ben cat", *, copies=1, laptop=False):
-    circle = Circle(world, names.split(), copies=copies)
+    grid = Grid(world, names.split(), copies=copies)
     if laptop:
-        circle.add(circle.another("laptop", of="ann", via="ben"))
-    for name in circle.members:
-        circle.change(name, timing=replace(TIMING, collect=60.0, mend=10.0))
-    await circle.gather()
-    return circle
+        grid.add(grid.new_device("laptop", of="ann", via="ben"))
+    for name in grid.members:
+        grid.change(name, timing=replace(TIMING, collect=60.0, mend=10.0))
+    await grid.gather()
+    return grid
 
 
-async def empty_bins(circle):
+async def empty_bins(grid):
     await asyncio.sleep(10)  # releases have arrived
-    for name in circle.members:
-        await circle.run(name, lambda client: client.link.ask(c.EmptyBin(), c.BinEmptied))
+    for name in grid.members:
+        await grid.run(name, lambda client: client.link.ask(c.EmptyBin(), c.BinEmptied))
 
 
-async def look(circle, path, name="ann"):
+async def look(grid, path, name="ann"):
     """The copies of a file, its root page, and whether it is private."""
 
     async def work(client):
         version = (await (await client.files.catalog.contents()).look_up(path)).current
-        [copies] = await ask_copies(client.link, [version], home=circle.members[name].device.node)
+        [copies] = await ask_copies(client.link, [version], home=grid.members[name].device.node)
         root = parse_root(unseal(version.root_key, Label.SEAL_PAGE, await client.link.fetch(version.root)), SHAPE)
-        return copies, root, seal_page(circle.members[name].keys.convergence, root).id != version.root
+        return copies, root, seal_page(grid.members[name].keys.convergence, root).id != version.root
 
-    return await circle.run(name, work)
+    return await grid.run(name, work)
 
 
-async def sizes(circle):
-    told = [await circle.run(name, lambda client: client.link.ask(Status(), StatusReply)) for name in circle.members]
+async def sizes(grid):
+    told = [await grid.run(name, lambda client: client.link.ask(Status(), StatusReply)) for name in grid.members]
     return [one.size_bytes for one in told]
 
 
@@ -78,19 +78,19 @@ async def sizes(circle):
 @pytest.mark.parametrize("move", [True, pytest.param(False, marks=pytest.mark.full)])
 def test_privacy_and_copies_stay_and_the_data_outlasts_its_source(move, private):
     async def main(world):
-        circle = await gathered(world)
-        await circle.put("ann", {"old": DATA}, PutOptions(copies=2, private=private))
-        _, before, _ = await look(circle, "old")
-        [moved] = await circle.run("ann", carrying("old", "new", move=move))
+        grid = await gathered(world)
+        await grid.put("ann", {"old": DATA}, PutOptions(copies=2, private=private))
+        _, before, _ = await look(grid, "old")
+        [moved] = await grid.run("ann", carrying("old", "new", move=move))
         assert (moved.stored.durable, moved.stored.wanted) == (3, 3)
         if not move:
-            await circle.run("ann", removing("old"))
-        await empty_bins(circle)
-        copies, root, is_private = await look(circle, "new")
+            await grid.run("ann", removing("old"))
+        await empty_bins(grid)
+        copies, root, is_private = await look(grid, "new")
         assert (copies.durable, root.name, root.entries, is_private) == (3, "new", before.entries, private)
-        await circle.cut_power("ann")
-        await circle.cut_power("ben")
-        assert await circle.get("cat", moved.stored.cap) == DATA
+        await grid.cut_power("ann")
+        await grid.cut_power("ben")
+        assert await grid.get("cat", moved.stored.cap) == DATA
 
     simulate(main, 0)
 
@@ -99,19 +99,19 @@ def test_privacy_and_copies_stay_and_the_data_outlasts_its_source(move, private)
 @pytest.mark.parametrize("data", [b"small", DATA], ids=["small", "large"])
 def test_caps_outlast_renames_on_two_computers_and_end_with_the_file(data):
     async def main(world):
-        circle = await gathered(world, laptop=True)
-        caps = [(await circle.put("ann", {"a": data}, PutOptions(private=True)))["a"].cap]
+        grid = await gathered(world, laptop=True)
+        caps = [(await grid.put("ann", {"a": data}, PutOptions(private=True)))["a"].cap]
         for home, source, target in (("ann", "a", "b"), ("laptop", "b", "in/b"), ("ann", "in", "out")):
-            [moved] = await circle.run(home, carrying(source, target))
+            [moved] = await grid.run(home, carrying(source, target))
             assert moved.stored.durable == 2
             caps.append(moved.stored.cap)
-        caps.append((await circle.run("laptop", carrying("out/b", "c")))[0].stored.cap)
-        await empty_bins(circle)
-        assert [await circle.get("cat", cap) for cap in caps] == [data] * 5
-        await circle.run("ann", removing("c"))
-        await empty_bins(circle)
+        caps.append((await grid.run("laptop", carrying("out/b", "c")))[0].stored.cap)
+        await empty_bins(grid)
+        assert [await grid.get("cat", cap) for cap in caps] == [data] * 5
+        await grid.run("ann", removing("c"))
+        await empty_bins(grid)
         for cap in caps:
-            assert isinstance(await circle.attempt("cat", lambda client, cap=cap: client.get(cap)), NotFoundError)
+            assert isinstance(await grid.attempt("cat", lambda client, cap=cap: client.get(cap)), NotFoundError)
 
     simulate(main, 0)
 
@@ -119,33 +119,33 @@ def test_caps_outlast_renames_on_two_computers_and_end_with_the_file(data):
 @pytest.mark.full
 def test_an_offloaded_file_stays_offloaded_and_is_not_moved_while_its_holders_are_off():
     async def main(world):
-        circle = await gathered(world)
-        await circle.put("ann", {"film": DATA * 3})
+        grid = await gathered(world)
+        await grid.put("ann", {"film": DATA * 3})
 
         def offloading(path, undo):
             async def work(client):
-                contents, home = await client.files.catalog.contents(), circle.members["ann"].device.node
+                contents, home = await client.files.catalog.contents(), grid.members["ann"].device.node
                 offloader = FileOffloader(client.link, contents, home=home, undo=undo, small=PAGE_SIZE)
                 assert [one.error async for one in offloader.offload([path])] == [None]
 
             return work
 
-        await circle.run("ann", offloading("film", undo=False))
-        before = await sizes(circle)
-        await circle.run("ann", carrying("film", "movie"))
-        await empty_bins(circle)
-        copies, _, _ = await look(circle, "movie")
+        await grid.run("ann", offloading("film", undo=False))
+        before = await sizes(grid)
+        await grid.run("ann", carrying("film", "movie"))
+        await empty_bins(grid)
+        copies, _, _ = await look(grid, "movie")
         assert (copies.offloaded, copies.durable, copies.wanted) == (True, 2, 2)
-        assert max(now - then for now, then in zip(await sizes(circle), before, strict=True)) < 2_000
+        assert max(now - then for now, then in zip(await sizes(grid), before, strict=True)) < 2_000
         for name in ("ben", "cat"):
-            await circle.cut_power(name)
-        assert isinstance(await circle.attempt("ann", carrying("movie", "other")), UnreachableError)
-        circle.start("ben", "cat")
-        await circle.met()
-        await empty_bins(circle)
-        await circle.run("ann", offloading("movie", undo=True))
-        assert not (await look(circle, "movie"))[0].offloaded
-        assert (await circle.get_path("ann", "movie"), await circle.get_path("ann", "other")) == (DATA * 3, None)
+            await grid.cut_power(name)
+        assert isinstance(await grid.attempt("ann", carrying("movie", "other")), UnreachableError)
+        grid.start("ben", "cat")
+        await grid.wait_connected()
+        await empty_bins(grid)
+        await grid.run("ann", offloading("movie", undo=True))
+        assert not (await look(grid, "movie"))[0].offloaded
+        assert (await grid.get_path("ann", "movie"), await grid.get_path("ann", "other")) == (DATA * 3, None)
 
     simulate(main, 0)
 
@@ -153,17 +153,17 @@ def test_an_offloaded_file_stays_offloaded_and_is_not_moved_while_its_holders_ar
 @pytest.mark.full
 def test_a_holder_that_is_off_keeps_its_copy_until_the_new_claim_has_all():
     async def main(world):
-        circle = await gathered(world, copies=1)
-        await circle.put("ann", {"a": DATA}, PutOptions(copies=2))
-        claim = (await look(circle, "a"))[0].version.claim
-        await circle.cut_power("cat")
-        [moved] = await circle.run("ann", carrying("a", "b"))
+        grid = await gathered(world, copies=1)
+        await grid.put("ann", {"a": DATA}, PutOptions(copies=2))
+        claim = (await look(grid, "a"))[0].version.claim
+        await grid.cut_power("cat")
+        [moved] = await grid.run("ann", carrying("a", "b"))
         assert (moved.stored.durable, moved.stored.wanted) == (2, 3)
-        kept = await circle.run("ann", lambda client: client.link.ask(c.Copies((claim,)), c.CopiesReply))
+        kept = await grid.run("ann", lambda client: client.link.ask(c.Copies((claim,)), c.CopiesReply))
         assert kept.durable == (3,)
-        circle.start("cat")
-        await circle.completed("ann", within=120)
-        assert (await look(circle, "b"))[0].durable == 3
+        grid.start("cat")
+        await grid.wait_replicated("ann", within=120)
+        assert (await look(grid, "b"))[0].durable == 3
 
     simulate(main, 0)
 
@@ -171,19 +171,19 @@ def test_a_holder_that_is_off_keeps_its_copy_until_the_new_claim_has_all():
 @pytest.mark.full
 def test_a_file_that_one_computer_moves_while_the_other_removes_it_stays_whole():
     async def main(world):
-        circle = await gathered(world, "ann ben", laptop=True)
-        await circle.put("ann", {"a": DATA})
-        assert await circle.get_path("laptop", "a") == DATA
-        await circle.cut_power("laptop")
-        await circle.run("ann", carrying("a", "b"))
+        grid = await gathered(world, "ann ben", laptop=True)
+        await grid.put("ann", {"a": DATA})
+        assert await grid.get_path("laptop", "a") == DATA
+        await grid.cut_power("laptop")
+        await grid.run("ann", carrying("a", "b"))
         for name in ("ann", "ben"):
-            await circle.cut_power(name)
-        circle.start("laptop")
-        await circle.run("laptop", removing("a"))
-        circle.start("ann", "ben")
-        await circle.met()
-        await empty_bins(circle)
-        assert await circle.get_path("laptop", "b") == DATA
+            await grid.cut_power(name)
+        grid.start("laptop")
+        await grid.run("laptop", removing("a"))
+        grid.start("ann", "ben")
+        await grid.wait_connected()
+        await empty_bins(grid)
+        assert await grid.get_path("laptop", "b") == DATA
 
     simulate(main, 0)
 
@@ -192,21 +192,21 @@ def test_a_file_that_one_computer_moves_while_the_other_removes_it_stays_whole()
 @pytest.mark.parametrize("seed", range(3))
 def test_of_two_moves_at_once_one_wins_and_a_version_that_comes_meanwhile_is_not_lost(seed):
     async def main(world):
-        circle = await gathered(world, "ann ben")
-        await circle.put("ann", {"a": DATA})
+        grid = await gathered(world, "ann ben")
+        await grid.put("ann", {"a": DATA})
         outcomes = await asyncio.gather(
-            circle.attempt("ann", carrying("a", "b")),
-            circle.attempt("ann", carrying("a", "c")),
-            circle.put("ann", {"a": b"later"}, PutOptions(new_version=True)),
+            grid.attempt("ann", carrying("a", "b")),
+            grid.attempt("ann", carrying("a", "c")),
+            grid.put("ann", {"a": b"later"}, PutOptions(new_version=True)),
         )
         assert any(isinstance(one, list) for one in outcomes[:2])
-        await empty_bins(circle)
+        await empty_bins(grid)
 
         async def read_all(client):
             contents = await client.files.catalog.contents()
             return [await client.get(one.cap) async for view in contents.scan() for one in view.versions]
 
-        assert sorted(await circle.run("ann", read_all)) == [DATA, b"later"]
+        assert sorted(await grid.run("ann", read_all)) == [DATA, b"later"]
 
     simulate(main, seed)
 
@@ -214,9 +214,9 @@ def test_of_two_moves_at_once_one_wins_and_a_version_that_comes_meanwhile_is_not
 @pytest.mark.full
 def test_a_move_that_loses_the_race_does_not_say_that_it_is_done():
     async def main(world):
-        circle = await gathered(world, "ann ben")
-        await circle.put("ann", {"a": DATA})
-        outcomes = await asyncio.gather(*(circle.attempt("ann", carrying("a", path)) for path in "bc"))
+        grid = await gathered(world, "ann ben")
+        await grid.put("ann", {"a": DATA})
+        outcomes = await asyncio.gather(*(grid.attempt("ann", carrying("a", path)) for path in "bc"))
         assert sorted(isinstance(one, CapsaError) for one in outcomes) == [False, True]
 
     simulate(main, 0)
@@ -225,11 +225,11 @@ def test_a_move_that_loses_the_race_does_not_say_that_it_is_done():
 @pytest.mark.full
 def test_nothing_is_moved_while_a_computer_hides_a_part_of_the_catalog():
     async def main(world):
-        circle = await household(world)
-        await leave_with_note(circle)
-        assert isinstance(await circle.attempt("ann", carrying("thesis", "book")), IncompleteError)
-        await circle.run("ann", carrying("thesis", "copy", move=False))
-        assert await seen(circle) == ({"thesis", "copy", "early"}, ["laptop"])
+        grid = await household(world)
+        await leave_with_note(grid)
+        assert isinstance(await grid.attempt("ann", carrying("thesis", "book")), IncompleteError)
+        await grid.run("ann", carrying("thesis", "copy", move=False))
+        assert await seen(grid) == ({"thesis", "copy", "early"}, ["laptop"])
 
     simulate(main, 0)
 
@@ -251,12 +251,12 @@ class LostAnswer:
 @pytest.mark.full
 def test_a_move_whose_last_answer_is_lost_is_reported_as_done():
     async def main(world):
-        circle = await gathered(world, "ann ben")
-        await circle.put("ann", {"a": DATA})
-        circle.observer = LostAnswer()
-        [moved] = await circle.run("ann", carrying("a", "b"))
-        await empty_bins(circle)
-        assert await circle.get("ben", moved.stored.cap) == DATA
+        grid = await gathered(world, "ann ben")
+        await grid.put("ann", {"a": DATA})
+        grid.observer = LostAnswer()
+        [moved] = await grid.run("ann", carrying("a", "b"))
+        await empty_bins(grid)
+        assert await grid.get("ben", moved.stored.cap) == DATA
 
     simulate(main, 0)
 
@@ -281,30 +281,30 @@ class Cut:
 @pytest.mark.parametrize("dies", ["command", "node"])
 def test_after_a_crash_at_any_step_the_file_has_one_name_and_a_repeat_finishes(dies):
     async def main(world):
-        circle = await gathered(world, "ann ben")
+        grid = await gathered(world, "ann ben")
         caps = [
-            (await circle.put("ann", {"0": data}, PutOptions(new_version=True)))["0"].cap for data in (b"old", b"new")
+            (await grid.put("ann", {"0": data}, PutOptions(new_version=True)))["0"].cap for data in (b"old", b"new")
         ]
         for at in range(1, 200):
             source, target, failures = str(at - 1), str(at), []
-            command = circle.command("ann", carrying(source, target), failed=failures.append)
-            circle.observer = cut = Cut(command if dies == "command" else circle.host("ann"), at)
+            command = grid.command("ann", carrying(source, target), failed=failures.append)
+            grid.observer = cut = Cut(command if dies == "command" else grid.host("ann"), at)
             await asyncio.sleep(2)
-            if not circle.host("ann").running:
-                await circle.host("ann").ended()
-                circle.start("ann")
+            if not grid.host("ann").running:
+                await grid.host("ann").ended()
+                grid.start("ann")
             await command.ended()
-            circle.observer = None
-            found = [await circle.get_path("ann", path) for path in (source, target)]
+            grid.observer = None
+            found = [await grid.get_path("ann", path) for path in (source, target)]
             assert failures == []
             assert found == [None, b"new"] or (dies == "command" and found == [b"new", None])
             if found[0]:
-                await circle.run("ann", carrying(source, target))
+                await grid.run("ann", carrying(source, target))
             if cut.left > 0:
                 break
         assert 12 < at < 199
-        await empty_bins(circle)
-        assert [await circle.get("ben", cap) for cap in caps] == [b"old", b"new"]
+        await empty_bins(grid)
+        assert [await grid.get("ben", cap) for cap in caps] == [b"old", b"new"]
 
     simulate(main, 0)
 
@@ -316,32 +316,32 @@ def test_after_a_crash_at_any_step_the_file_has_one_name_and_a_repeat_finishes(d
 )
 def test_a_new_version_is_protected_as_the_one_before_unless_told_otherwise(options, kept):
     async def main(world):
-        circle = await gathered(world)
-        await circle.put("ann", {"diary": b"first"}, PutOptions(copies=2, private=True))
-        await circle.put("ann", {"diary": b"second", "list": b"milk"}, options)
-        found = [await look(circle, path) for path in ("diary", "list")]
+        grid = await gathered(world)
+        await grid.put("ann", {"diary": b"first"}, PutOptions(copies=2, private=True))
+        await grid.put("ann", {"diary": b"second", "list": b"milk"}, options)
+        found = [await look(grid, path) for path in ("diary", "list")]
         assert [(copies.durable, private) for copies, _, private in found] == [kept, (2, False)]
 
     simulate(main, 0)
 
 
-async def versions_of(circle, path):
+async def versions_of(grid, path):
     async def work(client):
         return (await (await client.files.catalog.contents()).look_up(path)).versions
 
-    return await circle.run("ann", work)
+    return await grid.run("ann", work)
 
 
 @pytest.mark.parametrize("data", [b"small", pytest.param(DATA, marks=pytest.mark.full)], ids=["small", "large"])
 def test_a_private_put_of_bytes_that_are_stored_adds_a_private_version_once(data):
     async def main(world):
-        circle = await gathered(world)
-        plain = (await circle.put("ann", {"diary": data}, PutOptions(copies=2)))["diary"]
-        puts = [(await circle.put("ann", {"diary": data}, PutOptions(private=True)))["diary"] for _ in range(3)]
+        grid = await gathered(world)
+        plain = (await grid.put("ann", {"diary": data}, PutOptions(copies=2)))["diary"]
+        puts = [(await grid.put("ann", {"diary": data}, PutOptions(private=True)))["diary"] for _ in range(3)]
         assert [one.unchanged for one in puts] == [False, True, True]
-        copies, _, private = await look(circle, "diary")
+        copies, _, private = await look(grid, "diary")
         assert (copies.durable, private) == (3, True)
-        assert [one.cap for one in await versions_of(circle, "diary")] == [puts[0].cap, plain.cap]
+        assert [one.cap for one in await versions_of(grid, "diary")] == [puts[0].cap, plain.cap]
 
     simulate(main, 0)
 
@@ -350,13 +350,13 @@ def test_a_private_put_of_bytes_that_are_stored_adds_a_private_version_once(data
 @pytest.mark.parametrize("off", ["ben", "cat"])
 def test_a_new_version_from_another_computer_is_private_while_a_holder_is_off(off):
     async def main(world):
-        circle = await gathered(world, laptop=True)
+        grid = await gathered(world, laptop=True)
         paths = [f"diary/{number}" for number in range(12)]
-        await circle.put("ann", {path: path.encode() for path in paths}, PutOptions(private=True))
+        await grid.put("ann", {path: path.encode() for path in paths}, PutOptions(private=True))
         await asyncio.sleep(10)
-        await circle.cut_power(off)
-        await circle.put("laptop", dict.fromkeys(paths, b"second"), PutOptions(new_version=True, wait=False))
-        assert [path for path in paths if not (await look(circle, path, "laptop"))[2]] == []
+        await grid.cut_power(off)
+        await grid.put("laptop", dict.fromkeys(paths, b"second"), PutOptions(new_version=True, wait=False))
+        assert [path for path in paths if not (await look(grid, path, "laptop"))[2]] == []
 
     simulate(main, 0)
 
@@ -364,11 +364,11 @@ def test_a_new_version_from_another_computer_is_private_while_a_holder_is_off(of
 @pytest.mark.full
 def test_a_copy_of_a_private_file_onto_the_same_bytes_adds_a_private_version_once():
     async def main(world):
-        circle = await gathered(world, "ann ben")
-        await circle.put("ann", {"plain": DATA})
-        await circle.put("ann", {"diary": DATA}, PutOptions(private=True))
-        copied = [(await circle.run("ann", carrying("diary", "plain", move=False)))[0] for _ in range(2)]
+        grid = await gathered(world, "ann ben")
+        await grid.put("ann", {"plain": DATA})
+        await grid.put("ann", {"diary": DATA}, PutOptions(private=True))
+        copied = [(await grid.run("ann", carrying("diary", "plain", move=False)))[0] for _ in range(2)]
         assert [one.stored.unchanged for one in copied] == [False, True]
-        assert (await look(circle, "plain"))[2]
+        assert (await look(grid, "plain"))[2]
 
     simulate(main, 0)

@@ -206,7 +206,7 @@ def test_the_last_copied_version_of_a_file_stays_though_no_snapshot_ever_fitted(
         await net.at("ann", repair_copies)
         assert await net.at("ann", sizes) == [800_000, 20_000]
         await net.switch_off("ben")
-        net.circle.change("ben", capacity=10**8)
+        net.grid.change("ben", capacity=10**8)
         await net.switch_on("ben")
         await net.at("ann", repair_copies)
         assert await net.at("ann", sizes) == [800_000]
@@ -217,9 +217,9 @@ def test_a_renamed_file_keeps_its_copy_at_a_full_holder(among):
     @among(capacity=14_000_000)
     async def story(net):
         net.docs.mkdir()
-        (net.docs / "thesis").write_bytes(net.world.chance.randbytes(10_000_000))
+        (net.docs / "thesis").write_bytes(net.world.rng.randbytes(10_000_000))
         await net.at("ann", run_with_hooks, BackupRequest(BackupSettings(str(net.docs), "docs", movable=True), INTERIM))
-        (net.docs / "film").write_bytes(net.world.chance.randbytes(12_000_000))
+        (net.docs / "film").write_bytes(net.world.rng.randbytes(12_000_000))
         await net.back_up(forget=LAST)
         assert await net.held_by_ben() > 10_000_000
         (net.docs / "thesis").rename(net.docs / "final")
@@ -227,7 +227,7 @@ def test_a_renamed_file_keeps_its_copy_at_a_full_holder(among):
         await asyncio.sleep(100)
         assert await net.held_by_ben() > 10_000_000
         await net.switch_off("ben")
-        net.circle.change("ben", capacity=100_000_000)
+        net.grid.change("ben", capacity=100_000_000)
         await net.switch_on("ben")
         await net.at("ann", repair_copies)
         await net.back_up(forget=LAST)
@@ -265,7 +265,7 @@ def test_a_holder_that_announces_that_it_is_full_is_named_and_not_waited_for(amo
         net.write(note=30_000)
         await net.back_up()
         await net.switch_off("ben")
-        net.circle.change("ben", capacity=1000)
+        net.grid.change("ben", capacity=1000)
         await net.switch_on("ben")
         assert (await net.health()).safety == "safe"
         net.write(thesis=200_000)
@@ -287,7 +287,7 @@ def test_a_snapshot_stays_readable_at_a_full_holder_when_its_record_is_updated(a
         if update == "its copies are counted":
             await net.switch_on("ben")
         await net.switch_off("ben")
-        net.circle.change("ben", capacity=1000)
+        net.grid.change("ben", capacity=1000)
         net.write(thesis=40_000)
 
         async def pin(home):
@@ -310,7 +310,7 @@ def test_the_last_copied_backup_outlives_its_computer_at_a_holder_that_refuses_t
         copied = (await net.back_up()).snapshot.id
         await net.switch_on("ben")
         await net.switch_off("ben")
-        net.circle.change("ben", capacity=1000)
+        net.grid.change("ben", capacity=1000)
         await net.switch_on("ben")
         for _ in range(unchanged_runs):  # the first run records that the snapshot has its copies now
             await net.back_up(forget=LAST)
@@ -340,7 +340,7 @@ def test_a_full_holder_that_looks_for_surplus_copies_never_denies_the_only_ones(
         net.write(thesis=30_000)
         await net.back_up()
         await net.switch_off("ben")
-        net.circle.change("ben", capacity=1000)
+        net.grid.change("ben", capacity=1000)
         await net.switch_on("ben")
         assert denied and not any(denied)
 
@@ -467,7 +467,7 @@ def test_a_rewritten_snapshot_is_kept_while_only_its_finished_record_lacks_copie
         [rewritten] = await net.snapshots()
         net.write(film=8_000_000)
         await net.back_up(forget=LAST)
-        net.circle.change("ben", capacity=1000)
+        net.grid.change("ben", capacity=1000)
         await net.switch_on("ben")
         await net.back_up(forget=LAST)
         assert rewritten in await net.snapshots()
@@ -479,7 +479,7 @@ def test_no_rule_ends_a_shared_cap(among, name):
     @among()
     async def story(net):
         net.write(note=3000)
-        (net.docs / name).write_bytes(net.world.chance.randbytes(200_000 if name == "thesis" else 10_000_000))
+        (net.docs / name).write_bytes(net.world.rng.randbytes(200_000 if name == "thesis" else 10_000_000))
         await net.back_up(forget=LAST)
         await net.at("ann", share, (f"docs/{name}",))
         shared = await net.version(name)
@@ -558,7 +558,7 @@ def test_a_deleted_file_stays_while_its_snapshot_has_fewer_copies(among):
 def test_an_old_disk_image_costs_no_snapshot_its_files(among, forgotten):
     @among()
     async def story(net):
-        ann = net.circle.host("ann")
+        ann = net.grid.host("ann")
         net.write(note=5000)
         await net.back_up()
         net.write(photo=100_000)
@@ -573,7 +573,7 @@ def test_an_old_disk_image_costs_no_snapshot_its_files(among, forgotten):
         await net.switch_off("ann")
         await net.switch_off("ben")
         ann.disk = image
-        net.circle.start("ann")
+        net.grid.start("ann")
         net.write(letter=5000)
         await net.back_up()
         await net.switch_on("ben")
@@ -593,18 +593,18 @@ def test_an_old_disk_image_that_was_used_offline_goes_on_while_a_holder_is_away(
         net.write(thesis=30_000)
         await net.back_up()
         await net.switch_off("ann")
-        image = copy_disk(net.world, net.circle.host("ann").disk)
+        image = copy_disk(net.world, net.grid.host("ann").disk)
         await net.switch_on("ann")
         for name in ("one", "two"):
-            await net.circle.put("ann", {name: b"1"})
+            await net.grid.put("ann", {name: b"1"})
         await net.held_by_ben()  # the pages of all but the newest head leave the bins
         await net.at("cat", lambda home: home.link.ask(EmptyBin(), BinEmptied))
         await net.switch_off("ann")
         await net.switch_off("cat")
-        net.circle.host("ann").disk = image
+        net.grid.host("ann").disk = image
         net.world.network.partition(["ann"], ["ben"])
-        net.circle.start("ann")
-        await net.circle.put("ann", {"alone": b"1"})
+        net.grid.start("ann")
+        await net.grid.put("ann", {"alone": b"1"})
         net.world.network.heal()
         await asyncio.sleep(120)
         for _ in range(2):
@@ -618,14 +618,14 @@ def test_the_chain_of_a_forked_computer_is_revoked_with_it(among):
     async def story(net):
         async def fork(number):
             await net.switch_off("ann")
-            image = copy_disk(net.world, net.circle.host("ann").disk)
+            image = copy_disk(net.world, net.grid.host("ann").disk)
             await net.switch_on("ann")
             await net.put("ann", f"later {number}", 3000)
             await net.switch_off("ann")
-            net.circle.host("ann").disk = image
+            net.grid.host("ann").disk = image
             net.world.network.partition(["ann"], ["ben"])
-            net.circle.start("ann")
-            await net.circle.put("ann", {f"alone {number}": b"1"})
+            net.grid.start("ann")
+            await net.grid.put("ann", {f"alone {number}": b"1"})
             net.world.network.heal()
             await asyncio.sleep(120)
 
@@ -651,7 +651,7 @@ def test_the_chain_of_a_forked_computer_is_revoked_with_it(among):
 def test_an_old_disk_image_counts_the_later_copies_at_a_full_holder(among, holder):
     @among("ann ben cat", copies=2)
     async def story(net):
-        ann = net.circle.host("ann")
+        ann = net.grid.host("ann")
         net.write(note=3000)
         await net.back_up()
         await net.switch_off("ann")
@@ -661,10 +661,10 @@ def test_an_old_disk_image_counts_the_later_copies_at_a_full_holder(among, holde
         copied = (await net.back_up(forget=LAST)).snapshot.id
         for name in ("ann", "ben"):
             await net.switch_off(name)
-        net.circle.change("ben", capacity=1000)
+        net.grid.change("ben", capacity=1000)
         ann.disk = image
         for name in ("ann", "ben") if holder == "is online" else ("ann",):
-            net.circle.start(name)
+            net.grid.start(name)
         await asyncio.sleep(60)
         net.write(thesis=100_000)
         assert (await net.back_up(forget=LAST)).snapshot.lacking
@@ -907,7 +907,7 @@ def test_a_snapshot_of_another_computers_backup_without_a_local_copy_wants_no_fu
         net.write(thesis=200_000)
         await net.back_up(local_copy="no")
         await net.switch_off("ann")
-        net.circle.change("ann", capacity=0)
+        net.grid.change("ann", capacity=0)
         await net.switch_on("ann")
         await net.add("laptop", of="ann", capacity=0)
         assert not (await net.at("laptop", make_snapshot)).lacking
@@ -1006,7 +1006,7 @@ def test_removing_a_folder_also_removes_metadata_that_has_no_files(among):
 def test_a_damaged_block_that_nothing_claims_is_no_alarm(among):
     @among()
     async def story(net):
-        data = net.world.chance.randbytes(5000)
+        data = net.world.rng.randbytes(5000)
         block = Block(block_id(data), memoryview(data))
         await net.at("ann", lambda home: store_small_blocks(home.link, home.files().recorder.new_claim(), 0, [block]))
         await net.rot(block.id)
@@ -1193,11 +1193,11 @@ def test_an_old_disk_image_releases_the_claims_of_a_later_command_that_died(amon
         await net.back_up()
         before = await net.held_by_ben()
         await net.switch_off("ann")
-        image = copy_disk(net.world, net.circle.host("ann").disk)
+        image = copy_disk(net.world, net.grid.host("ann").disk)
         await net.switch_on("ann")
         await net.leave_claim()
         await net.switch_off("ann")
-        net.circle.host("ann").disk = image
+        net.grid.host("ann").disk = image
         await net.switch_on("ann")
         assert await net.held_by_ben() >= before + 50_000
         assert (await net.at("ann", repair_copies, release_unneeded=True)).released == 1
@@ -1209,13 +1209,13 @@ def test_waiting_on_an_old_disk_image_asks_for_a_running_node(among):
     async def story(net):
         await net.put("ann", "first", 3000)
         await net.switch_off("ann")
-        image = copy_disk(net.world, net.circle.host("ann").disk)
+        image = copy_disk(net.world, net.grid.host("ann").disk)
         await net.switch_on("ann")
         await net.put("ann", "second", 3000)
         await net.switch_off("ann")
-        net.circle.host("ann").disk = image
-        net.circle.change("ann", serving=False)
-        net.circle.start("ann")
+        net.grid.host("ann").disk = image
+        net.grid.change("ann", serving=False)
+        net.grid.start("ann")
         await asyncio.sleep(30)
         with pytest.raises(RefusedError, match="only a running node"):
             await net.at("ann", wait_for_copies, (), None)
@@ -1229,12 +1229,12 @@ def test_an_old_disk_image_waits_for_the_copies_of_its_later_claims(among, monke
         net.write(note=3000)
         await net.back_up()
         await net.switch_off("ann")
-        image = copy_disk(net.world, net.circle.host("ann").disk)
+        image = copy_disk(net.world, net.grid.host("ann").disk)
         await net.switch_on("ann")
         net.write(thesis=200_000)
         await net.back_up()
         await net.switch_off("ann")
-        net.circle.host("ann").disk = image
+        net.grid.host("ann").disk = image
         may_refill, run = asyncio.Event(), Refiller.run
 
         async def run_later(self):
@@ -1242,8 +1242,8 @@ def test_an_old_disk_image_waits_for_the_copies_of_its_later_claims(among, monke
             await run(self)
 
         monkeypatch.setattr(Refiller, "run", run_later)
-        net.circle.start("ann")
-        await net.circle.met()
+        net.grid.start("ann")
+        await net.grid.wait_connected()
         assert await net.at("ann", wait_for_copies, (), 5)
         may_refill.set()
         assert not await net.at("ann", wait_for_copies, (), 600)
@@ -1257,12 +1257,12 @@ def test_an_old_disk_image_counts_the_later_claims_that_reconciliation_fetched_f
         net.write(note=3000)
         await net.back_up()
         await net.switch_off("ann")
-        image = copy_disk(net.world, net.circle.host("ann").disk)
+        image = copy_disk(net.world, net.grid.host("ann").disk)
         await net.switch_on("ann")
         net.write(thesis=200_000)
         await net.back_up()
         await net.switch_off("ann")
-        net.circle.host("ann").disk = image
+        net.grid.host("ann").disk = image
         with monkeypatch.context() as patch:
             patch.setattr(Refiller, "run", lambda self: asyncio.Event().wait())
             await net.switch_on("ann")
@@ -1296,7 +1296,7 @@ def test_a_repair_ends_the_warning_that_another_node_missed_blocks_here(among, m
         await net.back_up()
         await net.put("ben", "photo", 5000)
         await net.switch_off("ann")
-        lose_store(net.circle.host("ann"))
+        lose_store(net.grid.host("ann"))
         monkeypatch.setattr(Refiller, "run", lambda self: asyncio.Event().wait())  # Ben's audit comes first
         await net.switch_on("ann")
         assert (await net.at("ann", lambda home: ask_status(home.link))).missed

@@ -18,7 +18,7 @@ from capsa.client.search.index import NameIndex
 from capsa.core.catalog.moves import Route
 from capsa.core.search.lines import REMOVED, UNKNOWN
 from capsa.core.snapshots.record import SHARED
-from capsa.testing.world.members import Circle
+from capsa.testing.world.members import Grid
 from capsa.testing.world.world import simulate
 from tests.scenarios.rewrites import (
     BACKUP,
@@ -36,37 +36,37 @@ pytestmark = pytest.mark.gate
 
 
 def crossed(offline, check, desktop=compact):
-    """Let both computers act unaware of each other; then call `check` with a desktop's command and the circle."""
+    """Let both computers act unaware of each other; then call `check` with a desktop's command and the grid."""
 
     async def main(world):
-        circle = Circle(world, ["ann", "ben"], copies=2)
-        circle.packs = True
-        circle.add(circle.another("laptop", of="ann", via="ann"))
-        await circle.gather()
-        await circle.put("ann", {"file": DATA, **OTHERS}, BACKUP)
-        await circle.run("laptop", view)
-        await circle.cut_power("laptop")
-        circle.add(circle.newcomer("cem", circle.invite(), via="ann"))  # takes the laptop's copy of the new packs
-        circle.start("cem")
-        await circle.met("ann", "ben", "cem")
-        await circle.run("ann", lambda client: remove(client, *OTHERS))
-        await circle.run("ann", desktop)
+        grid = Grid(world, ["ann", "ben"], copies=2)
+        grid.packs = True
+        grid.add(grid.new_device("laptop", of="ann", via="ann"))
+        await grid.gather()
+        await grid.put("ann", {"file": DATA, **OTHERS}, BACKUP)
+        await grid.run("laptop", view)
+        await grid.cut_power("laptop")
+        grid.add(grid.newcomer("cem", grid.invite(), via="ann"))  # takes the laptop's copy of the new packs
+        grid.start("cem")
+        await grid.wait_connected("ann", "ben", "cem")
+        await grid.run("ann", lambda client: remove(client, *OTHERS))
+        await grid.run("ann", desktop)
         await asyncio.sleep(10)
         for name in ("ann", "ben", "cem"):
-            await circle.cut_power(name)
-        circle.start("laptop")
-        await circle.run("laptop", offline)
-        circle.start("ann", "ben", "cem")
-        await circle.met()
+            await grid.cut_power(name)
+        grid.start("laptop")
+        await grid.run("laptop", offline)
+        grid.start("ann", "ben", "cem")
+        await grid.wait_connected()
         await asyncio.sleep(60)
-        await circle.run("ann", lambda client: check(client, circle))
+        await grid.run("ann", lambda client: check(client, grid))
 
     simulate(main, 0)
 
 
-async def empty_bins(circle):
-    for name in circle.members:
-        await circle.run(name, empty_bin)
+async def empty_bins(grid):
+    for name in grid.members:
+        await grid.run(name, empty_bin)
 
 
 async def rm(client):
@@ -99,12 +99,12 @@ async def restore(client):
 
 @pytest.mark.parametrize("desktop", [compact, pytest.param(more_copies, marks=pytest.mark.full)])
 def test_removed_file_stays_removed_and_its_space_returns(desktop):
-    async def check(client, circle):
-        assert not (await view(client)).versions and not (await circle.run("laptop", view)).versions
+    async def check(client, grid):
+        assert not (await view(client)).versions and not (await grid.run("laptop", view)).versions
         [successor] = (await view(client)).implicitly_removed
         assert not await resolve_conflicts(client.files)
         assert not (await view(client)).implicitly_removed
-        await empty_bins(circle)
+        await empty_bins(grid)
         [pack] = await ask_blocks(client.link, [successor.root])
         assert not pack.here + pack.elsewhere
 
@@ -123,7 +123,7 @@ def test_search_index_knows_that_the_file_is_removed(tmp_path, is_built_before):
         await compact(client)
         assert not is_built_before or 0 in await states(client)
 
-    async def check(client, circle):
+    async def check(client, grid):
         assert await states(client) == {REMOVED, UNKNOWN}
 
     crossed(rm, check, desktop)
@@ -132,22 +132,22 @@ def test_search_index_knows_that_the_file_is_removed(tmp_path, is_built_before):
 @pytest.mark.full
 @pytest.mark.parametrize("bring_back", [restore, put])
 def test_removed_file_can_be_brought_back(bring_back):
-    async def check(client, circle):
+    async def check(client, grid):
         await bring_back(client)
         await resolve_conflicts(client.files)
-        await empty_bins(circle)
-        assert await circle.get_path("laptop", "file") == DATA
+        await empty_bins(grid)
+        assert await grid.get_path("laptop", "file") == DATA
 
     crossed(rm, check)
 
 
 @pytest.mark.full
 def test_renamed_file_has_one_name_and_can_be_moved_back():
-    async def check(client, circle):
+    async def check(client, grid):
         assert not (await view(client)).versions
         await resolve_conflicts(client.files)
         assert not number_removed(await view(client))
-        await empty_bins(circle)
+        await empty_bins(grid)
         await mv(client, "renamed", "file")
         assert await client.get_path("file") == DATA
 
@@ -156,7 +156,7 @@ def test_renamed_file_has_one_name_and_can_be_moved_back():
 
 @pytest.mark.full
 def test_recording_a_rename_leaves_the_release_of_the_compacted_version_to_reconciliation():
-    async def check(client, circle):
+    async def check(client, grid):
         [successor] = (await view(client)).implicitly_removed
         await resolve_conflicts(client.files)
         assert not (await view(client)).implicitly_removed
@@ -172,9 +172,9 @@ def test_recording_a_rename_leaves_the_release_of_the_compacted_version_to_recon
 @pytest.mark.full
 @pytest.mark.parametrize(("offline", "desktop"), [(retain, compact), (rm, retain)])
 def test_retained_file_stays(offline, desktop):
-    async def check(client, circle):
+    async def check(client, grid):
         await resolve_conflicts(client.files)
-        await empty_bins(circle)
+        await empty_bins(grid)
         assert (await view(client)).current.retain_until
         assert await client.get_path("file") == DATA
 
@@ -183,12 +183,12 @@ def test_retained_file_stays(offline, desktop):
 
 @pytest.mark.parametrize("desktop", [compact, pytest.param(more_copies, marks=pytest.mark.full)])
 def test_shared_cap_has_its_packs_claimed_back(desktop):
-    async def check(client, circle):
+    async def check(client, grid):
         [shared] = (await view(client)).removed
         assert not await resolve_conflicts(client.files)
         after = await view(client)
-        await empty_bins(circle)
-        assert await circle.get("ben", shared.cap) == DATA
+        await empty_bins(grid)
+        assert await grid.get("ben", shared.cap) == DATA
         assert not await resolve_conflicts(client.files) and await view(client) == after
         await rm(client)
         assert not await resolve_conflicts(client.files) and not (await view(client)).versions
@@ -199,8 +199,8 @@ def test_shared_cap_has_its_packs_claimed_back(desktop):
 @pytest.mark.full
 @pytest.mark.parametrize("path", ["file", "renamed"])
 def test_shared_cap_that_cannot_be_kept_is_reported_until_it_is_shared_again(path):
-    async def check(client, circle):
-        await (empty_bins(circle) if path == "file" else mv(client))
+    async def check(client, grid):
+        await (empty_bins(grid) if path == "file" else mv(client))
         assert await resolve_conflicts(client.files) == [path]
         await client.files.catalog.pin((await view(client, path)).current)
         assert not await resolve_conflicts(client.files)
@@ -211,9 +211,9 @@ def test_shared_cap_that_cannot_be_kept_is_reported_until_it_is_shared_again(pat
 
 @pytest.mark.full
 def test_shared_folder_keeps_the_old_packs():
-    async def check(client, circle):
-        await empty_bins(circle)
-        await circle.cut_power("laptop")
+    async def check(client, grid):
+        await empty_bins(grid)
+        await grid.cut_power("laptop")
         assert await shown(client) == [{"file": DATA, **OTHERS}]
 
     crossed(lambda client: snapshots(client).make("", SHARED), check)

@@ -12,64 +12,64 @@ from capsa.core.control.copies import Evict, Evicted
 from capsa.core.control.status import Status, StatusReply
 from capsa.errors import UnreachableError
 from capsa.testing.world.inspection import lose_store
-from capsa.testing.world.members import SHAPE, Circle, SimulatedClient
+from capsa.testing.world.members import SHAPE, Grid, SimulatedClient
 from capsa.testing.world.world import Host, World, simulate
 from tests.scenarios.offloading import QUICK, Witness, ask, offload, offload_at
 
 NAMES = ["ann", "ben", "cat", "dan", "eve"]
 
 
-async def status(circle: Circle, name: str = "ann") -> StatusReply:
-    return await circle.run(name, lambda client: client.link.ask(Status(), StatusReply))
+async def status(grid: Grid, name: str = "ann") -> StatusReply:
+    return await grid.run(name, lambda client: client.link.ask(Status(), StatusReply))
 
 
-async def verify(circle: Circle, *, deep: bool = False, repair: bool = False) -> CopyReport:
+async def verify(grid: Grid, *, deep: bool = False, repair: bool = False) -> CopyReport:
     async def work(client: SimulatedClient) -> CopyReport:
         return await verify_copies(client.files.recorder, deep=deep, repair=repair, shape=SHAPE)
 
-    return await circle.run("ann", work)
+    return await grid.run("ann", work)
 
 
-def circle_of(world: World, names: Sequence[str] = NAMES, *, copies: int = 2) -> Circle:
-    circle = Circle(world, names, copies=copies)
+def circle_of(world: World, names: Sequence[str] = NAMES, *, copies: int = 2) -> Grid:
+    grid = Grid(world, names, copies=copies)
     for name in names:
-        circle.change(name, timing=QUICK)
-    return circle
+        grid.change(name, timing=QUICK)
+    return grid
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", range(4))
 def test_an_offloaded_film_lies_on_others_alone_and_is_complete_for_every_command(seed: int) -> None:
     async def main(world: World) -> None:
-        circle = circle_of(world)
-        await circle.gather()
-        film, song = world.chance.randbytes(60_000), world.chance.randbytes(30_000)
-        await circle.put("ann", {"film": film, "song": song, "note": b"small"})
-        before = (await status(circle)).size_bytes
-        film_done, note_done = await offload(circle, "film", "note")
+        grid = circle_of(world)
+        await grid.gather()
+        film, song = world.rng.randbytes(60_000), world.rng.randbytes(30_000)
+        await grid.put("ann", {"film": film, "song": song, "note": b"small"})
+        before = (await status(grid)).size_bytes
+        film_done, note_done = await offload(grid, "film", "note")
         assert (film_done.size, film_done.error, note_done.stays) == (60_000, None, "small")
-        freed = (await status(circle)).size_bytes
+        freed = (await status(grid)).size_bytes
         assert before - freed > 60_000
 
         for _ in range(2):
-            assert await circle.get_path("ann", "film") == film
-            found = await ask(circle, "film")
+            assert await grid.get_path("ann", "film") == film
+            found = await ask(grid, "film")
             assert (found.durable, found.wanted, found.offline, found.offloaded) == (3, 3, 0, True)
-            assert not (await ask(circle, "song")).offloaded
-            for report in (await verify(circle), await verify(circle, deep=True), await verify(circle, repair=True)):
+            assert not (await ask(grid, "song")).offloaded
+            for report in (await verify(grid), await verify(grid, deep=True), await verify(grid, repair=True)):
                 assert (report.missing, report.corrupt, report.lost) == (0, 0, 0)
-            [stored] = (await circle.put("ann", {"film": film})).values()
+            [stored] = (await grid.put("ann", {"film": film})).values()
             assert (stored.unchanged, stored.durable, stored.wanted) == (True, 3, 3)
-            now = await status(circle)
+            now = await status(grid)
             assert (now.size_bytes, now.underreplicated, now.damaged) == (freed, 0, 0)
-            await circle.host("ann").restart()
-            await circle.met()
+            await grid.host("ann").restart()
+            await grid.wait_connected()
             await asyncio.sleep(200)  # audits, mending and refilling had their turns
 
-        [back] = await offload(circle, "film", undo=True)
+        [back] = await offload(grid, "film", undo=True)
         assert back.error is None
-        assert (await status(circle)).size_bytes == before
-        assert not (await ask(circle, "film")).offloaded
+        assert (await status(grid)).size_bytes == before
+        assert not (await ask(grid, "film")).offloaded
 
     simulate(main, seed)
 
@@ -78,21 +78,21 @@ def test_an_offloaded_film_lies_on_others_alone_and_is_complete_for_every_comman
 @pytest.mark.parametrize("seed", range(3))
 def test_a_holder_that_is_lost_is_made_up_for_from_the_others(seed: int) -> None:
     async def main(world: World) -> None:
-        circle = circle_of(world)
-        await circle.gather()
-        film = world.chance.randbytes(60_000)
-        await circle.put("ann", {"film": film})
-        await offload(circle, "film")
-        freed = (await status(circle)).size_bytes
-        kept = {name: (await status(circle, name)).size_bytes for name in NAMES[1:]}
+        grid = circle_of(world)
+        await grid.gather()
+        film = world.rng.randbytes(60_000)
+        await grid.put("ann", {"film": film})
+        await offload(grid, "film")
+        freed = (await status(grid)).size_bytes
+        kept = {name: (await status(grid, name)).size_bytes for name in NAMES[1:]}
         lost = max(kept, key=kept.__getitem__)
-        await circle.cut_power(lost)
+        await grid.cut_power(lost)
         await asyncio.sleep(120)
-        await circle.completed("ann", within=600)
-        found = await ask(circle, "film")
+        await grid.wait_replicated("ann", within=600)
+        found = await ask(grid, "film")
         assert (found.durable, found.wanted, found.offline) == (3, 3, 0)
-        assert (await status(circle)).size_bytes == freed
-        assert await circle.get_path("ann", "film") == film
+        assert (await status(grid)).size_bytes == freed
+        assert await grid.get_path("ann", "film") == film
 
     simulate(main, seed)
 
@@ -100,24 +100,24 @@ def test_a_holder_that_is_lost_is_made_up_for_from_the_others(seed: int) -> None
 @pytest.mark.full
 def test_nothing_comes_back_with_an_index_that_is_made_anew_or_a_store_that_was_lost() -> None:
     async def main(world: World) -> None:
-        circle = circle_of(world)
-        await circle.gather()
-        film, song = world.chance.randbytes(60_000), world.chance.randbytes(30_000)
-        await circle.put("ann", {"film": film, "song": song})
-        await offload(circle, "film")
-        freed = (await status(circle)).size_bytes
+        grid = circle_of(world)
+        await grid.gather()
+        film, song = world.rng.randbytes(60_000), world.rng.randbytes(30_000)
+        await grid.put("ann", {"film": film, "song": song})
+        await offload(grid, "film")
+        freed = (await status(grid)).size_bytes
         for lose in (lose_index, lose_store):
-            await circle.cut_power("ann")
-            lose(circle.host("ann"))
-            circle.start("ann")
-            await circle.met()
+            await grid.cut_power("ann")
+            lose(grid.host("ann"))
+            grid.start("ann")
+            await grid.wait_connected()
             await asyncio.sleep(400)
-            now = await status(circle)
+            now = await status(grid)
             assert (now.underreplicated, now.damaged) == (0, 0)
             assert now.size_bytes < freed + 2_000  # a page of the catalog may have come back
-            assert (await verify(circle, deep=True)).missing == 0
-            assert (await ask(circle, "film")).offloaded
-            assert await circle.get_path("ann", "film") == film
+            assert (await verify(grid, deep=True)).missing == 0
+            assert (await ask(grid, "film")).offloaded
+            assert await grid.get_path("ann", "film") == film
 
     simulate(main, 0)
 
@@ -133,16 +133,16 @@ def lose_index(host: Host) -> None:
 @pytest.mark.full
 def test_with_too_few_other_nodes_nothing_is_deleted() -> None:
     async def main(world: World) -> None:
-        circle = circle_of(world, NAMES[:3])
-        await circle.gather()
-        await circle.put("ann", {"film": world.chance.randbytes(60_000)})
-        before = (await status(circle)).size_bytes
-        [refused] = await offload(circle, "film")
+        grid = circle_of(world, NAMES[:3])
+        await grid.gather()
+        await grid.put("ann", {"film": world.rng.randbytes(60_000)})
+        before = (await status(grid)).size_bytes
+        [refused] = await offload(grid, "film")
         assert isinstance(refused.error, UnreachableError)
         assert refused.error.message == "It needs to be on 3 other nodes, but is on 2, so nothing was deleted here."
-        now = await status(circle)
+        now = await status(grid)
         assert (now.size_bytes, now.underreplicated) == (before, 0)
-        found = await ask(circle, "film")
+        found = await ask(grid, "film")
         assert (found.durable, found.wanted, found.offloaded) == (3, 3, False)
 
     simulate(main, 0)
@@ -157,35 +157,35 @@ def test_an_owner_who_is_evicted_elsewhere_loses_no_copy_of_what_is_offloaded(
     witness = Witness(monkeypatch, wanted=3)
 
     async def main(world: World) -> None:
-        circle = circle_of(world, [*NAMES, "fay"])
-        await circle.gather()
-        film = world.chance.randbytes(60_000)
-        await circle.put("ann", {"film": film})
-        ann = circle.members["ann"].keys.owner
+        grid = circle_of(world, [*NAMES, "fay"])
+        await grid.gather()
+        film = world.rng.randbytes(60_000)
+        await grid.put("ann", {"film": film})
+        ann = grid.members["ann"].keys.owner
 
         async def evict(client: SimulatedClient) -> Evicted:
             return await client.link.ask(Evict((ann,)), Evicted)
 
         async def is_left(name: str) -> bool:
-            reply = await circle.run(name, lambda client: client.link.ask(Evict(), Evicted))
+            reply = await grid.run(name, lambda client: client.link.ask(Evict(), Evicted))
             return reply.owners[0].size_bytes > 0
 
         async with asyncio.timeout(400):
             async with asyncio.TaskGroup() as group:
-                offloading = group.create_task(offload(circle, "film"))
-                await asyncio.sleep(world.chance.uniform(0, 0.5))
+                offloading = group.create_task(offload(grid, "film"))
+                await asyncio.sleep(world.rng.uniform(0, 0.5))
                 for name in ("ben", "cat"):
-                    group.create_task(circle.run(name, evict))
+                    group.create_task(grid.run(name, evict))
             [done] = offloading.result()
             while done.error is not None:
                 await asyncio.sleep(10)
-                [done] = await offload(circle, "film")
+                [done] = await offload(grid, "film")
             while await is_left("ben") or await is_left("cat"):  # noqa: ASYNC110
                 await asyncio.sleep(10)
-        await circle.completed("ann", within=600)
-        found = await ask(circle, "film")
+        await grid.wait_replicated("ann", within=600)
+        found = await ask(grid, "film")
         assert (found.durable, found.wanted, found.offloaded) == (3, 3, True)
-        assert await circle.get_path("ann", "film") == film
+        assert await grid.get_path("ann", "film") == film
 
     simulate(main, seed)
     assert witness.given_up
@@ -199,24 +199,24 @@ def test_a_home_that_dies_while_it_offloads_loses_nothing_and_ends_it_later(
     Witness(monkeypatch, wanted=3)
 
     async def main(world: World) -> None:
-        circle = circle_of(world)
-        await circle.gather()
-        film = world.chance.randbytes(60_000)
-        await circle.put("ann", {"film": film})
-        before = (await status(circle)).size_bytes
-        circle.host("ann").fail_power_after(world.chance.randrange(1, 12))
-        await circle.attempt("ann", lambda client: offload_at(client, circle, "film"))
-        await circle.cut_power("ann")
-        await circle.host("ann").restart()
-        await circle.met()
+        grid = circle_of(world)
+        await grid.gather()
+        film = world.rng.randbytes(60_000)
+        await grid.put("ann", {"film": film})
+        before = (await status(grid)).size_bytes
+        grid.host("ann").fail_power_after(world.rng.randrange(1, 12))
+        await grid.attempt("ann", lambda client: offload_at(client, grid, "film"))
+        await grid.cut_power("ann")
+        await grid.host("ann").restart()
+        await grid.wait_connected()
         await asyncio.sleep(300)
-        found, now = await ask(circle, "film"), await status(circle)
+        found, now = await ask(grid, "film"), await status(grid)
         assert (found.durable, found.wanted) == (3, 3)
         assert now.size_bytes < before - 60_000 if found.offloaded else now.size_bytes == before
-        assert (await verify(circle, deep=True)).missing == 0
-        [done] = await offload(circle, "film")
+        assert (await verify(grid, deep=True)).missing == 0
+        [done] = await offload(grid, "film")
         assert done.error is None
-        assert (await status(circle)).size_bytes < before - 60_000
-        assert await circle.get_path("ann", "film") == film
+        assert (await status(grid)).size_bytes < before - 60_000
+        assert await grid.get_path("ann", "film") == film
 
     simulate(main, seed)

@@ -68,7 +68,7 @@ class Steps:
 
 
 def strike(street, trouble):
-    circle, network = street.circle, street.world.network
+    grid, network = street.grid, street.world.network
     if trouble == "holder is mute":  # it gets the head, but its confirmation is late
         network.silence(["bob"], to=["ann"])
     elif trouble == "holder is cut off":
@@ -76,23 +76,23 @@ def strike(street, trouble):
     for name in {"holder is off": ["bob"], "node is killed": ["ann"], "both are killed": ["ann", "bob"]}.get(
         trouble, ()
     ):
-        circle.power_off(name)
+        grid.power_off(name)
 
 
 async def restart(street, name):
-    await street.circle.cut_power(name)
-    street.circle.start(name)
+    await street.grid.cut_power(name)
+    street.grid.start(name)
 
 
 async def recovered_state(street):
-    circle = street.circle
-    await circle.cut_power("ann")
+    grid = street.grid
+    await grid.cut_power("ann")
     street.world.network.heal()
-    lose_disk(street.world, circle.host("ann"))
+    lose_disk(street.world, grid.host("ann"))
     await restart(street, "bob")
-    circle.add(circle.another("new", of="ann", via="bob"))
-    circle.start("new")
-    await circle.met("new", "bob")
+    grid.add(grid.new_device("new", of="ann", via="bob"))
+    grid.start("new")
+    await grid.wait_connected("new", "bob")
     await asyncio.sleep(5)
     return await street.run("new", state_of)
 
@@ -101,22 +101,22 @@ def outcome_of(folder, request, trouble, step, offer_seconds=0.0):
     """Return the `Steps`, what was answered, and the states that readers saw in turn."""
 
     async def main(street):
-        circle, before = street.circle, await street.run("ann", fill)
-        circle.observer = steps = Steps(step, lambda: strike(street, trouble), offer_seconds)
+        grid, before = street.grid, await street.run("ann", fill)
+        grid.observer = steps = Steps(step, lambda: strike(street, trouble), offer_seconds)
 
         async def work(program):
             await REQUESTS[request](program)
             return True
 
-        answer = await circle.attempt("ann", street.as_program("ann", work))
+        answer = await grid.attempt("ann", street.as_program("ann", work))
         steps.stop()
-        circle.observer = None
+        grid.observer = None
         await restart(street, "ann")
         seen = [await street.run("ann", state_of)]
         if isinstance(answer, CapsaError) or answer is None:
             street.world.network.heal()
             await restart(street, "bob")
-            await circle.met()
+            await grid.wait_connected()
             await asyncio.sleep(5)
             seen.append(await street.run("ann", state_of))
         seen.append(await recovered_state(street))
@@ -165,7 +165,7 @@ def test_readers_see_the_old_state_until_the_holder_has_confirmed_and_a_deletion
 
     async def main(street):
         await street.run("ann", fill)
-        street.circle.observer = Mute(0, lambda: strike(street, "holder is mute"))
+        street.grid.observer = Mute(0, lambda: strike(street, "holder is mute"))
 
         async def work(program):
             both = asyncio.gather(program.put("b/k", b"new"), program.delete("b/d/1"), return_exceptions=True)
@@ -190,21 +190,21 @@ class AtOffer(Steps):
 
 def test_a_write_that_is_refused_after_the_node_restarted_is_not_recovered(tmp_path):
     async def main(street):
-        circle, network, offered = street.circle, street.world.network, asyncio.Event()
+        grid, network, offered = street.grid, street.world.network, asyncio.Event()
         before = await street.run("ann", fill)
-        circle.observer = AtOffer(0, lambda: (strike(street, "holder is mute"), offered.set()))
+        grid.observer = AtOffer(0, lambda: (strike(street, "holder is mute"), offered.set()))
 
         async def restart_alone():
             await offered.wait()
             await asyncio.sleep(1)
-            await circle.host("ann").stop()
+            await grid.host("ann").stop()
             network.partition(["bob"], ["ann"])
-            circle.start("ann")
+            grid.start("ann")
 
         request = street.as_program("ann", REQUESTS["moved folder"])
-        answer, _ = await asyncio.gather(circle.attempt("ann", request), restart_alone())
+        answer, _ = await asyncio.gather(grid.attempt("ann", request), restart_alone())
         network.heal()
-        await circle.met()
+        await grid.wait_connected()
         await asyncio.sleep(60)
         assert isinstance(answer, NoHolderError) and await recovered_state(street) == before
 
@@ -213,20 +213,20 @@ def test_a_write_that_is_refused_after_the_node_restarted_is_not_recovered(tmp_p
 
 def test_a_write_that_was_never_answered_does_not_undo_a_later_deletion(tmp_path):
     async def main(street):
-        circle, network = street.circle, street.world.network
+        grid, network = street.grid, street.world.network
         before = await street.run("ann", fill)
 
         def kill():
             strike(street, "holder is mute")
-            asyncio.get_running_loop().call_later(1, circle.power_off, "ann")
+            asyncio.get_running_loop().call_later(1, grid.power_off, "ann")
 
-        circle.observer = AtOffer(0, kill)
-        assert await circle.attempt("ann", street.as_program("ann", lambda program: program.put("b/z", b"z"))) is None
+        grid.observer = AtOffer(0, kill)
+        assert await grid.attempt("ann", street.as_program("ann", lambda program: program.put("b/z", b"z"))) is None
         network.partition(["bob"], ["ann"])
         await restart(street, "ann")
         await street.run("ann", lambda program: program.delete("b/z"))
         network.heal()
-        await circle.met()
+        await grid.wait_connected()
         await asyncio.sleep(30)
         assert await street.run("ann", state_of) == before
 
@@ -239,11 +239,11 @@ def test_a_write_that_was_refused_for_a_full_disk_does_not_appear_after_a_restar
 
     async def main(street):
         before = await street.run("ann", fill)
-        street.circle.observer = AtOffer(0, lambda: monkeypatch.setattr(Members, "publish", publish))
-        answer = await street.circle.attempt("ann", street.as_program("ann", REQUESTS["small object"]))
+        street.grid.observer = AtOffer(0, lambda: monkeypatch.setattr(Members, "publish", publish))
+        answer = await street.grid.attempt("ann", street.as_program("ann", REQUESTS["small object"]))
         monkeypatch.undo()
         await restart(street, "ann")
-        await street.circle.met()
+        await street.grid.wait_connected()
         await asyncio.sleep(10)
         assert isinstance(answer, NoSpaceError) and await street.run("ann", state_of) == before
 
@@ -263,7 +263,7 @@ def test_a_folder_that_takes_the_place_of_another_has_only_its_own_files(tmp_pat
 
 async def held_by_bob(street):
     await asyncio.sleep(60)
-    return (await street.circle.run("bob", lambda client: client.link.ask(Status(), StatusReply))).size_bytes
+    return (await street.grid.run("bob", lambda client: client.link.ask(Status(), StatusReply))).size_bytes
 
 
 async def cut_off():
@@ -282,10 +282,10 @@ async def cut_off():
 )
 def test_an_upload_that_is_not_committed_leaves_no_blocks_at_the_holder(tmp_path, upload):
     async def main(street):
-        street.circle.change("bob", capacity=4 << 20)
+        street.grid.change("bob", capacity=4 << 20)
         await restart(street, "bob")
-        await street.circle.met()
-        assert isinstance(await street.circle.attempt("ann", street.as_program("ann", upload)), CapsaError)
+        await street.grid.wait_connected()
+        assert isinstance(await street.grid.attempt("ann", street.as_program("ann", upload)), CapsaError)
         assert await held_by_bob(street) < 10_000
         await street.run("ann", lambda program: program.put("b/fits", noise(2 << 20, "other")))
 
@@ -294,15 +294,15 @@ def test_an_upload_that_is_not_committed_leaves_no_blocks_at_the_holder(tmp_path
 
 def test_another_member_cannot_abandon_an_upload(tmp_path):
     async def main(street):
-        circle = street.circle
+        grid = street.grid
 
         async def work(program):
             await program.put("b/first", b"1")
             view = await program.view()
             upload = await program.uploads.begin(view, "b/k", (), 0, None)
             part = await program.uploads.add_part(view, upload, 1, pieces_of(noise(3 << 20)), len, Labels)
-            note = make_release(circle.members["bob"].keys.signing, circle.network, [upload.claim])
-            await circle.run("bob", lambda client: client.link.ask(EndClaims(note.signed), Done))
+            note = make_release(grid.members["bob"].keys.signing, grid.network, [upload.claim])
+            await grid.run("bob", lambda client: client.link.ask(EndClaims(note.signed), Done))
             await asyncio.sleep(10)
             await program.uploads.complete(await program.view(), upload, [part], Labels(), None)
             assert await program.history("b/k") == [noise(3 << 20)]

@@ -9,7 +9,7 @@ import pytest
 
 from capsa.client.scan.jobs import Stored
 from capsa.errors import CapsaError
-from capsa.testing.world.members import Circle, SimulatedClient
+from capsa.testing.world.members import Grid, SimulatedClient
 from capsa.testing.world.world import Host, World, simulate
 from tests.variants import few
 
@@ -25,21 +25,21 @@ LINE_SEGMENTS: Final = 40
 
 
 class Run:
-    """One world: a circle with old files, and a put of `NEW` that is to be disturbed."""
+    """One world: a grid with old files, and a put of `NEW` that is to be disturbed."""
 
     def __init__(self, world: World) -> None:
         self.world = world
-        self.circle = Circle(world, NAMES, copies=2)
+        self.grid = Grid(world, NAMES, copies=2)
         self.acknowledged: list[Stored] = []
         self.error: CapsaError | None = None
 
     async def begin(self) -> None:
-        await self.circle.gather()
-        await self.circle.put("ann", OLD)
+        await self.grid.gather()
+        await self.grid.put("ann", OLD)
 
     def put(self) -> Host:
         """Begin the put; returns the host of its command."""
-        return self.circle.command("ann", self._put)
+        return self.grid.command("ann", self._put)
 
     async def _put(self, client: SimulatedClient) -> None:
         try:
@@ -50,20 +50,20 @@ class Run:
 
     async def finish(self) -> None:
         """Put again; then everything is there and right, read by key at home and by cap elsewhere, in all copies."""
-        again = await self.circle.put("ann", NEW)
+        again = await self.grid.put("ann", NEW)
         assert [one.error for one in again.values()] == [None, None]
         for stored in self.acknowledged:
             assert stored.error is None
             assert again[stored.path].unchanged
             assert again[stored.path].cap == stored.cap
         for path, content in {**OLD, **NEW}.items():
-            assert await self.circle.get_path("ann", path) == content
-        await self.circle.completed("ann", within=120)
-        await self.circle.cut_power("ann")
+            assert await self.grid.get_path("ann", path) == content
+        await self.grid.wait_replicated("ann", within=120)
+        await self.grid.cut_power("ann")
         for path, content in NEW.items():
             cap = again[path].cap
             assert cap is not None
-            assert await self.circle.get("dan", cap) == content
+            assert await self.grid.get("dan", cap) == content
 
 
 async def first_ended(*hosts: Host) -> Host:
@@ -79,13 +79,13 @@ async def machine_fails(world: World, step: int) -> bool:
     """The home's machine fails at a step of its disk, and its command with it; whether that came to pass."""
     run = Run(world)
     await run.begin()
-    home = run.circle.host("ann")
+    home = run.grid.host("ann")
     home.fail_power_after(step)
     command = run.put()
     await first_ended(home, command)
     failed = not home.running
-    await run.circle.cut_power("ann")
-    await asyncio.sleep(world.chance.uniform(0, 20))
+    await run.grid.cut_power("ann")
+    await asyncio.sleep(world.rng.uniform(0, 20))
     home.start()
     await run.finish()
     return failed
@@ -95,13 +95,13 @@ async def node_fails(world: World, step: int) -> bool:
     """The node is gone at a step of its disk, and back before its command loses patience: the put goes through."""
     run = Run(world)
     await run.begin()
-    home = run.circle.host("ann")
+    home = run.grid.host("ann")
     home.fail_power_after(step)
     command = run.put()
     failed = await first_ended(home, command) is home
     if failed:
         await home.ended()
-        await asyncio.sleep(world.chance.uniform(0, 10))
+        await asyncio.sleep(world.rng.uniform(0, 10))
         home.start()
         await command.ended()
     home.disk.power_fails_at = None
@@ -115,14 +115,14 @@ async def holder_fails(world: World, step: int) -> bool:
     """A holder's machine fails at a step of its disk: the put goes through, and the holder's copies are made good."""
     run = Run(world)
     await run.begin()
-    holder = run.circle.host("ben")
+    holder = run.grid.host("ben")
     holder.fail_power_after(step)
     await run.put().ended()
     assert run.error is None
     assert len(run.acknowledged) == len(NEW)
     failed = not holder.running
     if failed:
-        await asyncio.sleep(world.chance.uniform(0, 60))
+        await asyncio.sleep(world.rng.uniform(0, 60))
         holder.start()
     holder.disk.power_fails_at = None
     await run.finish()

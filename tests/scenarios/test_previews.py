@@ -72,7 +72,7 @@ def test_what_cannot_be_fetched_is_named_and_refused_only_on_request(among, trou
         if trouble == "the holder is off":
             await net.switch_off("ben")
         else:
-            disk = net.circle.host("ann").disk
+            disk = net.grid.host("ann").disk
             disk.capacity = disk.capacity - disk.space()[0] + 500_000
         with pytest.raises(RefusedError, match="such as 'film'"):
             await net.at("ann", revoke, "ben", lose=0)
@@ -90,7 +90,7 @@ def test_what_only_a_sold_computer_has_stays_for_good(among):
         await net.put("laptop", "letter", 100, copies=0, new_version=True)
         done = await net.at("ann", revoke, net.node("laptop"))
         assert done.device and done.loss.safe
-        await net.circle.cut_power("laptop")
+        await net.grid.cut_power("laptop")
         assert (await net.at("ann", ask_balance)).here > LARGE  # under its claim, or it would be deleted
         assert await net.can_read("ann", "letter")
 
@@ -149,9 +149,9 @@ def test_a_member_who_lists_claims_for_ever_is_revoked_all_the_same(among, monke
     @among("ann ben")
     async def story(net):
         monkeypatch.setattr(PeerHandlers, "_inventory", endless)
-        await net.circle.cut_power("ben")
-        net.circle.start("ben")
-        await net.circle.met()
+        await net.grid.cut_power("ben")
+        net.grid.start("ben")
+        await net.grid.wait_connected()
         done = await net.at("ann", revoke, "ben")
         assert done.changed and not done.loss.others_counted
 
@@ -202,7 +202,7 @@ def test_what_is_refused_changes_no_count(among, act):
         elif act == "interrupted leave":
             await net.put("ann", "meanwhile", copies=2)
             await net.at("ben", undo_leaving)
-            await net.circle.completed("ann", within=60)
+            await net.grid.wait_replicated("ann", within=60)
 
 
 def test_emptying_the_bin_names_what_no_other_computer_has(among):
@@ -284,7 +284,7 @@ def test_a_sold_computer_leaves_all_its_claims_on_the_same_blocks(among, goes):
         await net.put("laptop", "film", copies=0)
         await net.at("laptop", make_snapshot, "", "then")
         assert (await net.at("ann", revoke, net.node("laptop"))).loss.safe
-        await net.circle.cut_power("laptop")
+        await net.grid.cut_power("laptop")
         await asyncio.sleep(60)
         if goes == "the file":
             await net.remove("ann", "film")

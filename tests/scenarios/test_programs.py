@@ -46,11 +46,11 @@ def test_writes_that_arrive_together_share_a_head_and_one_that_fails_stops_no_ot
 def test_a_write_fails_unless_another_node_takes_it(tmp_path, trouble):
     async def main(street):
         async def fail(name):
-            await street.circle.host(name).stop()
+            await street.grid.host(name).stop()
             if trouble == "full":
-                street.circle.change(name, capacity=1)
-                street.circle.start(name)
-                await street.circle.met("ann", name)
+                street.grid.change(name, capacity=1)
+                street.grid.start(name)
+                await street.grid.wait_connected("ann", name)
 
         async def work(program):
             for data in (b"first", b"second"):  # so that the next one travels with its pages
@@ -77,8 +77,8 @@ def test_a_stream_of_writes_leaves_its_replaced_pages_to_later_heads(tmp_path, m
 
     async def main(street):
         await street.run("ann", work)
-        await street.circle.host("bob").stop()
-        assert 31 < len(await holdings(street.circle, "bob")) <= 31 + 8
+        await street.grid.host("bob").stop()
+        assert 31 < len(await holdings(street.grid, "bob")) <= 31 + 8
 
     in_street(tmp_path, main)
 
@@ -123,7 +123,7 @@ def test_two_computers_agree_on_what_is_hidden(tmp_path):
         await asyncio.sleep(60)
         await street.run("laptop", lambda program: program.delete("b/k"), KEEPER)
         await asyncio.sleep(60)
-        assert await street.circle.get_path("ann", "b/k") is None
+        assert await street.grid.get_path("ann", "b/k") is None
         await street.run("ann", lambda program: program.put("b/k", b"2"), KEEPER)
         await asyncio.sleep(60)
         assert await street.run("laptop", lambda program: program.history("b/k")) == [b"2", None, b"1"]
@@ -133,14 +133,14 @@ def test_two_computers_agree_on_what_is_hidden(tmp_path):
 
 @pytest.mark.parametrize("seed", [*range(4), *(pytest.param(seed, marks=pytest.mark.full) for seed in range(4, 40))])
 def test_what_was_acknowledged_outlives_power_failures_and_the_loss_of_the_computer(tmp_path, seed):
-    chance, numbers, key = random.Random(seed), count(), (KEEPER, DESTROYER)[seed % 2]
+    rng, numbers, key = random.Random(seed), count(), (KEEPER, DESTROYER)[seed % 2]
     names = [f"b/{number}" for number in range(6)]
     possible = {name: [None] for name in names}  # what was acknowledged last, and all that was tried since
     kept, progress = {name: [] for name in names}, asyncio.Event()
 
     async def write(program, name):
         for _ in range(6):
-            data = chance.choice([None, *(noise(size, f"{next(numbers)}") for size in (10, 10, 4000, 70_000))])
+            data = rng.choice([None, *(noise(size, f"{next(numbers)}") for size in (10, 10, 4000, 70_000))])
             possible[name].append(data)
             with suppress(CapsaError):
                 await (program.delete(name) if data is None else program.put(name, data))
@@ -156,23 +156,23 @@ def test_what_was_acknowledged_outlives_power_failures_and_the_loss_of_the_compu
             assert key is DESTROYER or set(kept[name]) <= set(history)
 
     async def main(street):
-        circle = street.circle
+        grid = street.grid
         for last in (False, False, False, True):
             work = street.as_program("ann", lambda one: asyncio.gather(*(write(one, name) for name in names)), key)
-            command = circle.command("ann", work, failed=lambda error: None)
+            command = grid.command("ann", work, failed=lambda error: None)
             progress.clear()
             await progress.wait()
-            await asyncio.sleep(chance.uniform(0, 0.3))
-            command.clock.offset = chance.choice([0, 0, -3600, 3600])
-            await circle.cut_power(holder := chance.choice(["bob", "cat"]))
-            await asyncio.sleep(chance.uniform(0, 0.3))
-            await circle.cut_power("ann")
-            circle.start(holder)
+            await asyncio.sleep(rng.uniform(0, 0.3))
+            command.clock.offset = rng.choice([0, 0, -3600, 3600])
+            await grid.cut_power(holder := rng.choice(["bob", "cat"]))
+            await asyncio.sleep(rng.uniform(0, 0.3))
+            await grid.cut_power("ann")
+            grid.start(holder)
             if not last:
-                circle.start("ann")
-                await circle.met()
+                grid.start("ann")
+                await grid.wait_connected()
                 await street.run("ann", check)
-        lose_disk(street.world, circle.host("ann"))
+        lose_disk(street.world, grid.host("ann"))
         await street.add_computer("new")
         await street.run("new", check)
 

@@ -10,7 +10,7 @@ import pytest
 
 from capsa.client.scan.jobs import Stored
 from capsa.testing.world.inspection import copies
-from capsa.testing.world.members import Circle, SimulatedClient
+from capsa.testing.world.members import Grid, SimulatedClient
 from capsa.testing.world.world import World, simulate
 from tests.variants import few
 
@@ -24,32 +24,32 @@ def test_at_acknowledgement_every_block_is_on_as_many_disks_as_it_says(seed: int
     """The power fails everywhere at that very moment. Some nodes may be cut off before or on the way."""
 
     async def main(world: World) -> None:
-        circle = Circle(world, NAMES)
-        await circle.gather()
-        content = world.chance.randbytes(world.chance.choice([100, 5_000, 60_000]))
+        grid = Grid(world, NAMES)
+        await grid.gather()
+        content = world.rng.randbytes(world.rng.choice([100, 5_000, 60_000]))
         acknowledged: list[Stored] = []
 
         async def put(client: SimulatedClient) -> None:
             async for stored in client.put_each({"key": content}):
                 acknowledged.append(stored)
                 for name in NAMES:
-                    circle.host(name).power_off()
+                    grid.host(name).power_off()
 
-        command = circle.command("ann", put)
-        if world.chance.random() < 0.5:
-            await asyncio.sleep(world.chance.uniform(0, 1))
-            world.network.partition(["ann"], world.chance.sample(NAMES[1:], world.chance.randint(1, 3)))
+        command = grid.command("ann", put)
+        if world.rng.random() < 0.5:
+            await asyncio.sleep(world.rng.uniform(0, 1))
+            world.network.partition(["ann"], world.rng.sample(NAMES[1:], world.rng.randint(1, 3)))
         await command.ended()
         [stored] = acknowledged
         assert stored.error is None
         for name in NAMES:
-            await circle.host(name).ended()
-        counts = await copies(circle, NAMES)
+            await grid.host(name).ended()
+        counts = await copies(grid, NAMES)
         assert len(counts) >= stored.blocks
         assert min(counts.values()) >= stored.durable
         world.network.heal()
-        circle.start("ann")
-        assert await circle.get_path("ann", "key") == content
+        grid.start("ann")
+        assert await grid.get_path("ann", "key") == content
 
     simulate(main, seed)
 
@@ -67,8 +67,8 @@ def test_neither_content_nor_name_is_on_any_wire_or_disk_or_in_any_log(
 
     async def main(world: World) -> None:
         world.network.tap = listen
-        circle = Circle(world, NAMES, bare=["dan"])
-        await circle.gather()
+        grid = Grid(world, NAMES, bare=["dan"])
+        await grid.gather()
         name = CANARY.decode()
         files = {
             f"{name}/small": b"short",
@@ -76,12 +76,12 @@ def test_neither_content_nor_name_is_on_any_wire_or_disk_or_in_any_log(
             "note": CANARY,
             f"large/{name}.txt": CANARY * 1_000,
         }
-        stored = await circle.put("ann", files)
+        stored = await grid.put("ann", files)
         for stored_path, content in files.items():
             cap = stored[stored_path].cap
             assert cap is not None
-            assert await circle.get("dan", cap) == content
-            assert await circle.get_path("ann", stored_path) == content
+            assert await grid.get("dan", cap) == content
+            assert await grid.get_path("ann", stored_path) == content
         await world.stop()
         everything = [*map(bytes, sent.values()), caplog.text.encode()]
         for host in world.hosts:

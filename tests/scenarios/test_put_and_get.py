@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.testing.world.members import Circle
+from capsa.testing.world.members import Grid
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.replay import put_and_get
 
@@ -48,14 +48,14 @@ def test_many_seeds_replay(seed: int) -> None:
 @pytest.mark.parametrize("seed", range(3))
 def test_files_of_every_shape_come_back_exactly(seed: int) -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, ["ann", "ben", "cat"], copies=1)
-        await circle.gather()
+        grid = Grid(world, ["ann", "ben", "cat"], copies=1)
+        await grid.gather()
         sizes = [0, 1, 511, 512, 513, 1023, 1024, 1025, 4096, 4097, 16_384, 16_385, 100_000]
-        files = {f"folder {size % 3}/{size}": world.chance.randbytes(size) for size in sizes}
-        stored = await circle.put("ann", files)
+        files = {f"folder {size % 3}/{size}": world.rng.randbytes(size) for size in sizes}
+        stored = await grid.put("ann", files)
         assert sorted(stored) == sorted(files)
         caps = [cap for path in files if (cap := stored[path].cap) is not None]
-        assert await circle.run("cat", lambda client: gather(*map(client.get, caps))) == list(files.values())
-        assert await circle.run("ann", lambda client: gather(*map(client.get_path, files))) == list(files.values())
+        assert await grid.run("cat", lambda client: gather(*map(client.get, caps))) == list(files.values())
+        assert await grid.run("ann", lambda client: gather(*map(client.get_path, files))) == list(files.values())
 
     simulate(main, seed)

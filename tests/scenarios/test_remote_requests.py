@@ -35,8 +35,8 @@ def record_object_requests(remote, method):
 def test_a_recovery_does_not_need_a_request_for_each_large_file(tmp_path):
     async def main(world):
         ann = CloudHousehold(world, tmp_path)
-        ann.circle.change("ann", segment_size=SEGMENT_SIZE)
-        ann.circle.start("ann")
+        ann.grid.change("ann", segment_size=SEGMENT_SIZE)
+        ann.grid.start("ann")
         await ann.put(*map(str, range(PHOTOS)), size=1_200_000)
         await ann.add_remote()
         await ann.update()
@@ -51,7 +51,7 @@ def test_a_recovery_does_not_need_a_request_for_each_large_file(tmp_path):
 
 def test_five_uploads_wait_for_a_cloud_drive_together():
     async def main(world):
-        remote = SimRemote(service := SimService(world.chance), SimDrive())
+        remote = SimRemote(service := SimService(world.rng), SimDrive())
         service.lag = lambda name: (10.0 if OBJECTS in name else 0.0, 0.0)
         uploads = record_object_requests(remote, "put")
         async with running(BucketRig(remote, segment_size=16_384).make()) as store:

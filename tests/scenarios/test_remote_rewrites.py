@@ -14,7 +14,7 @@ from capsa.client.files.blocks import blocks_of
 from capsa.client.needs.offload import FileOffloader
 from capsa.errors import UnreachableError
 from capsa.testing.swarm.contents import content
-from capsa.testing.world.members import PAGE_SIZE, SHAPE, Circle
+from capsa.testing.world.members import PAGE_SIZE, SHAPE, Grid
 from capsa.testing.world.world import simulate
 from tests.scenarios.rewrites import BACKUP, compact, empty_bin, remove, shown, snapshots, view
 
@@ -25,9 +25,9 @@ KEPT = {key: FILES[key] for key in list(FILES)[::6]}
 
 
 async def stored_elsewhere(world, how):
-    circle = Circle(world, ["ann", "ben", "cem"], copies=1)
-    circle.packs = True
-    await circle.gather()
+    grid = Grid(world, ["ann", "ben", "cem"], copies=1)
+    grid.packs = True
+    await grid.gather()
 
     async def store(client):
         await client.put(FILES, replace(BACKUP, local_copy=how != "without local copy"))
@@ -36,8 +36,8 @@ async def stored_elsewhere(world, how):
             offloader = FileOffloader(client.link, contents, home=client.files.device, small=PAGE_SIZE)
             assert not any([one.error async for one in offloader.offload(list(FILES))])
 
-    await circle.run("ann", store)
-    return circle
+    await grid.run("ann", store)
+    return grid
 
 
 async def thin_out(client):
@@ -60,20 +60,20 @@ async def copies(client):
 @pytest.mark.parametrize("how", ["without local copy", "offloaded"])
 def test_compaction_keeps_the_copies_and_leaves_no_pack_on_this_disk(how):
     async def main(world):
-        circle = await stored_elsewhere(world, how)
-        await circle.run("ann", thin_out)
-        old, counts = await circle.run("ann", packs), await circle.run("ann", copies)
-        await circle.run("ann", compact)
-        new = await circle.run("ann", packs)
+        grid = await stored_elsewhere(world, how)
+        await grid.run("ann", thin_out)
+        old, counts = await grid.run("ann", packs), await grid.run("ann", copies)
+        await grid.run("ann", compact)
+        new = await grid.run("ann", packs)
         assert old.keys() & new.keys() and sum(new.values()) < 0.75 * sum(old.values())
         large = [pack for pack, size in (old | new).items() if size > 1024]
-        assert not any(one.here for one in await circle.run("ann", lambda client: ask_blocks(client.link, large)))
-        for name in circle.members:
-            await circle.run(name, empty_bin)
-        freed = await circle.run("ann", lambda client: ask_blocks(client.link, sorted(old.keys() - new.keys())))
+        assert not any(one.here for one in await grid.run("ann", lambda client: ask_blocks(client.link, large)))
+        for name in grid.members:
+            await grid.run(name, empty_bin)
+        freed = await grid.run("ann", lambda client: ask_blocks(client.link, sorted(old.keys() - new.keys())))
         assert not any(one.elsewhere for one in freed)
-        assert await circle.run("ann", copies) == counts
-        assert await circle.run("ann", shown) == [KEPT]
+        assert await grid.run("ann", copies) == counts
+        assert await grid.run("ann", shown) == [KEPT]
 
     simulate(main, 0)
 
@@ -97,11 +97,11 @@ def test_survey_downloads_no_pack_while_all_are_in_use():
 @pytest.mark.full
 def test_old_packs_stay_if_a_holder_leaves_meanwhile():
     async def main(world):
-        circle = await stored_elsewhere(world, "offloaded")
-        await circle.run("ann", thin_out)
-        old = await circle.run("ann", packs)
-        outcome = await circle.attempt("ann", lambda client: compact(client, lambda: circle.cut_power("cem")))
+        grid = await stored_elsewhere(world, "offloaded")
+        await grid.run("ann", thin_out)
+        old = await grid.run("ann", packs)
+        outcome = await grid.attempt("ann", lambda client: compact(client, lambda: grid.cut_power("cem")))
         assert isinstance(outcome, UnreachableError)
-        assert await circle.run("ann", packs) == old
+        assert await grid.run("ann", packs) == old
 
     simulate(main, 0)

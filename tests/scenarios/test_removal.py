@@ -16,7 +16,7 @@ from capsa.core.ids import ClaimId
 from capsa.errors import CapsaError, LostConnectionError, NotFoundError
 from capsa.node.state.tables import State
 from capsa.testing.world.inspection import copy_disk
-from capsa.testing.world.members import TIMING, Circle, SimulatedClient
+from capsa.testing.world.members import TIMING, Grid, SimulatedClient
 from capsa.testing.world.world import Host, World, simulate
 from tests.scenarios.removals import claim_of, claims_at, remove, view_of
 
@@ -24,27 +24,27 @@ NAMES = ["ann", "ben", "cat"]
 DATA = bytes(range(256)) * 20
 
 
-async def newest_head_at(circle: Circle, name: str) -> int:
+async def newest_head_at(grid: Grid, name: str) -> int:
     """The number of the newest head of Ann's device that lies on the disk of a node that does not run."""
     found: list[int] = []
 
     async def look(host: Host) -> None:
         state = State.open(host.disk)
-        heads = [Head.parse(signed, circle.network) for signed in state.known()[2]]
-        found.extend(head.sequence for head in heads if head.device == circle.members["ann"].device.node)
+        heads = [Head.parse(signed, grid.network) for signed in state.known()[2]]
+        found.extend(head.sequence for head in heads if head.device == grid.members["ann"].device.node)
         state.close()
 
-    circle.host(name).start(look)
-    await circle.host(name).ended()
+    grid.host(name).start(look)
+    await grid.host(name).ended()
     return max(found, default=0)
 
 
-async def released_everywhere(circle: Circle, claim: ClaimId, *names: str) -> None:
+async def released_everywhere(grid: Grid, claim: ClaimId, *names: str) -> None:
     """Stop all nodes; none of them keeps a block for this claim."""
     for name in names:
-        await circle.cut_power(name)
+        await grid.cut_power(name)
     for name in names:
-        assert claim not in await claims_at(circle, name), f"{name} was not told of the release"
+        assert claim not in await claims_at(grid, name), f"{name} was not told of the release"
 
 
 @pytest.mark.full
@@ -53,30 +53,30 @@ def test_a_power_failure_at_any_step_leaves_no_entry_without_blocks(step: int) -
     """Ann's machine may be lost for good at that step: what the others know is all that is left."""
 
     async def main(world: World) -> None:
-        circle = Circle(world, NAMES, copies=2)
-        await circle.gather()
-        await circle.put("ann", {"sea": DATA, "song": b"la"})
-        claim = await claim_of(circle, "ann", "sea")
-        ann = circle.host("ann")
+        grid = Grid(world, NAMES, copies=2)
+        await grid.gather()
+        await grid.put("ann", {"sea": DATA, "song": b"la"})
+        claim = await claim_of(grid, "ann", "sea")
+        ann = grid.host("ann")
         ann.fail_power_after(step)
-        outcome = await circle.attempt("ann", lambda client: remove(client, "sea"))
+        outcome = await grid.attempt("ann", lambda client: remove(client, "sea"))
         if ann.running:
             assert isinstance(outcome, Removed) and outcome.error is None, "the steps go on beyond the end"
             ann.power_off()
         await ann.ended()
         await asyncio.sleep(5)
         for name in ("ben", "cat"):
-            await circle.cut_power(name)
-            if claim not in await claims_at(circle, name):
-                assert await newest_head_at(circle, name) >= 2, f"{name} lists what it was let go of"
-        circle.start()
-        await circle.met()
-        again = await circle.run("ann", lambda client: remove(client, "sea"))
+            await grid.cut_power(name)
+            if claim not in await claims_at(grid, name):
+                assert await newest_head_at(grid, name) >= 2, f"{name} lists what it was let go of"
+        grid.start()
+        await grid.wait_connected()
+        again = await grid.run("ann", lambda client: remove(client, "sea"))
         assert again.error is None or isinstance(again.error, NotFoundError)
-        assert not (await view_of(circle, "ann", "sea")).versions
-        assert await circle.get_path("ann", "song") == b"la"
+        assert not (await view_of(grid, "ann", "sea")).versions
+        assert await grid.get_path("ann", "song") == b"la"
         await asyncio.sleep(10)
-        await released_everywhere(circle, claim, *NAMES)
+        await released_everywhere(grid, claim, *NAMES)
 
     simulate(main, step)
 
@@ -87,22 +87,22 @@ def test_a_command_that_is_killed_needs_no_second_one(moment: float) -> None:
     """Once the head is out, the node alone lets go of what it ends; before that, nothing is."""
 
     async def main(world: World) -> None:
-        circle = Circle(world, NAMES, copies=2)
-        await circle.gather()
-        await circle.put("ann", {"sea": DATA})
-        claim = await claim_of(circle, "ann", "sea")
-        command = circle.command("ann", lambda client: remove(client, "sea"))
+        grid = Grid(world, NAMES, copies=2)
+        await grid.gather()
+        await grid.put("ann", {"sea": DATA})
+        claim = await claim_of(grid, "ann", "sea")
+        command = grid.command("ann", lambda client: remove(client, "sea"))
         await asyncio.sleep(moment)
         command.power_off()
         await command.ended()
         await asyncio.sleep(10)
-        if (await view_of(circle, "ann", "sea")).versions:
-            assert await circle.get_path("ann", "sea") == DATA
+        if (await view_of(grid, "ann", "sea")).versions:
+            assert await grid.get_path("ann", "sea") == DATA
             for name in NAMES:
-                await circle.cut_power(name)
-                assert claim in await claims_at(circle, name)
+                await grid.cut_power(name)
+                assert claim in await claims_at(grid, name)
         else:
-            await released_everywhere(circle, claim, *NAMES)
+            await released_everywhere(grid, claim, *NAMES)
 
     simulate(main, 1)
 
@@ -110,26 +110,26 @@ def test_a_command_that_is_killed_needs_no_second_one(moment: float) -> None:
 @pytest.mark.gate
 def test_nothing_is_let_go_of_until_somebody_else_knows() -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, NAMES, copies=2)
-        await circle.gather()
-        await circle.put("ann", {"sea": DATA})
-        claim = await claim_of(circle, "ann", "sea")
+        grid = Grid(world, NAMES, copies=2)
+        await grid.gather()
+        await grid.put("ann", {"sea": DATA})
+        claim = await claim_of(grid, "ann", "sea")
         for name in ("ben", "cat"):
-            await circle.cut_power(name)
+            await grid.cut_power(name)
         await asyncio.sleep(60)
-        removed = await circle.run("ann", lambda client: remove(client, "sea"))
+        removed = await grid.run("ann", lambda client: remove(client, "sea"))
         assert (removed.error, removed.versions, removed.withheld) == (None, 1, True)
         await asyncio.sleep(10)
-        await circle.cut_power("ann")
-        assert claim in await claims_at(circle, "ann"), "nobody else knows yet"
-        circle.start("ann", "ben")
-        await circle.met("ann", "ben")
+        await grid.cut_power("ann")
+        assert claim in await claims_at(grid, "ann"), "nobody else knows yet"
+        grid.start("ann", "ben")
+        await grid.wait_connected("ann", "ben")
         await asyncio.sleep(10)
-        await released_everywhere(circle, claim, "ann", "ben")
-        circle.start()
-        await circle.met()
+        await released_everywhere(grid, claim, "ann", "ben")
+        grid.start()
+        await grid.wait_connected()
         await asyncio.sleep(10)
-        await released_everywhere(circle, claim, "cat")
+        await released_everywhere(grid, claim, "cat")
 
     simulate(main, 1)
 
@@ -137,27 +137,27 @@ def test_nothing_is_let_go_of_until_somebody_else_knows() -> None:
 @pytest.mark.full
 def test_what_another_device_adds_meanwhile_stays() -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, NAMES, copies=2)
-        await circle.gather()
-        circle.add(circle.another("desk", of="ann", via="ben"))
-        circle.start("desk")
-        await circle.met()
-        await circle.put("ann", {"sea": DATA})
+        grid = Grid(world, NAMES, copies=2)
+        await grid.gather()
+        grid.add(grid.new_device("desk", of="ann", via="ben"))
+        grid.start("desk")
+        await grid.wait_connected()
+        await grid.put("ann", {"sea": DATA})
         await asyncio.sleep(5)
-        old = await claim_of(circle, "desk", "sea")
+        old = await claim_of(grid, "desk", "sea")
         world.network.partition(["ann"], ["desk", "ben", "cat"])
-        removed = await circle.run("ann", lambda client: remove(client, "sea"))
+        removed = await grid.run("ann", lambda client: remove(client, "sea"))
         assert removed.versions == 1
 
-        await circle.put("desk", {"sea": b"another"}, PutOptions(new_version=True))
+        await grid.put("desk", {"sea": b"another"}, PutOptions(new_version=True))
         world.network.heal()
-        await circle.met()
+        await grid.wait_connected()
         await asyncio.sleep(30)
         for name in ("ann", "desk"):
-            view = await view_of(circle, name, "sea")
+            view = await view_of(grid, name, "sea")
             assert [version.claim == old for version in view.versions] == [False]
-            assert await circle.get_path(name, "sea") == b"another"
-        await released_everywhere(circle, old, *NAMES, "desk")
+            assert await grid.get_path(name, "sea") == b"another"
+        await released_everywhere(grid, old, *NAMES, "desk")
 
     simulate(main, 1)
 
@@ -165,23 +165,23 @@ def test_what_another_device_adds_meanwhile_stays() -> None:
 @pytest.mark.full
 def test_what_another_device_removes_is_not_short_any_more() -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, NAMES, copies=2)
-        await circle.gather()
-        circle.add(circle.another("desk", of="ann", via="ben"))
-        circle.start("desk")
-        await circle.met()
+        grid = Grid(world, NAMES, copies=2)
+        await grid.gather()
+        grid.add(grid.new_device("desk", of="ann", via="ben"))
+        grid.start("desk")
+        await grid.wait_connected()
 
-        await circle.put("ann", {"sea": DATA}, PutOptions(copies=9))
-        claim = await claim_of(circle, "ann", "sea")
+        await grid.put("ann", {"sea": DATA}, PutOptions(copies=9))
+        claim = await claim_of(grid, "ann", "sea")
 
         async def short(client: SimulatedClient) -> bool:
             return (await client.link.ask(Copies((claim,)), CopiesReply)).wanted != (0,)
 
-        assert await circle.run("ann", short)
+        assert await grid.run("ann", short)
         await asyncio.sleep(5)
-        await circle.run("desk", lambda client: remove(client, "sea"))
+        await grid.run("desk", lambda client: remove(client, "sea"))
         await asyncio.sleep(10)
-        assert not await circle.run("ann", short)
+        assert not await grid.run("ann", short)
 
     simulate(main, 1)
 
@@ -191,9 +191,9 @@ def test_a_home_put_back_from_an_old_copy_uses_no_claim_a_second_time() -> None:
     """The copy was taken in the middle of a put, which was finished, and removed, since."""
 
     async def main(world: World) -> None:
-        circle = Circle(world, NAMES, copies=2)
-        circle.change("ann", timing=replace(TIMING, pending=60.0))
-        await circle.gather()
+        grid = Grid(world, NAMES, copies=2)
+        grid.change("ann", timing=replace(TIMING, pending=60.0))
+        await grid.gather()
 
         async def put_and_die(client: SimulatedClient) -> None:
             async def die(versions: Sequence[object]) -> dict[str, CapsaError]:
@@ -202,28 +202,28 @@ def test_a_home_put_back_from_an_old_copy_uses_no_claim_a_second_time() -> None:
             client.files.catalog.add = die  # type: ignore[method-assign, assignment]
             await client.put({"sea": DATA})
 
-        assert isinstance(await circle.attempt("ann", put_and_die), LostConnectionError)
-        await circle.cut_power("ann")
-        backup = copy_disk(world, circle.host("ann").disk)
-        circle.start("ann")
-        await circle.met()
-        await circle.put("ann", {"sea": DATA})
-        removed = await circle.run("ann", lambda client: remove(client, "sea"))
+        assert isinstance(await grid.attempt("ann", put_and_die), LostConnectionError)
+        await grid.cut_power("ann")
+        backup = copy_disk(world, grid.host("ann").disk)
+        grid.start("ann")
+        await grid.wait_connected()
+        await grid.put("ann", {"sea": DATA})
+        removed = await grid.run("ann", lambda client: remove(client, "sea"))
         assert removed.error is None
         await asyncio.sleep(10)
-        await circle.cut_power("ann")
-        circle.host("ann").disk = backup
-        circle.start("ann")
-        await circle.met()
-        stored = (await circle.put("ann", {"sea": DATA}))["sea"]
+        await grid.cut_power("ann")
+        grid.host("ann").disk = backup
+        grid.start("ann")
+        await grid.wait_connected()
+        stored = (await grid.put("ann", {"sea": DATA}))["sea"]
         assert (stored.error, stored.durable, stored.wanted) == (None, 3, 3)
-        claim = await claim_of(circle, "ann", "sea")
+        claim = await claim_of(grid, "ann", "sea")
         await asyncio.sleep(100)
-        await circle.put("ann", {"song": b"la"})  # releases what was never finished
+        await grid.put("ann", {"song": b"la"})  # releases what was never finished
         await asyncio.sleep(10)
-        assert await circle.get_path("ann", "sea") == DATA
+        assert await grid.get_path("ann", "sea") == DATA
         for name in NAMES:
-            await circle.cut_power(name)
-            assert claim in await claims_at(circle, name)
+            await grid.cut_power(name)
+            assert claim in await claims_at(grid, name)
 
     simulate(main, 1)

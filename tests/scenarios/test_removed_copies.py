@@ -18,18 +18,18 @@ def test_what_was_removed_is_not_sent_again_and_again(full: bool) -> None:
 
     async def main(world: World) -> None:
         members = Members(world, NAMES[:4], copies=3)
-        await members.circle.gather()
-        await members.circle.put("ann", {"film": world.chance.randbytes(60_000)})
-        await members.circle.cut_power("dan")
-        await members.circle.run("ann", lambda client: remove(client, "film"))
+        await members.grid.gather()
+        await members.grid.put("ann", {"film": world.rng.randbytes(60_000)})
+        await members.grid.cut_power("dan")
+        await members.grid.run("ann", lambda client: remove(client, "film"))
         await asyncio.sleep(30)  # the others are told
         await members.leave("ann")
         if full:
-            disk = members.circle.host("dan").disk
+            disk = members.grid.host("dan").disk
             disk.open("films", create=True).write(0, [bytes(40_000_000)])
             free, size = disk.space()
             disk.capacity = (size - free) * 1000 // 995
-        members.circle.start("dan")
+        members.grid.start("dan")
         await asyncio.sleep(REPAIR_AFTER)
         sent: list[int] = []
         world.network.tap = lambda source, target, data: sent.append(len(data)) if source == "dan" else None

@@ -102,5 +102,5 @@ def test_a_put_stores_the_new_permissions_of_a_packed_folder(among):
 
         for mode in (0o755, 0o700):
             net.docs.chmod(mode)
-            (net.docs / f"more {mode}").write_bytes(net.world.chance.randbytes(60_000))
+            (net.docs / f"more {mode}").write_bytes(net.world.rng.randbytes(60_000))
             assert await net.at("ann", put) == mode

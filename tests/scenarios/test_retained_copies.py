@@ -21,7 +21,7 @@ from tests.scenarios.retention import held, put_and_release
 def test_what_is_released_but_retained_is_copied_again(leaving: str) -> None:
     async def main(world: World) -> None:
         members = Members(world, NAMES[:5], copies=2)
-        await members.circle.gather()
+        await members.grid.gather()
         film = await put_and_release(members)
         holder = max(NAMES[1:5], key=lambda name: len(held(members, name) & film))
         await members.leave("ann" if leaving == "the home" else holder)
@@ -42,7 +42,7 @@ def test_an_outdated_node_is_sent_nothing_that_was_released(monkeypatch: pytest.
 
     async def main(world: World) -> None:
         members = Members(world, NAMES[:5], copies=2)
-        outdated, greet = members.circle.members["eve"].device.node, PeerStack._greet
+        outdated, greet = members.grid.members["eve"].device.node, PeerStack._greet
 
         def greet_without(peers: PeerStack, session: Session) -> Hello:
             hello = greet(peers, session)
@@ -51,7 +51,7 @@ def test_an_outdated_node_is_sent_nothing_that_was_released(monkeypatch: pytest.
             return replace(hello, features=tuple(one for one in hello.features if one != RETENTION))
 
         monkeypatch.setattr(PeerStack, "_greet", greet_without)
-        await members.circle.gather()
+        await members.grid.gather()
         film = await put_and_release(members)
         before = held(members, "eve") & film
         await members.leave("ben")

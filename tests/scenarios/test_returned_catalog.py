@@ -40,9 +40,9 @@ def test_its_snapshot_is_not_listed_as_sound_once_the_drive_is_pulled(tmp_path, 
     async def main(world):
         ann = await lose_all_but_the_drive(world, tmp_path, counted=counted)
         await ann.at("new", list_snapshots)
-        ann.circle.places("new").pull(ann.usb)
+        ann.grid.places("new").pull(ann.usb)
         await ann.restart("new")
-        await ann.circle.met("new", "ben")
+        await ann.grid.wait_connected("new", "ben")
         await asyncio.sleep(60)
         assert [one.unchecked for one in await ann.at("new", list_snapshots)] == [("usb",)]
 
@@ -54,7 +54,7 @@ def test_the_status_is_not_green_until_a_repair_has_copied_its_files(tmp_path):
         ann = await lose_all_but_the_drive(world, tmp_path)
         assert (await ann.at("new", ask_health)).safety is not Safety.SAFE
         await ann.at("new", repair_copies)
-        ann.circle.places("new").pull(ann.usb)
+        ann.grid.places("new").pull(ann.usb)
         await asyncio.sleep(60)
         assert await ann.at("new", take_inventory) == ann.now
         assert (await ann.at("new", ask_health)).safety is Safety.SAFE
@@ -64,7 +64,7 @@ def test_the_status_is_not_green_until_a_repair_has_copied_its_files(tmp_path):
 
 async def add_second_drive(ann):
     """Fill a second drive before anything has read the first one; return it."""
-    places, second = ann.circle.places("new"), SimDrive()
+    places, second = ann.grid.places("new"), SimDrive()
     places.pull(ann.usb)
     await ann.add(second, SECOND, at="new")
     await ann.update("new")
@@ -92,11 +92,11 @@ def test_one_update_copies_its_files_to_a_second_drive(tmp_path, counted):
 def test_a_second_drive_is_not_current_while_the_first_one_is_pulled(tmp_path, locked, friend_sleeps):
     async def main(world):
         ann = await lose_all_but_the_drive(world, tmp_path)
-        second, places = await add_second_drive(ann), ann.circle.places("new")
+        second, places = await add_second_drive(ann), ann.grid.places("new")
         await ann.at("new", list_snapshots)
         places.pull(ann.usb)
         if friend_sleeps:
-            await ann.circle.cut_power("ben")
+            await ann.grid.cut_power("ben")
         await ann.restart("new")
         await asyncio.sleep(60)
         assert not await is_current(ann, "second")
@@ -113,7 +113,7 @@ def test_a_second_drive_is_not_current_while_the_first_one_is_pulled(tmp_path, l
 def test_a_drive_that_was_away_during_the_repair_is_updated_when_it_returns(tmp_path):
     async def main(world):
         ann = await lose_all_but_the_drive(world, tmp_path)
-        second, places = await add_second_drive(ann), ann.circle.places("new")
+        second, places = await add_second_drive(ann), ann.grid.places("new")
         places.pull(second)
         await ann.at("new", repair_copies)
         assert not await is_current(ann, "second")
@@ -139,7 +139,7 @@ def test_updates_succeed_again_once_the_files_of_a_lost_drive_are_removed(tmp_pa
         ann = await lose_all_but_the_drive(world, tmp_path)
         second = await add_second_drive(ann)
         await ann.at("new", list_snapshots)
-        ann.circle.places("new").pull(ann.usb)
+        ann.grid.places("new").pull(ann.usb)
         await ann.at("new", remove_target, "usb", force=True)
         assert [one.state for one in await ann.sync("new")] == ["failed"]
         await ann.forget_snapshots("new")
@@ -178,9 +178,9 @@ def test_its_files_are_copied_although_another_computer_has_repaired_them(tmp_pa
         second = await add_second_drive(ann)
         if was_read:
             await ann.at("new", ask_health)
-        ann.circle.places("new").pull(ann.usb)
+        ann.grid.places("new").pull(ann.usb)
         ann.add_computer("laptop", via="ben")
-        await ann.circle.met("laptop", "new", "ben")
+        await ann.grid.wait_connected("laptop", "new", "ben")
         await ann.add(ann.usb, at="laptop")
         await ann.at("laptop", repair_copies)
         await asyncio.sleep(120)
@@ -193,16 +193,16 @@ def test_its_files_are_copied_although_another_computer_has_repaired_them(tmp_pa
 def test_inherited_files_that_another_computer_has_compacted_are_not_taken_for_unclaimed(tmp_path):
     async def main(world):
         ann = Household(world, tmp_path, ["ben"])
-        await ann.circle.gather()
+        await ann.grid.gather()
         await ann.put(*"abcdef", size=10_000, wait=True)
         for name in "bcdef":
             await ann.remove(name)
-        await ann.circle.completed("ann", within=60)
-        await ann.circle.cut_power("ann")
+        await ann.grid.wait_replicated("ann", within=60)
+        await ann.grid.cut_power("ann")
         for name in ("new", "laptop"):
             ann.add_computer(name, via="ben")
-        await ann.circle.met("new", "laptop", "ben")
-        await ann.at("new", revoke, format_id(ann.circle.members["ann"].device.node))
+        await ann.grid.wait_connected("new", "laptop", "ben")
+        await ann.at("new", revoke, format_id(ann.grid.members["ann"].device.node))
         await ann.add(ann.usb, at="new")
         await ann.update("new")
         await asyncio.sleep(60)
@@ -219,14 +219,14 @@ def test_a_drive_gets_what_the_next_drive_of_the_same_command_has_brought(tmp_pa
     async def main(world):
         if has_later_backup:
             ann = Household(world, tmp_path)
-            await ann.circle.gather()
+            await ann.grid.gather()
             await ann.add(second := SimDrive(), SECOND)
             await ann.add(ann.usb)
             for name, drive in (("old", second), ("later", ann.usb)):
                 await ann.put(name)
                 await ann.update()
                 ann.places.pull(drive)
-            await ann.circle.cut_power("ann")
+            await ann.grid.cut_power("ann")
             await ann.recover("new", second)
             await asyncio.sleep(1)
             await ann.at("new", replace_computer, "ann")

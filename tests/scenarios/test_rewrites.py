@@ -16,7 +16,7 @@ from capsa.client.snapshots.earlier_versions import EarlierVersions, find_shown_
 from capsa.client.snapshots.rewind import rewind
 from capsa.core.catalog.view import PathView
 from capsa.errors import UnreachableError
-from capsa.testing.world.members import Circle
+from capsa.testing.world.members import Grid
 from capsa.testing.world.world import simulate
 from tests.scenarios.rewrites import BACKUP, DATA, OTHERS, compact, empty_bin, remove, shown, snapshots, view
 
@@ -27,10 +27,10 @@ def alone(work):
     """Run a command at a home without other members."""
 
     async def main(world):
-        circle = Circle(world, ["ann"], copies=0)
-        circle.packs = True
-        await circle.gather()
-        await circle.run("ann", work)
+        grid = Grid(world, ["ann"], copies=0)
+        grid.packs = True
+        await grid.gather()
+        await grid.run("ann", work)
 
     simulate(main, 0)
 

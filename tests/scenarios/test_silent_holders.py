@@ -55,7 +55,7 @@ def hanging(monkeypatch):
 
 
 def hang(net, hanging, name):
-    hanging.add(net.circle.members[name].device.node)
+    hanging.add(net.grid.members[name].device.node)
 
 
 async def lose_laptop(net):
@@ -77,7 +77,7 @@ def test_the_files_of_a_lost_computer_are_unchecked_and_the_holder_is_named(amon
         if trouble == "hangs":
             hang(net, hanging, "ben")
         else:
-            await net.circle.cut_power("ben")
+            await net.grid.cut_power("ben")
         foreseen = await net.at("ann", revoke, net.node("laptop"), preview=True)
         for loss in (foreseen.loss, await net.at("ann", predict, ["laptop"])):
             assert (loss.lost, loss.unknown, loss.silent, loss.safe) == (0, 2, ("ben",), False)
@@ -118,8 +118,8 @@ def test_the_status_of_a_new_computer_reports_no_loss_while_the_holder_hangs(amo
     async def story(net):
         await lose_laptop(net)
         hang(net, hanging, "ben")
-        await net.circle.cut_power("ann")
-        net.circle.start("ann")
+        await net.grid.cut_power("ann")
+        net.grid.start("ann")
         for _ in range(3):
             await asyncio.sleep(120)
             health = await net.at("ann", ask_health)

@@ -11,7 +11,7 @@ import pytest
 from capsa.core.control.commands import Fetch, HeadLockTaken, Kept, StoreBlocks, TakeHeadLock
 from capsa.core.ids import block_id
 from capsa.errors import DeadlineError
-from capsa.testing.world.members import TIMING, Circle, SimulatedClient
+from capsa.testing.world.members import TIMING, Grid, SimulatedClient
 from capsa.testing.world.world import World, simulate
 
 NAMES = ["ann", "ben", "cat", "dan"]
@@ -29,14 +29,14 @@ async def slow(world: World, trouble: Callable[[World], None]) -> tuple[float, i
             left[source] += len(data)
 
     world.network.tap = tap
-    circle = Circle(world, NAMES)
-    circle.change("ann", uplink_period=64 * 1024)
-    await circle.gather()
+    grid = Grid(world, NAMES)
+    grid.change("ann", uplink_period=64 * 1024)
+    await grid.gather()
     world.network.narrow("ann", HOLDERS, RATE)
-    await circle.put("ann", {"measured": world.chance.randbytes(100_000)})
+    await grid.put("ann", {"measured": world.rng.randbytes(100_000)})
     trouble(world)
     left.clear()
-    stored = (await circle.put("ann", {"film": world.chance.randbytes(SIZE)}))["film"]
+    stored = (await grid.put("ann", {"film": world.rng.randbytes(SIZE)}))["film"]
     assert stored.durable is not None
     return left["ann"] / SIZE, stored.durable
 
@@ -58,12 +58,12 @@ def test_few_blocks_leave_thrice_until_the_line_is_known(seed: int) -> None:
     async def main(world: World) -> None:
         left: Counter[str] = Counter()
         world.network.tap = lambda source, target, data: left.update({source: len(data)} if target in HOLDERS else {})
-        circle = Circle(world, NAMES)
-        circle.change("ann", uplink_period=2048)
-        await circle.gather()
+        grid = Grid(world, NAMES)
+        grid.change("ann", uplink_period=2048)
+        await grid.gather()
         world.network.narrow("ann", HOLDERS, RATE)
         left.clear()
-        await circle.put("ann", {"film": world.chance.randbytes(SIZE // 2)})
+        await grid.put("ann", {"film": world.rng.randbytes(SIZE // 2)})
         assert left["ann"] / SIZE * 2 < 2.2, "with all that goes with them; 2.4, were as many under way as later on"
 
     simulate(main, seed)
@@ -73,11 +73,11 @@ def test_few_blocks_leave_thrice_until_the_line_is_known(seed: int) -> None:
 @pytest.mark.parametrize("seed", range(3))
 def test_a_silent_holder_is_waited_for_once_while_the_line_is_not_known(seed: int) -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, NAMES, copies=2)
-        await circle.gather()
+        grid = Grid(world, NAMES, copies=2)
+        await grid.gather()
         world.network.silence(["ben"], to=["ann"])
         begun = asyncio.get_running_loop().time()
-        stored = (await circle.put("ann", {"film": world.chance.randbytes(40_000)}))["film"]
+        stored = (await grid.put("ann", {"film": world.rng.randbytes(40_000)}))["film"]
         took = asyncio.get_running_loop().time() - begun
         assert stored.durable == 3
         assert took < 3 * TIMING.transfer
@@ -98,9 +98,9 @@ def test_what_holders_cannot_pass_on_is_sent_to_them(seed: int) -> None:
 @pytest.mark.full
 def test_bulk_is_waited_for_while_it_moves_and_no_longer() -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, ["ann"], copies=0)
-        await circle.gather()
-        data = world.chance.randbytes(2**20)
+        grid = Grid(world, ["ann"], copies=0)
+        await grid.gather()
+        data = world.rng.randbytes(2**20)
         fetch = Fetch(block_id(data))
 
         async def work(client: SimulatedClient) -> None:
@@ -117,7 +117,7 @@ def test_bulk_is_waited_for_while_it_moves_and_no_longer() -> None:
                 await session.call(fetch, timeout=4.0, while_moving=True)
             assert clock() - begun < 8.0
 
-        await circle.run("ann", work)
+        await grid.run("ann", work)
 
     simulate(main, 1)
 
@@ -125,9 +125,9 @@ def test_bulk_is_waited_for_while_it_moves_and_no_longer() -> None:
 @pytest.mark.full
 def test_an_answer_is_not_waited_for_because_others_come() -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, ["ann"], copies=0)
-        await circle.gather()
-        data = world.chance.randbytes(2**16)
+        grid = Grid(world, ["ann"], copies=0)
+        await grid.gather()
+        data = world.rng.randbytes(2**16)
         fetch = Fetch(block_id(data))
 
         async def work(client: SimulatedClient) -> None:
@@ -150,8 +150,8 @@ def test_an_answer_is_not_waited_for_because_others_come() -> None:
 
         async def work_beside(client: SimulatedClient) -> None:
             await client.link.ask(TakeHeadLock(), HeadLockTaken)
-            await circle.run("ann", work)
+            await grid.run("ann", work)
 
-        await circle.run("ann", work_beside)
+        await grid.run("ann", work_beside)
 
     simulate(main, 1)

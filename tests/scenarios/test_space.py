@@ -10,65 +10,65 @@ from msgspec.structs import replace
 from capsa.client.scan.jobs import PutOptions
 from capsa.core.control import status as q
 from capsa.core.control.commands import BinEmptied, EmptyBin
-from capsa.testing.world.members import TIMING, Circle
+from capsa.testing.world.members import TIMING, Grid
 from capsa.testing.world.world import simulate
 
 pytestmark = pytest.mark.full
 
 
-async def ask(circle, name, message, reply):
-    return await circle.run(name, lambda client: client.link.ask(message, reply))
+async def ask(grid, name, message, reply):
+    return await grid.run(name, lambda client: client.link.ask(message, reply))
 
 
-async def stored_at(circle, name):
-    return (await ask(circle, name, q.Status(), q.StatusReply)).size_bytes
+async def stored_at(grid, name):
+    return (await ask(grid, name, q.Status(), q.StatusReply)).size_bytes
 
 
-async def taken_by(circle, name):
-    return sum(line.taken_size for line in (await ask(circle, name, q.Transfers(), q.TransfersReply)).nodes)
+async def taken_by(grid, name):
+    return sum(line.taken_size for line in (await ask(grid, name, q.Transfers(), q.TransfersReply)).nodes)
 
 
 def equal_files(world):
-    return dict.fromkeys(map(str, range(20)), world.chance.randbytes(3_000))
+    return dict.fromkeys(map(str, range(20)), world.rng.randbytes(3_000))
 
 
 @pytest.mark.parametrize(("size", "wait"), [(400, True), (400, False), (3_000, False)])
 @pytest.mark.parametrize("emptied", [True, False], ids=["bin empty", "by itself"])
 def test_the_blocks_of_removed_files_go_though_they_came_together(size, wait, emptied):
     async def main(world):
-        circle = Circle(world, ["ann", "ben"], copies=1)
-        for name in circle.members:
-            circle.change(name, timing=replace(TIMING, collect=10.0, bin=10.0))
-        await circle.gather()
-        files = {str(number): world.chance.randbytes(size) for number in range(8)}
-        stored = await circle.put("ann", files, PutOptions(wait=wait))
-        await circle.completed("ann", within=60)
+        grid = Grid(world, ["ann", "ben"], copies=1)
+        for name in grid.members:
+            grid.change(name, timing=replace(TIMING, collect=10.0, bin=10.0))
+        await grid.gather()
+        files = {str(number): world.rng.randbytes(size) for number in range(8)}
+        stored = await grid.put("ann", files, PutOptions(wait=wait))
+        await grid.wait_replicated("ann", within=60)
         first, *others = files
 
         async def remove(client):
             return [removed async for removed in client.files.remover.remove(others)]
 
-        await circle.run("ann", remove)
+        await grid.run("ann", remove)
         await asyncio.sleep(3 if emptied else 60)
         roots = q.Holders(tuple(stored[path].cap.root for path in files), here_only=True)
-        for name in circle.members:
+        for name in grid.members:
             if emptied:
-                await ask(circle, name, EmptyBin(), BinEmptied)
-            assert [line.indexes for line in (await ask(circle, name, roots, q.HoldersReply)).nodes] == [(0,)]
-        assert await circle.get("ben", stored[first].cap) == files[first]
+                await ask(grid, name, EmptyBin(), BinEmptied)
+            assert [line.indexes for line in (await ask(grid, name, roots, q.HoldersReply)).nodes] == [(0,)]
+        assert await grid.get("ben", stored[first].cap) == files[first]
 
     simulate(main, 1)
 
 
 def test_equal_files_that_are_copied_later_are_sent_and_counted_once():
     async def main(world):
-        circle = Circle(world, ["ann", "ben"], copies=1)
-        await circle.gather()
-        await circle.put("ann", equal_files(world), PutOptions(wait=False))
-        await circle.completed("ann", within=60)
-        assert await taken_by(circle, "ben") == await stored_at(circle, "ben")
-        [for_ann] = (await ask(circle, "ben", q.Balance(), q.BalanceReply)).owners
-        [by_ben] = (await ask(circle, "ann", q.Balance(), q.BalanceReply)).owners
+        grid = Grid(world, ["ann", "ben"], copies=1)
+        await grid.gather()
+        await grid.put("ann", equal_files(world), PutOptions(wait=False))
+        await grid.wait_replicated("ann", within=60)
+        assert await taken_by(grid, "ben") == await stored_at(grid, "ben")
+        [for_ann] = (await ask(grid, "ben", q.Balance(), q.BalanceReply)).owners
+        [by_ben] = (await ask(grid, "ann", q.Balance(), q.BalanceReply)).owners
         assert by_ben.kept_by == for_ann.kept_for
 
     simulate(main, 1)
@@ -77,16 +77,16 @@ def test_equal_files_that_are_copied_later_are_sent_and_counted_once():
 @pytest.mark.parametrize("lost", ["a holder", "the home"])
 def test_repair_sends_equal_blocks_once(lost):
     async def main(world):
-        circle = Circle(world, ["ann", "ben", "cat"], copies=1)
-        for name in circle.members:
-            circle.change(name, timing=replace(TIMING, repair_after=30.0))
-        await circle.gather()
-        await circle.put("ann", equal_files(world))
+        grid = Grid(world, ["ann", "ben", "cat"], copies=1)
+        for name in grid.members:
+            grid.change(name, timing=replace(TIMING, repair_after=30.0))
+        await grid.gather()
+        await grid.put("ann", equal_files(world))
         left = ["cat"] if lost == "a holder" else ["ben", "cat"]
-        before = {name: (await taken_by(circle, name), await stored_at(circle, name)) for name in left}
-        await circle.cut_power("ben" if lost == "a holder" else "ann")
+        before = {name: (await taken_by(grid, name), await stored_at(grid, name)) for name in left}
+        await grid.cut_power("ben" if lost == "a holder" else "ann")
         await asyncio.sleep(180)
         for name, (taken, stored) in before.items():
-            assert 0 < await taken_by(circle, name) - taken == await stored_at(circle, name) - stored
+            assert 0 < await taken_by(grid, name) - taken == await stored_at(grid, name) - stored
 
     simulate(main, 1)

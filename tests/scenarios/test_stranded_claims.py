@@ -28,23 +28,23 @@ async def find_roots(home):
 async def strand(world, folder, *, loses_catalog=True):
     """Return the household and a second drive of Ann's new computer. Only the first drive has all her old files."""
     ann = Household(world, folder, ["ben"])
-    circle = ann.circle
-    await circle.gather()
+    grid = ann.grid
+    await grid.gather()
     await ann.add(ann.usb)
     await ann.update()  # which records the target, so that only the last catalog lists the file
     await ann.put("damaged", wait=True)
     await ann.update()
-    await circle.completed("ann", within=60)
+    await grid.wait_replicated("ann", within=60)
     catalog, file = await ann.at("ann", find_roots)
     ann.places.pull(ann.usb)
-    await circle.cut_power("ann")
-    await circle.cut_power("ben")
+    await grid.cut_power("ann")
+    await grid.cut_power("ben")
     for block in (file, catalog) if loses_catalog else (file,):
-        await forget_block(circle, "ben", among={block})
-    circle.start("ben")
+        await forget_block(grid, "ben", among={block})
+    grid.start("ben")
     ann.add_computer("new", via="ben")
-    await circle.met("new", "ben")
-    await ann.at("new", revoke, format_id(circle.members["ann"].device.node))
+    await grid.wait_connected("new", "ben")
+    await ann.at("new", revoke, format_id(grid.members["ann"].device.node))
     await asyncio.sleep(60)
     await ann.put("new", at="new", wait=True)
     await ann.add(second := SimDrive(), "/media/second", at="new")
@@ -66,7 +66,7 @@ def test_updates_succeed_if_nothing_needs_it_also_with_locked_keys_and_a_sleepin
         ann, second = await strand(world, tmp_path)
         await ann.update("new")
         await ann.put("later", at="new", wait=True)
-        await ann.circle.cut_power("ben")
+        await ann.grid.cut_power("ben")
         await ann.restart("new")
         await ann.update("new", locked=True, check=check)
         assert {"new", "later"} <= set((await ann.recovered(second)).files)
@@ -89,7 +89,7 @@ def test_the_first_update_of_a_target_that_is_added_again_succeeds(tmp_path):
 def test_the_target_needs_the_claim_again_when_the_catalog_returns(tmp_path, locked):
     async def main(world):
         ann, second = await strand(world, tmp_path)
-        places = ann.circle.places("new")
+        places = ann.grid.places("new")
         await ann.update("new")
         await ann.add(ann.usb, at="new")
         await ann.at("new", list_snapshots)

@@ -112,7 +112,7 @@ def test_trouble_at_any_object_loses_nothing_that_was_confirmed(tell, way, numbe
         troubles = {
             "pulled": lambda: ann.places.pull(ann.usb),
             "full": lambda: setattr(ann.usb, "quota", size_without_parity(ann.usb)),
-            "killed": lambda: ann.circle.power_off("ann"),
+            "killed": lambda: ann.grid.power_off("ann"),
         }
         names, keys = at_object(ann, number, troubles[trouble]), "abcdef" if "route" in way else "abc"
         stored = await ann.put(*keys, size=SIZE, **way)
@@ -135,7 +135,7 @@ def test_trouble_at_any_object_loses_nothing_that_was_confirmed(tell, way, numbe
 def test_a_block_that_a_killed_put_left_on_the_drive_is_checked_before_it_is_relied_on(tell):
     @tell
     async def story(ann):
-        at_object(ann, 3, lambda: ann.circle.power_off("ann"))
+        at_object(ann, 3, lambda: ann.grid.power_off("ann"))
         await ann.put(*"abc", size=SIZE, local_copy=False)
         damage(
             ann.usb, next(one for one in names_in(ann.usb, OBJECTS) if len(ann.usb.objects[one]) > SIZE), ROT["flipped"]
@@ -150,7 +150,7 @@ def test_a_block_that_a_killed_put_left_on_the_drive_is_checked_before_it_is_rel
 def test_input_that_cannot_be_read_twice_survives_a_pulled_drive(tell):
     @tell
     async def story(ann):
-        data = ann.world.chance.randbytes(SIZE)
+        data = ann.world.rng.randbytes(SIZE)
         stream = io.BytesIO(data)
         job = Job("dump", lambda: StreamSource(stream), repeatable=False)
         at_object(ann, 1, lambda: ann.places.pull(ann.usb))
@@ -164,7 +164,7 @@ def test_the_space_of_a_put_that_is_never_resumed_comes_back(tell, way, monkeypa
     @tell
     async def story(ann):
         async def die(*_):
-            ann.circle.power_off("ann")
+            ann.grid.power_off("ann")
             await asyncio.sleep(1)
 
         with monkeypatch.context() as patch:

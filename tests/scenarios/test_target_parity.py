@@ -7,7 +7,7 @@ import pytest
 from capsa.core.bucket.objects import OBJECTS
 from capsa.core.control.targets import Task
 from capsa.core.targets.layout import RESERVE, SIDECARS, SPARES, STATES
-from capsa.testing.world.bucket import Trouble
+from capsa.testing.world.bucket import RequestFault
 from tests.scenarios.household import take_inventory
 from tests.scenarios.targets import ROT, change_file, flipped, names_in, remove_old, tell, work
 from tests.stores.targets.parity_files import size_without_parity
@@ -103,7 +103,7 @@ def test_a_damaged_object_gets_no_sidecar_and_is_not_read_by_every_update(tell):
         change_file(ann.usb, name := largest_object(ann.usb), ROT["flipped"])
         assert (await work(ann, Task.UPDATE)).repaired
         asked = []
-        ann.usb.trouble = lambda method, name: asked.append(name)
+        ann.usb.choose_fault = lambda method, name: asked.append(name)
         await work(ann, Task.UPDATE)
         assert name not in asked and name.replace(OBJECTS, SIDECARS) not in ann.usb.objects
         await ann.check()
@@ -112,7 +112,7 @@ def test_a_damaged_object_gets_no_sidecar_and_is_not_read_by_every_update(tell):
 def test_corrected_blocks_leave_an_object_that_is_damaged_beyond_its_parity(tell):
     @tell
     async def story(ann):
-        ann.circle.change("ann", segment_size=1024 * 1024)
+        ann.grid.change("ann", segment_size=1024 * 1024)
         await ann.restart()
         await ann.put(*"abcdef")
         await ann.update()
@@ -129,11 +129,11 @@ def test_corrected_blocks_leave_an_object_that_is_damaged_beyond_its_parity(tell
 def test_parity_that_could_not_be_written_is_reported_and_added_by_the_next_update(tell):
     @tell
     async def story(ann):
-        ann.usb.trouble = lambda method, name: Trouble.REFUSED if SIDECARS in name or SPARES in name else None
+        ann.usb.choose_fault = lambda method, name: RequestFault.REFUSED if SIDECARS in name or SPARES in name else None
         await ann.put("new")
         await ann.update()
         assert (parity := await parity_of(ann)).unprotected and not parity.lacks_space
-        ann.usb.trouble = lambda method, name: None
+        ann.usb.choose_fault = lambda method, name: None
         await ann.update()
         assert has_exact_parity(ann.usb) and not (await parity_of(ann)).unprotected
 
@@ -184,7 +184,7 @@ def test_a_collection_deletes_the_parity_that_a_writer_without_parity_has_left(t
 def test_a_computer_corrects_the_objects_of_another_but_leaves_rewriting_to_that_one(tell):
     @tell
     async def story(ann):
-        await ann.circle.cut_power("ann")
+        await ann.grid.cut_power("ann")
         change_file(ann.usb, name := largest_object(ann.usb), ROT["flipped"])
         damaged = ann.usb.objects[name]
         await ann.recover("next", ann.usb)
@@ -200,9 +200,11 @@ def test_a_failed_request_for_a_sidecar_does_not_cost_the_blocks_that_it_correct
         if is_damage_known:
             assert await ann.at("ann", take_inventory) == ann.now
         await ann.restart()
-        ann.usb.trouble = lambda method, name: Trouble.BUSY if method == "get" and f"/{SIDECARS}/" in name else None
+        ann.usb.choose_fault = lambda method, name: (
+            RequestFault.BUSY if method == "get" and f"/{SIDECARS}/" in name else None
+        )
         await ann.sync(check=not is_damage_known)
-        ann.usb.trouble = lambda method, name: None
+        ann.usb.choose_fault = lambda method, name: None
         for _ in range(2):
             ann.pass_days(2)
             await ann.sync()

@@ -17,8 +17,8 @@ from capsa.core.bucket.objects import OBJECTS
 from capsa.core.control.targets import AddTarget, TargetAdded, Task
 from capsa.core.targets.layout import DESCRIPTOR, STATES
 from capsa.core.targets.state import state_key
-from capsa.testing.world.bucket import Trouble
-from capsa.testing.world.members import Circle
+from capsa.testing.world.bucket import RequestFault
+from capsa.testing.world.members import Grid
 from capsa.testing.world.places import SimDrive, address_of
 from capsa.testing.world.targets import add_drive, recover_from_drive
 from capsa.testing.world.world import simulate
@@ -36,9 +36,9 @@ class Desk(Street):
 
     def __init__(self, world, folder, copies):
         super().__init__(world, folder)
-        self.circle, self.usb, self._numbers = Circle(world, ["ann"], copies=copies), SimDrive(), count()
-        self.places = self.circle.places("ann")
-        self.circle.change("ann", segment_size=128 * 1024, preallocation=0)
+        self.grid, self.usb, self._numbers = Grid(world, ["ann"], copies=copies), SimDrive(), count()
+        self.places = self.grid.places("ann")
+        self.grid.change("ann", segment_size=128 * 1024, preallocation=0)
 
     async def add(self, drive, mount=USB):
         self.places.plug(drive, mount)
@@ -50,23 +50,23 @@ class Desk(Street):
     async def refusal(self, work):
         """Return the error of a write, after checking that it has changed nothing."""
         before = await self.run("ann", state_of)
-        error = await self.circle.attempt("ann", self.as_program("ann", work))
+        error = await self.grid.attempt("ann", self.as_program("ann", work))
         assert isinstance(error, NoHolderError), error
         assert await self.run("ann", state_of) == before
         return f"{error.message} {error.hint}"
 
     async def recovered(self, drive=None):
         """Return what a new computer reads from a copy of a drive."""
-        name, circle = f"new-{next(self._numbers)}", self.circle
-        self.world.network.partition([name], circle.members)
-        circle.add(circle.another(name, of="ann", via="ann"))
-        circle.places(name).plug((drive or self.usb).copy(), "/mnt/found")
-        circle.change(name, bootstrap=(), listen=(), serving=False)
-        circle.start(name)
+        name, grid = f"new-{next(self._numbers)}", self.grid
+        self.world.network.partition([name], grid.members)
+        grid.add(grid.new_device(name, of="ann", via="ann"))
+        grid.places(name).plug((drive or self.usb).copy(), "/mnt/found")
+        grid.change(name, bootstrap=(), listen=(), serving=False)
+        grid.start(name)
         done = await self.run(name, lambda program: recover_from_drive(program.connection, "/mnt/found"))
         assert not done.lacking
         found = await self.run(name, state_of)
-        await circle.cut_power(name)
+        await grid.cut_power(name)
         return found
 
     async def go_on_after(self, seen):
@@ -84,7 +84,7 @@ class Desk(Street):
 def at_desk(folder, main, *, copies=1, has_drive=True):
     async def whole(world):
         desk = Desk(world, folder, copies)
-        await desk.circle.gather()
+        await desk.grid.gather()
         if has_drive:
             await desk.add(desk.usb)
         return await main(desk)
@@ -130,15 +130,15 @@ def test_an_interrupted_write_is_either_on_the_drive_or_not_visible(tmp_path, tr
             }[moment]:
                 requests.append(None)
                 desk.places.on_request = lambda method, name: None
-                desk.places.pull(desk.usb) if trouble == "pulled" else desk.circle.power_off("ann")
+                desk.places.pull(desk.usb) if trouble == "pulled" else desk.grid.power_off("ann")
 
         desk.places.on_request = strike
-        answer = await desk.circle.attempt("ann", desk.as_program("ann", overwrite))
+        answer = await desk.grid.attempt("ann", desk.as_program("ann", overwrite))
         assert None in requests
         desk.places.pull(desk.usb)
         if trouble == "killed":
-            await desk.circle.cut_power("ann")
-            desk.circle.start("ann")
+            await desk.grid.cut_power("ann")
+            desk.grid.start("ann")
         seen = await desk.run("ann", state_of)
         if answer is None or isinstance(answer, NoHolderError):
             assert seen == before
@@ -205,7 +205,7 @@ def test_a_drive_that_hangs_refuses_a_write(tmp_path):
 
         def hang(method, name):
             if method == "put":
-                desk.usb.trouble = lambda method, name: Trouble.HANGS
+                desk.usb.choose_fault = lambda method, name: RequestFault.HANGS
 
         desk.places.on_request = hang
         assert "usb" in await desk.refusal(overwrite)
@@ -235,12 +235,12 @@ def test_only_an_independent_target_holds_a_write_and_any_one_is_enough(tmp_path
 
 def test_a_target_holds_no_write_once_the_network_has_a_member(tmp_path):
     async def main(desk):
-        circle = desk.circle
+        grid = desk.grid
         await desk.put("b/k", b"old")
-        circle.add(circle.newcomer("bob", circle.invite(), via="ann"))
-        circle.start("bob")
-        await circle.met("ann", "bob")
-        await circle.cut_power("bob")
+        grid.add(grid.newcomer("bob", grid.invite(), via="ann"))
+        grid.start("bob")
+        await grid.wait_connected("ann", "bob")
+        await grid.cut_power("bob")
         assert "No other computer accepted" in await desk.refusal(overwrite)
 
     at_desk(tmp_path, main)

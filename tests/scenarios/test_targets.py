@@ -17,7 +17,7 @@ from capsa.core.bucket.objects import OBJECTS
 from capsa.core.control.targets import Task
 from capsa.core.targets.layout import DESCRIPTOR
 from capsa.errors import CapsaError, DiskError, RefusedError
-from capsa.testing.world.bucket import Trouble
+from capsa.testing.world.bucket import RequestFault
 from capsa.testing.world.inspection import copy_disk
 from capsa.testing.world.places import SimDrive, address_of
 from tests.scenarios.household import BIN_DAYS, LARGE, USB, take_inventory
@@ -58,7 +58,7 @@ class Interruption:
         self.left -= 1
         if self.left == -1:
             if self.how == "killed":
-                self.ann.circle.power_off("ann")
+                self.ann.grid.power_off("ann")
             elif self.how == "swapped":
                 self.ann.places.plug(self.other, USB)
             else:
@@ -327,7 +327,7 @@ def test_a_full_target_with_an_incomplete_update_keeps_its_last_complete_state(t
         complete = names_in(ann.usb, "states")[-1]
         ann.places.pull(ann.usb)
         await ann.add(other := SimDrive(), "/media/other")
-        ann.circle.host("ann").disk.capacity = 10**9  # so little that blocks do not wait for the other drive
+        ann.grid.host("ann").disk.capacity = 10**9  # so little that blocks do not wait for the other drive
         await ann.put("elsewhere", local_copy=False)
         ann.places.pull(other)
         ann.places.plug(ann.usb, USB)
@@ -453,7 +453,7 @@ def test_a_node_serves_while_a_share_hangs(tell, request_number):
     async def story(ann):
         finished, requests = ann.now, count()
         await ann.put("new")
-        ann.usb.trouble = lambda method, name: Trouble.HANGS if next(requests) >= request_number else None
+        ann.usb.choose_fault = lambda method, name: RequestFault.HANGS if next(requests) >= request_number else None
         async with asyncio.TaskGroup() as group:
             syncing = group.create_task(ann.sync())
             await asyncio.sleep(1)
@@ -461,12 +461,12 @@ def test_a_node_serves_while_a_share_hangs(tell, request_number):
                 [stored] = await ann.put("meanwhile", wait=True)
                 assert stored.durable == 2
                 assert await ann.at("ann", take_inventory) == ann.now
-                assert (await ann.circle.put("ben", {"his": b"x" * 5000}))["his"].durable == 2
+                assert (await ann.grid.put("ben", {"his": b"x" * 5000}))["his"].durable == 2
             async with asyncio.timeout(5):
                 await ann.lines()
         assert [(one.state, one.failure) for one in syncing.result()] == [("failed", "usb does not answer in time.")]
         await ann.check(since=finished)
-        ann.usb.trouble = lambda method, name: None
+        ann.usb.choose_fault = lambda method, name: None
         await ann.update()
         await ann.check()
 
@@ -481,13 +481,13 @@ def test_two_computers_write_at_once_and_each_deletes_only_below_its_prefix(tell
     @tell
     async def story(ann):
         ann.add_computer("laptop", capacity=0)
-        await ann.circle.met("ann", "laptop")
+        await ann.grid.wait_connected("ann", "laptop")
         await ann.add(ann.usb, at="laptop")
         changed = {"ann": [], "laptop": []}
         for name, names in changed.items():
             for number in (1, 2):
                 await ann.put(f"{name} {number}", at=name, size=2 * LARGE)
-            ann.circle.places(name).on_request = lambda *request, names=names: names.append(request)
+            ann.grid.places(name).on_request = lambda *request, names=names: names.append(request)
         await asyncio.gather(ann.update("ann"), ann.update("laptop"))
         await ann.check()
         await remove_old(ann, "laptop")
@@ -508,7 +508,7 @@ def test_two_computers_write_at_once_and_each_deletes_only_below_its_prefix(tell
 async def remove_at_laptop(ann, *paths):
     """Remove files on a second computer, which does not use the drive."""
     ann.add_computer("laptop", capacity=0)
-    await ann.circle.met("ann", "laptop")
+    await ann.grid.wait_connected("ann", "laptop")
     await asyncio.sleep(30)
     for path in paths:
         await ann.remove(path, "laptop")
@@ -551,7 +551,7 @@ def test_a_node_without_keys_keeps_the_content_of_what_another_computer_has_remo
 @full
 def test_a_replacement_goes_on_below_the_prefix_of_its_predecessor(tell, local_copy):
     async def story(ann):
-        await ann.circle.cut_power("ann")
+        await ann.grid.cut_power("ann")
         await ann.recover("next", ann.usb)
         await asyncio.sleep(1)
         await ann.at("next", replace_computer, "ann")
@@ -574,7 +574,7 @@ def test_a_replacement_goes_on_below_the_prefix_of_its_predecessor(tell, local_c
 def test_a_computer_that_wrote_before_it_became_the_replacement_ends_with_one_prefix(tell):
     @tell
     async def story(ann):
-        await ann.circle.cut_power("ann")
+        await ann.grid.cut_power("ann")
         await ann.recover("next", ann.usb)
         await ann.put("new", at="next", local_copy=False)
         await ann.update("next")
@@ -664,7 +664,7 @@ def test_an_old_copy_of_the_drive_does_not_make_the_computer_forget_the_only_cop
 @pytest.mark.parametrize("local_copy", LOCAL_COPY)
 def test_a_computer_from_an_old_image_loses_nothing_newer(tell, writes_first, local_copy):
     async def story(ann):
-        host = ann.circle.host("ann")
+        host = ann.grid.host("ann")
         await host.stop()
         image = copy_disk(ann.world, host.disk)
         host.start()
@@ -742,7 +742,7 @@ def test_a_clock_that_jumps_deletes_nothing_early(tell, days):
 @full
 def test_retained_data_stays(tell):
     async def story(ann):
-        until = int(ann.circle.host("ann").clock.now()) + 100 * DAY
+        until = int(ann.grid.host("ann").clock.now()) + 100 * DAY
         doomed = await add_doomed(ann, retain_until=until)
         with pytest.raises(CapsaError):
             await ann.remove("doomed")
@@ -768,7 +768,7 @@ def test_a_computer_that_lacks_data_deletes_nothing(tell):
         await ann.outlast_bin()
         ann.places.pull(ann.usb)
         await ann.add(other := SimDrive(), "/media/other")
-        ann.circle.host("ann").disk.capacity = 10**9  # so little that blocks do not wait for the other drive
+        ann.grid.host("ann").disk.capacity = 10**9  # so little that blocks do not wait for the other drive
         await ann.put("elsewhere", local_copy=False)
         ann.places.pull(other)
         ann.places.plug(ann.usb, USB)
@@ -819,7 +819,7 @@ def test_puts_and_removals_go_on_during_updates(tell, local_copy, pause):
 
         async def work():
             for number in range(4):
-                await ann.store({"again": old, f"{number}": ann.world.chance.randbytes(LARGE)}, local_copy=local_copy)
+                await ann.store({"again": old, f"{number}": ann.world.rng.randbytes(LARGE)}, local_copy=local_copy)
                 await asyncio.sleep(pause)
                 await ann.remove("again" if number % 2 else f"{number}")
                 await asyncio.sleep(pause)
@@ -872,13 +872,13 @@ def test_an_old_drive_loses_nothing_newer_and_undoes_no_revocation(tell):
         await ann.put("newer", wait=True)
         await ann.snapshot()
         await asyncio.sleep(30)
-        await ann.circle.cut_power("ann")
+        await ann.grid.cut_power("ann")
         await ann.recover("next", old_drive)
         assert await ann.at("next", take_inventory) == then
         await ann.put("meanwhile", at="next")
         await ann.update("next")
         ann.world.network.heal()
-        await ann.circle.met("next", "ben")
+        await ann.grid.wait_connected("next", "ben")
         await asyncio.sleep(45)
         for name in ("next", "ben"):
             assert sorted(one.name for one in await ann.at(name, ask_members)) == ["ann", "ben"]
@@ -899,9 +899,9 @@ async def has_all_copies(ann):
 
 
 async def check_without_drive(ann):
-    await ann.circle.cut_power("ann")
+    await ann.grid.cut_power("ann")
     ann.add_computer("next", via="ben")
-    await ann.circle.met("next", "ben")
+    await ann.grid.wait_connected("next", "ben")
     await asyncio.sleep(25)
     assert await ann.at("next", take_inventory) == ann.now
 
@@ -929,7 +929,7 @@ def test_after_seeding_little_crosses_the_network(tell):
         ann.world.network.tap = lambda source, target, data: sent.append(
             len(data) * ({source, target} == {"ann", "ben"})
         )
-        ann.circle.start("ann")
+        ann.grid.start("ann")
         await has_all_copies(ann)
         assert 0 < sum(sent) < 0.02 * done.copied
         await check_without_drive(ann)

@@ -15,7 +15,7 @@ from capsa.api.targets.tasks import remove_target
 from capsa.core.control.targets import AddTarget, TargetAdded, TargetAddress
 from capsa.core.targets.state import state_key
 from capsa.errors import CapsaError
-from capsa.testing.world.bucket import Trouble
+from capsa.testing.world.bucket import RequestFault
 from capsa.testing.world.world import simulate
 from tests.scenarios.household import USB, Household, take_inventory
 
@@ -28,7 +28,7 @@ def tell(tmp_path):
     def run(story, friends=()):
         async def main(world):
             ann = Household(world, tmp_path, friends)
-            await ann.circle.gather()
+            await ann.grid.gather()
             await story(ann)
 
         simulate(main, 0)
@@ -42,7 +42,7 @@ async def health(ann, at="ann"):
 
 async def add_bucket(ann):
     ann.places.buckets[BUCKET] = ann.usb
-    request = AddTarget(TargetAddress(BUCKET.encode()), state_key(ann.circle.members["ann"].keys), in_its_place=True)
+    request = AddTarget(TargetAddress(BUCKET.encode()), state_key(ann.grid.members["ann"].keys), in_its_place=True)
     await ann.at("ann", lambda home: home.link.ask(request, TargetAdded))
 
 
@@ -50,7 +50,7 @@ def test_a_disk_is_not_said_to_have_the_files_of_another_computer(tell):
     @tell
     async def story(ann):
         ann.add_computer("laptop")
-        await ann.circle.met("ann", "laptop")
+        await ann.grid.wait_connected("ann", "laptop")
         await ann.add(ann.usb)
         await ann.put("note", wait=True)
         await ann.put("song", at="laptop", wait=True)
@@ -73,7 +73,7 @@ def test_the_files_of_another_computer_do_not_count_on_a_disk_that_has_lost_thei
     @tell
     async def story(ann):
         ann.add_computer("laptop")
-        await ann.circle.met("ann", "laptop")
+        await ann.grid.wait_connected("ann", "laptop")
         await ann.add(ann.usb, at="laptop")
         await ann.put("song", at="laptop", wait=True)
         await ann.update("laptop")
@@ -101,14 +101,14 @@ def test_the_files_of_another_computer_do_not_count_on_a_disk_that_has_lost_thei
 
 def test_a_target_does_not_lower_the_copies_that_members_should_have(tell):
     async def story(ann):
-        await ann.circle.cut_power("ben")
+        await ann.grid.cut_power("ben")
         await ann.add(ann.usb)
         await ann.put("note")
         await ann.update()
         found = await health(ann)
         assert (found.safety != "safe", found.complete) == (True, 0)
         assert "Also on usb" in found.sentence
-        assert (await ann.at("ann", predict_loss, {ann.circle.members["ann"].device.node})).lost == 0
+        assert (await ann.at("ann", predict_loss, {ann.grid.members["ann"].device.node})).lost == 0
 
     tell(story, friends=["ben"])
 
@@ -120,7 +120,7 @@ def test_a_disk_is_a_second_copy_of_the_files_that_it_has(tell):
         await ann.update()
         await ann.put("later", wait=True)
         for name in ("ann", "ben"):
-            loss = await ann.at("ann", predict_loss, {ann.circle.members[name].device.node})
+            loss = await ann.at("ann", predict_loss, {ann.grid.members[name].device.node})
             assert (loss.files, loss.one_copy, loss.fewer, loss.targets) == (2, 1, 2, ("usb",))
 
     tell(story, friends=["ben"])
@@ -141,8 +141,8 @@ async def lose_the_only_holder(ann):
     await ann.put("photo", local_copy=False, wait=True)
     await ann.snapshot()
     await ann.update()
-    await ann.circle.cut_power("ben")
-    assert (await ann.at("ann", predict_loss, {ann.circle.members["ben"].device.node})).safe
+    await ann.grid.cut_power("ben")
+    assert (await ann.at("ann", predict_loss, {ann.grid.members["ben"].device.node})).safe
     await ann.at("ann", revoke, "ben", now=True)
     await asyncio.sleep(10)
 
@@ -214,13 +214,13 @@ def test_a_bucket_whose_requests_fail_has_lost_nothing(tell):
         await add_bucket(ann)
         await ann.put("note", local_copy=False)
         await ann.update()
-        ann.usb.trouble = lambda method, name: Trouble.HANGS
+        ann.usb.choose_fault = lambda method, name: RequestFault.HANGS
         with pytest.raises(CapsaError):
             await ann.at("ann", take_inventory)
         assert [one.state for one in await ann.sync()] == ["failed"]
         found = await health(ann)
         assert (found.lost, found.complete) == (0, 1)
         assert [(one.condition, one.files) for one in await ann.at("ann", list_targets)] == [("unreadable", 1)]
-        ann.usb.trouble = lambda method, name: None
+        ann.usb.choose_fault = lambda method, name: None
         await ann.update()
         assert (await health(ann)).safety == "safe"

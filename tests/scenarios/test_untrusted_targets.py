@@ -70,9 +70,9 @@ def test_no_store_is_opened_for_a_prefix_without_an_authentic_state(tell):
     @tell
     async def story(ann):
         add_file(ann.usb, stray := StateName("0" * 16, 1, 1))
-        await ann.circle.cut_power("ann")
+        await ann.grid.cut_power("ann")
         await ann.recover("next", ann.usb)
-        asked, places = [], ann.circle.places("next")
+        asked, places = [], ann.grid.places("next")
         places.on_request = lambda method, name: asked.append(name)
         done = await work(ann, Task.RECOVER, "next")
         assert (done.skipped, done.may_lack_newer) == ((str(stray),), True)
@@ -81,7 +81,7 @@ def test_no_store_is_opened_for_a_prefix_without_an_authentic_state(tell):
 
 def test_a_replacement_keeps_its_prefix_when_all_states_are_damaged(tell):
     async def story(ann):
-        await ann.circle.cut_power("ann")
+        await ann.grid.cut_power("ann")
         await ann.recover("next", ann.usb)
         await asyncio.sleep(1)
         await ann.at("next", replace_computer, "ann")

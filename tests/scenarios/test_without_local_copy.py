@@ -35,8 +35,8 @@ def among(tmp_path):
             async def main(world):
                 family = Family(world, tmp_path / "homes", names, copies, "")
                 family.files = {}
-                family.circle.change("ann", **settings)
-                await family.circle.gather()
+                family.grid.change("ann", **settings)
+                await family.grid.gather()
                 await story(family)
 
             simulate(main, 0)
@@ -73,8 +73,8 @@ def test_the_wanted_copies_are_complete_for_every_command_and_nothing_comes_back
         assert stored["film"].metadata_changed and stored["renamed"].new_bytes < 1000
         await net.at("ann", lambda home: home.files().mover.carry(Route("note", "moved", True)))
         net.files["moved"] = net.files.pop("note")
-        await net.circle.host("ann").restart()
-        await net.circle.met()
+        await net.grid.host("ann").restart()
+        await net.grid.wait_connected()
         await asyncio.sleep(200)
         assert await net.is_freed()
         again = await net.back_up(reread=True)
@@ -86,7 +86,7 @@ def test_the_wanted_copies_are_complete_for_every_command_and_nothing_comes_back
         await net.at("ann", offload, list(net.files), undo=True)
         await asyncio.sleep(200)
         for name in names.split()[1:]:
-            await net.circle.cut_power(name)
+            await net.grid.cut_power(name)
         await net.check_content()
 
 
@@ -100,7 +100,7 @@ def test_unchanged_files_leave_with_their_snapshots_unless_another_file_needs_th
         assert not any(one.local for one in (await net.back_up()).values())
         assert not net.read
         assert FILM < (await net.status()).size_bytes < FILM + REST
-        await net.circle.cut_power("ben")
+        await net.grid.cut_power("ben")
         assert await net.can_read("ann", "twin")
 
 
@@ -148,9 +148,9 @@ def test_a_file_that_lacks_a_copy_is_not_fetched_back_and_one_that_is_lost_is_st
     @among("ann ben cat", copies=2)
     async def story(net):
         async def wipe(name):
-            await net.circle.cut_power(name)
-            lose_store(net.circle.host(name))
-            net.circle.change(name, capacity=0)
+            await net.grid.cut_power(name)
+            lose_store(net.grid.host(name))
+            net.grid.change(name, capacity=0)
 
         net.write(film=FILM)
         await net.back_up()
@@ -160,8 +160,8 @@ def test_a_file_that_lacks_a_copy_is_not_fetched_back_and_one_that_is_lost_is_st
             await asyncio.sleep(400)
             status = await net.status()
             assert status.underreplicated and status.size_bytes < REST
-        await net.circle.cut_power("ben")
-        net.circle.change("ben", capacity=100 * MIB)
+        await net.grid.cut_power("ben")
+        net.grid.change("ben", capacity=100 * MIB)
         await net.switch_on("ben")
         await asyncio.sleep(60)
         await net.back_up()
@@ -176,7 +176,7 @@ def test_an_evicted_copy_moves_to_the_one_other_node(among):
         net.write(film=FILM)
         await net.back_up()
         await net.switch_on("cat")
-        await net.at("ben", lambda home: home.link.ask(Evict((net.circle.members["ann"].keys.owner,)), Evicted))
+        await net.at("ben", lambda home: home.link.ask(Evict((net.grid.members["ann"].keys.owner,)), Evicted))
         await asyncio.sleep(600)
         assert (await net.status("ben")).size_bytes < REST
         assert await net.is_freed()
@@ -225,7 +225,7 @@ def test_nothing_leaves(among, monkeypatch, why):
         net.write(film=FILM)
         await net.back_up(local_copy=True, copies=0 if why == "no copies" else 1)
         assert (await net.back_up(copies=0))["film"].local
-        await net.circle.cut_power("ben")
+        await net.grid.cut_power("ben")
         await net.check_content()
 
 
@@ -235,12 +235,12 @@ def test_a_put_of_a_large_file_is_repeated_after_a_power_cut(among, seconds):
     @among("ann ben")
     async def story(net):
         net.leave_free(14 * MIB)
-        data = net.world.chance.randbytes(10 * MIB)
+        data = net.world.rng.randbytes(10 * MIB)
         net.files["film"] = (data + bytes(6 * MIB) + data, 1)
         first = asyncio.create_task(net.back_up())
         await asyncio.sleep(seconds)
         first.cancel()
-        await net.circle.cut_power("ann")
+        await net.grid.cut_power("ann")
         await net.switch_on("ann")
         assert not (await net.back_up())["film"].local
         await net.check_content()
@@ -255,11 +255,11 @@ def test_auto_counts_what_a_run_adds_and_stays_with_its_choice(among, tmp_path):
     async def story(net):
         auto = partial(net.at, "ann", wants_local_copy, sources, "auto")
         net.leave_free(6 * MIB)
-        (folder / "first").write_bytes(net.world.chance.randbytes(2 * MIB))
+        (folder / "first").write_bytes(net.world.rng.randbytes(2 * MIB))
         assert await auto()
         await net.at("ann", put_sources, sources, PutOptions())
         assert await auto(), "it is stored already"
-        (folder / "second").write_bytes(net.world.chance.randbytes(2 * MIB))
+        (folder / "second").write_bytes(net.world.rng.randbytes(2 * MIB))
         assert not await auto()
         assert await net.at("ann", wants_local_copy, sources, "yes")
         assert await net.at("ann", fetch_local_copy, "films", lambda size: None)  # as that backup does at its end

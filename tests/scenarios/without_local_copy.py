@@ -24,7 +24,7 @@ class Family(Friends):
 
     def write(self, **sizes):
         for path, size in sizes.items():
-            self.files[path] = (self.world.chance.randbytes(size), 1)
+            self.files[path] = (self.world.rng.randbytes(size), 1)
 
     async def back_up(self, **options):
         def open_file(data, fingerprint):
@@ -55,10 +55,10 @@ class Family(Friends):
             assert await self.can_read("ann", path)
 
     def leave_free(self, size):
-        disk = self.circle.host("ann").disk
+        disk = self.grid.host("ann").disk
         disk.capacity += size - disk.space()[0]
         return disk
 
     async def switch_on(self, name):
-        self.circle.start(name)
-        await self.circle.met()
+        self.grid.start(name)
+        await self.grid.wait_connected()

@@ -11,7 +11,7 @@ from capsa.client.scan.jobs import PutOptions, ignore_progress
 from capsa.core.catalog.labels import FolderRules, Labels, Versioning, labels_of
 from capsa.core.files.pages import Kind
 from capsa.core.files.safe_saves import SafeSaves
-from capsa.testing.world.members import Circle
+from capsa.testing.world.members import Grid
 from capsa.testing.world.world import simulate
 from tests.node.network import noise
 from tests.scenarios.programs import DESTROYER, Street, pieces_of
@@ -26,8 +26,8 @@ def with_bob(folder, main):
 
     async def whole(world):
         street = Street(world, folder)
-        street.circle = Circle(world, ["ann", "bob"], copies=1)
-        await street.circle.gather()
+        street.grid = Grid(world, ["ann", "bob"], copies=1)
+        await street.grid.gather()
         return await main(street)
 
     return simulate(whole, 0)

@@ -22,8 +22,8 @@ from capsa.testing.store_cast import TestClock
 from capsa.testing.world.changes import Files
 from capsa.testing.world.crashes import possible
 from capsa.testing.world.disk import SimDisk
+from capsa.testing.world.disk_state import DiskState, History
 from capsa.testing.world.faults import Operation
-from capsa.testing.world.platter import History, Platter
 from tests.stores.judging import check, check_now, nothing_by_luck
 from tests.stores.model import Sight
 from tests.stores.operations import OPERATIONS, Life, Request, inhabited, make_store
@@ -33,13 +33,13 @@ from tests.stores.operations import OPERATIONS, Life, Request, inhabited, make_s
 class State:
     """What a power failure leaves, by one of the rules; `number` tells it from the others at the same step.
 
-    With a `platter` only the process was killed, and what was not synced is so still.
+    With a `disk_state` only the process was killed, and what was not synced is so still.
     """
 
     rule: str
     number: int
     make: Callable[[], Files]
-    platter: Platter | None = None
+    disk_state: DiskState | None = None
 
     @cached_property
     def files(self) -> Files:
@@ -48,11 +48,11 @@ class State:
 
     def identity(self, step: int) -> tuple[object, ...]:
         """What tells it from other states of this step and others."""
-        return (self.files.digest(), step if self.platter is not None else None)
+        return (self.files.digest(), step if self.disk_state is not None else None)
 
     def disk(self, origin: SimDisk) -> SimDisk:
         """The disk that is found, made like `origin`."""
-        return origin.after(self.files) if self.platter is None else origin.resumed(self.platter)
+        return origin.after(self.files) if self.disk_state is None else origin.resumed(self.disk_state)
 
 
 Choose: TypeAlias = Callable[[Sequence[State]], Sequence[State]]
@@ -185,13 +185,13 @@ async def _failures(sequence: Sequence[str], choose: Choose) -> tuple[SimDisk, L
 
 def _chosen(history: History, choose: Choose, began: int = -1, ended: int = 2**62) -> Iterator[tuple[int, State]]:
     """The states to look at, at every step from after `began` to `ended`."""
-    for step, platter in history.moments():
+    for step, disk_state in history.moments():
         if began < step <= ended:
-            found = enumerate(possible(platter, random.Random(step)))
+            found = enumerate(possible(disk_state, random.Random(step)))
             states = [State(rule, number, make) for number, (rule, make) in found]
-            if platter.pending:
-                everything = partial(platter.found, [change.landing for change in platter.pending])
-                states.append(State("killed", len(states), everything, platter.fork()))
+            if disk_state.pending:
+                everything = partial(disk_state.found, [change.landing for change in disk_state.pending])
+                states.append(State("killed", len(states), everything, disk_state.fork()))
             for state in choose(states):
                 yield step, state
 

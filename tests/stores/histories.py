@@ -58,13 +58,13 @@ class History:
     """The lives of one store, as a seed has them."""
 
     def __init__(self, seed: int) -> None:
-        self._chance = random.Random(seed)
+        self._rng = random.Random(seed)
         self._disk = sim_disk(seed)
         self._entropy = SeededEntropy(seed, "store")
         self._clock = TestClock()
-        self._pool = list(dict(make_blocks(*self._chance.choices(_SIZES, k=40), seed=seed)).items())
-        self._segment_size = self._chance.choice((3000, 6000, 20_000))
-        self._preallocation = self._chance.choice((0, 1500, 5000))
+        self._pool = list(dict(make_blocks(*self._rng.choices(_SIZES, k=40), seed=seed)).items())
+        self._segment_size = self._rng.choice((3000, 6000, 20_000))
+        self._preallocation = self._rng.choice((0, 1500, 5000))
         self._shut = False
         self._claims = 0
         self._kept: dict[ClaimId, list[Block]] = {}
@@ -72,7 +72,7 @@ class History:
 
     async def run(self) -> None:
         """Live a few times, and look at what is left; `AssertionError` if anything acknowledged is lost or wrong."""
-        for _ in range(self._chance.randrange(3, 9)):
+        for _ in range(self._rng.randrange(3, 9)):
             await self._live()
         store = self._store()
         await store.open()
@@ -113,11 +113,11 @@ class History:
                 await self._check(store)
                 if self._happens(0.6):
                     self._cut_power_within(150)
-            for _ in range(self._chance.randrange(4, 40)):
+            for _ in range(self._rng.randrange(4, 40)):
                 if not self._shut and self._happens(0.08):
-                    operation, error = self._chance.choice(_ERRORS)
-                    pattern = self._chance.choice(("store/*", f"{_SEGMENTS}/*"))
-                    self._disk.faults.fail(operation, pattern, error=error, after=self._chance.randrange(6))
+                    operation, error = self._rng.choice(_ERRORS)
+                    pattern = self._rng.choice(("store/*", f"{_SEGMENTS}/*"))
+                    self._disk.faults.fail(operation, pattern, error=error, after=self._rng.randrange(6))
                 await self._do_something(store)
         finally:
             serving.cancel()
@@ -141,14 +141,14 @@ class History:
             if self._old_indexes and self._happens(0.1):
                 remove_index(self._disk)
                 file = self._disk.open(INDEX, create=True)
-                file.write(0, [self._chance.choice(self._old_indexes)])
+                file.write(0, [self._rng.choice(self._old_indexes)])
                 file.sync()
                 self._disk.sync_folder("store")
             elif f"{INDEX}-journal" not in files:
                 self._old_indexes.append(files[INDEX])
 
     def _happens(self, share: float) -> bool:
-        return self._chance.random() < share
+        return self._rng.random() < share
 
     def _has_power(self) -> bool:
         try:
@@ -158,12 +158,12 @@ class History:
         return True
 
     def _cut_power_within(self, steps: int) -> None:
-        self._disk.power_fails_at = self._disk.steps + self._chance.randrange(1, steps)
+        self._disk.power_fails_at = self._disk.steps + self._rng.randrange(1, steps)
 
     def _shut_a_segment(self) -> bool:
         names = [name for name in self._disk.names(_SEGMENTS) if name.endswith(".segment")]
         if names:
-            self._disk.faults.shut(f"{_SEGMENTS}/{self._chance.choice(names)}")
+            self._disk.faults.shut(f"{_SEGMENTS}/{self._rng.choice(names)}")
         return bool(names)
 
     async def _check(self, store: BlockStore) -> None:
@@ -180,11 +180,11 @@ class History:
             contents(self._disk)
 
     async def _do_something(self, store: BlockStore) -> None:
-        match self._chance.choices(("put", "release", "collect", "compact", "scrub"), (8, 4, 4, 3, 1))[0]:
+        match self._rng.choices(("put", "release", "collect", "compact", "scrub"), (8, 4, 4, 3, 1))[0]:
             case "put":
                 await self._put(store)
             case "release" if self._kept:
-                claim = self._chance.choice(list(self._kept))
+                claim = self._rng.choice(list(self._kept))
                 del self._kept[claim]
                 await _went_well(store.release, release_of(claim))
             case "collect":
@@ -196,7 +196,7 @@ class History:
 
     async def _put(self, store: BlockStore) -> None:
         self._claims += 1
-        claim, blocks = claim_id(self._claims), self._chance.sample(self._pool, self._chance.randrange(1, 5))
+        claim, blocks = claim_id(self._claims), self._rng.sample(self._pool, self._rng.randrange(1, 5))
 
         async def put_and_claim() -> None:
             await store.put(claim, blocks)
@@ -225,7 +225,7 @@ class History:
     async def _compact(self, store: BlockStore) -> None:
         compacting = asyncio.ensure_future(_went_well(store.compact))
         if self._happens(0.4):
-            for _ in range(self._chance.randrange(12)):
+            for _ in range(self._rng.randrange(12)):
                 await asyncio.sleep(0)
             if self._happens(0.4):
                 compacting.cancel()

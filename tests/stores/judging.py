@@ -19,7 +19,7 @@ from tests.stores.operations import Life, Request, make_store
 
 def nothing_by_luck(disk: SimDisk) -> Files:
     """What a power failure leaves that loses all it may."""
-    return next(files for _, files in states(disk.platter, Random(0)))
+    return next(files for _, files in states(disk.disk_state, Random(0)))
 
 
 async def check_now(life: Life, request: Request) -> None:

@@ -294,7 +294,7 @@ async def test_a_segment_whose_end_cannot_be_read_makes_no_small_ones() -> None:
     async with running(rig_on(disk).make()) as store:
         await store.put(claim_id(1), blocks)
         await store.discard(ids_of(blocks), LATER)
-        found = disk.resumed(disk.platter)
+        found = disk.resumed(disk.disk_state)
     found.faults.fail(Operation.READ, segment(1), after=1, count=FOREVER)
     async with running(rig_on(found).make()) as store:
         found.faults = Faults()

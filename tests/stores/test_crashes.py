@@ -164,5 +164,5 @@ async def test_the_first_block_is_there_although_all_was_lost_that_was_not_synce
     promised = Acknowledged(make_blocks(100))
     async with running(SegmentRig(disk, InlineWorkers()).make()) as store:
         await store.put(claim_id(1), promised.blocks)
-        found = disk.crash(disk.platter.found([]))
+        found = disk.crash(disk.disk_state.found([]))
     await check_promises(found, promised)

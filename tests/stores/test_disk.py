@@ -22,7 +22,7 @@ FULL, NORMAL = 2, 1
 """Values of SQLite's pragma `synchronous`: each commit is synced; only checkpoints are."""
 
 
-class Platter:
+class DiskState:
     """What would be left if the power failed now: each file and folder as it was when it was last synced."""
 
     def __init__(self, root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -74,7 +74,7 @@ class Platter:
 async def test_what_was_acknowledged_is_synced_with_its_folders(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    platter, segments = Platter(tmp_path, monkeypatch), tmp_path / "store" / "segments"
+    disk_state, segments = DiskState(tmp_path, monkeypatch), tmp_path / "store" / "segments"
     blocks = make_blocks(100, SEGMENT_SIZE, 200)
     async with running(SegmentRig(SystemDisk(tmp_path), InlineWorkers()).make()) as store:
         for write in (
@@ -85,7 +85,7 @@ async def test_what_was_acknowledged_is_synced_with_its_folders(
             await write()
             files = list(segments.iterdir())
             assert files
-            assert not [path.name for path in (segments.parent, segments, *files) if not platter.has(path)]
+            assert not [path.name for path in (segments.parent, segments, *files) if not disk_state.has(path)]
     assert len(files) > 1, "a new file is a new entry of the folder"
 
 

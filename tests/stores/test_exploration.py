@@ -53,10 +53,10 @@ def by_turns(every: int = 1) -> Choose:
 
 def some_of(share: int) -> Choose:
     """Of the states one in so many, by seed; and the first two, in which all is lost and all is kept."""
-    chance = random.Random(share)
+    rng = random.Random(share)
 
     def choose(states: Sequence[State]) -> list[State]:
-        return [*states[:2], *(state for state in states[2:] if chance.randrange(share) == 0)]
+        return [*states[:2], *(state for state in states[2:] if rng.randrange(share) == 0)]
 
     return choose
 

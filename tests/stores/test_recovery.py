@@ -315,7 +315,7 @@ async def test_a_rebuild_that_is_interrupted_anywhere_loses_nothing(killed: bool
             await store.open()
             break
         interrupted += 1
-        found = disk.resumed(disk.platter) if killed else disk.crash()
+        found = disk.resumed(disk.disk_state) if killed else disk.crash()
         for _ in range(2):
             async with running(SegmentRig(found, InlineWorkers()).make()) as again:
                 assert await again.claimed(ids_of([*blocks, *others])) == ids_of([*blocks, *others]), step

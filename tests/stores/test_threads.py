@@ -47,11 +47,11 @@ def restless() -> Iterator[None]:
 class Crowd:
     """Those who use one store at once, until so many puts are done."""
 
-    def __init__(self, store: BlockStore, clock: TestClock, chance: random.Random, puts: int) -> None:
+    def __init__(self, store: BlockStore, clock: TestClock, rng: random.Random, puts: int) -> None:
         self.kept: dict[ClaimId, list[Block]] = {}
         self._store = store
         self._clock = clock
-        self._chance = chance
+        self._rng = rng
         self._puts = puts
         self._claims = 0
         self._released: list[Block] = []
@@ -74,8 +74,8 @@ class Crowd:
             self._claims += 1
             claim, blocks = claim_id(self._claims), self._some_blocks()
             putting = asyncio.ensure_future(self._store.put(claim, blocks))
-            if self._chance.random() < 0.1:
-                await asyncio.sleep(self._chance.random() * 0.003)
+            if self._rng.random() < 0.1:
+                await asyncio.sleep(self._rng.random() * 0.003)
                 putting.cancel()
                 with suppress(asyncio.CancelledError):
                     await putting
@@ -88,18 +88,18 @@ class Crowd:
 
     def _some_blocks(self) -> list[Block]:
         """New ones, with some that are released and some that others keep among them."""
-        fresh = [self._chance.randbytes(self._chance.choice(_SIZES)) for _ in range(self._chance.randrange(1, 8))]
+        fresh = [self._rng.randbytes(self._rng.choice(_SIZES)) for _ in range(self._rng.randrange(1, 8))]
         some = [(block_id(data), data) for data in fresh]
-        if self._chance.random() < 0.6:
-            some += self._chance.sample(self._released, min(len(self._released), self._chance.randrange(1, 6)))
-        if self.kept and self._chance.random() < 0.5:
-            some.append(self._chance.choice(self.kept[self._chance.choice(list(self.kept))]))
+        if self._rng.random() < 0.6:
+            some += self._rng.sample(self._released, min(len(self._released), self._rng.randrange(1, 6)))
+        if self.kept and self._rng.random() < 0.5:
+            some.append(self._rng.choice(self.kept[self._rng.choice(list(self.kept))]))
         return list(dict(some).items())
 
     async def _get(self) -> None:
         while True:
             await asyncio.sleep(0)
-            claim = self._chance.choice(list(self.kept)) if self.kept else None
+            claim = self._rng.choice(list(self.kept)) if self.kept else None
             for block, data in self.kept[claim] if claim else ():
                 try:
                     got = await self._store.get(block)
@@ -112,30 +112,30 @@ class Crowd:
         while True:
             await asyncio.sleep(0.01)
             while len(self.kept) > _KEPT_MAX:
-                claim = self._chance.choice(list(self.kept))
+                claim = self._rng.choice(list(self.kept))
                 self._released += self.kept.pop(claim)
                 await self._store.release(release_of(claim))
                 del self._released[:-300]
 
     async def _collect(self) -> None:
         while True:
-            await asyncio.sleep(self._chance.random() * 0.02)
+            await asyncio.sleep(self._rng.random() * 0.02)
             now = self._clock.now()
             with suppress(RefusedError):  # somebody put them again
                 await self._store.bin(await self._store.collectable(now), now)
             with suppress(RefusedError):
                 binned = await self._store.binned(now)
-                await self._store.discard([block for block in binned if self._chance.random() < 0.7], now)
-            if self._chance.random() < 0.05:
+                await self._store.discard([block for block in binned if self._rng.random() < 0.7], now)
+            if self._rng.random() < 0.05:
                 self._clock.time += PENDING_SECONDS / 50
 
     async def _compact(self) -> None:
         while True:
             if not await self._store.compact():
                 await asyncio.sleep(0.005)
-            if self._chance.random() < 0.2:
+            if self._rng.random() < 0.2:
                 compacting = asyncio.ensure_future(self._store.compact())
-                await asyncio.sleep(self._chance.random() * 0.005)
+                await asyncio.sleep(self._rng.random() * 0.005)
                 compacting.cancel()
                 with suppress(asyncio.CancelledError):
                     await compacting
@@ -150,8 +150,8 @@ class Crowd:
 
 
 async def _crowd_a_store(root: Path, seed: int, puts: int) -> None:
-    chance, clock, workers, disk = random.Random(seed), TestClock(), ThreadWorkers(), SystemDisk(root)
-    segment_size, preallocation = chance.choice((20_000, 100_000, 400_000)), chance.choice((0, 8192))
+    rng, clock, workers, disk = random.Random(seed), TestClock(), ThreadWorkers(), SystemDisk(root)
+    segment_size, preallocation = rng.choice((20_000, 100_000, 400_000)), rng.choice((0, 8192))
 
     def make() -> BlockStore:
         return VerifyingStore(
@@ -168,7 +168,7 @@ async def _crowd_a_store(root: Path, seed: int, puts: int) -> None:
 
     try:
         async with running(make()) as store:
-            crowd = Crowd(store, clock, chance, puts)
+            crowd = Crowd(store, clock, rng, puts)
             await crowd.run()
         told = contents(disk)
         for index_lost in (False, True):

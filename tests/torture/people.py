@@ -52,7 +52,7 @@ class Person:
         """What was acknowledged, and not removed: the versions of each key, the newest last."""
         self.given: dict[str, list[Content]] = {}
         """What was ever given to a put, acknowledged or not."""
-        self._chance = random.Random(f"{seed} {prefix}")
+        self._rng = random.Random(f"{seed} {prefix}")
         self._account = account
         self._named = 0
 
@@ -63,7 +63,7 @@ class Person:
             *(self._get, self._get, self._get_range, self._remove),
         )
         while asyncio.get_running_loop().time() < until:
-            await (self._chance.choice(doings) if len(self.kept) >= _KEPT_MIN else self._put_file)()
+            await (self._rng.choice(doings) if len(self.kept) >= _KEPT_MIN else self._put_file)()
 
     async def _put_file(self) -> None:
         name = self._new_name()
@@ -71,7 +71,7 @@ class Person:
 
     async def _put_folder(self) -> None:
         name = self._new_name()
-        files = range(self._chance.randint(1, _FOLDER_FILES_MAX))
+        files = range(self._rng.randint(1, _FOLDER_FILES_MAX))
         await self._put(name, {f"{name}/{file}": self._new_content() for file in files})
 
     async def _put_version(self) -> None:
@@ -101,7 +101,7 @@ class Person:
     async def _get_range(self) -> None:
         path = self._any_path()
         content = self.kept[path][-1].content
-        first, last = sorted(self._chance.choices(range(content.size), k=2))
+        first, last = sorted(self._rng.choices(range(content.size), k=2))
         await self._expect(content.data[first : last + 1], path, "--range", f"{first}-{last}")
 
     async def _expect(self, data: bytes, *words: str) -> None:
@@ -117,14 +117,14 @@ class Person:
         del self.kept[path]
 
     def _any_path(self) -> str:
-        return self._chance.choice(list(self.kept))
+        return self._rng.choice(list(self.kept))
 
     def _new_name(self) -> str:
         self._named += 1
         return f"{self.prefix}/{self._named:04}"
 
     def _new_content(self) -> Content:
-        return Content(self._chance.getrandbits(64), self._chance.randint(1, self._chance.choice(_SIZES_MAX)))
+        return Content(self._rng.getrandbits(64), self._rng.randint(1, self._rng.choice(_SIZES_MAX)))
 
 
 async def insist(

@@ -40,8 +40,8 @@ class Trouble:
 
 def troubles(seed: int, lane: str) -> Iterator[Trouble]:
     """The troubles of a lane, without end: each kind once before any comes again."""
-    chance = random.Random(f"{seed} {lane}")
+    rng = random.Random(f"{seed} {lane}")
     while True:
-        for what in chance.sample(LANES[lane], len(LANES[lane])):
-            member = chance.choice(_VICTIMS.get(what, MEMBERS))
-            yield Trouble(what, member, chance.uniform(0, 5), chance.uniform(0, 12), chance.random())
+        for what in rng.sample(LANES[lane], len(LANES[lane])):
+            member = rng.choice(_VICTIMS.get(what, MEMBERS))
+            yield Trouble(what, member, rng.uniform(0, 5), rng.uniform(0, 12), rng.random())

@@ -94,15 +94,15 @@ def test_a_node_that_is_killed_during_a_put_keeps_all_that_it_confirmed(windows,
     """It has no friend, so only its own disk has the files."""
     windows.capsa("init", "--name", "Win", "--copies", "0", "--no-passphrase")
     (photos := work / "photos").mkdir()
-    chance, confirmed = random.Random(1), set()
+    rng, confirmed = random.Random(1), set()
     for turn in range(3):
         files = [photos / f"{turn}-{number}" for number in range(20)]
         for file in files:
-            file.write_bytes(chance.randbytes(chance.choice([10, 60_000, 3_000_000])))
+            file.write_bytes(rng.randbytes(rng.choice([10, 60_000, 3_000_000])))
         with windows.running("up", *UP) as node, windows.killer(node.document()["pid"]) as kill:
             with windows.running("put", "-", "--as", "endless") as endless, windows.running("put", *files) as put:
                 confirmed |= {put.document()["key"] for _ in range(1 + 5 * turn)}
-                endless.process.stdin.write(chance.randbytes(30 << 20))  # this put is unfinished, whatever the timing
+                endless.process.stdin.write(rng.randbytes(30 << 20))  # this put is unfinished, whatever the timing
                 kill()
                 confirmed |= {stored["key"] for stored in put.end() if "cap" in stored}
             assert node.finish() != 0

@@ -42,7 +42,7 @@ _FROM_PHYSICAL_END: Final = 3
 _FSTORE: Final = struct.Struct("@Iiqqq")
 """The layout of `fstore_t` on macOS: flags, position mode, offset, length, and the number of bytes allocated."""
 _NO_FULL_SYNC: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY, errno.ENOSYS)
-_CACHED_SIZE: Final = 2 * 1024 * 1024
+_CACHE_UNIT_SIZE: Final = 2 * 1024 * 1024
 """The largest unit in which Linux caches a file. A unit is only evicted if the given range covers all of it."""
 _DIRECT: Final[int] = getattr(os, "O_DIRECT", 0)
 _DIRECT_BUFFER_SIZE: Final = 2 * 1024 * 1024
@@ -195,7 +195,7 @@ def truncate(descriptor: int, size: int) -> None:
 def forget_cached(descriptor: int, start: int, stop: int) -> None:
     """Release the memory that caches a synced range of a file. This is a hint, which only Linux takes."""
     if sys.platform == "linux" and start < stop:
-        start, stop = start // _CACHED_SIZE * _CACHED_SIZE, -(-stop // _CACHED_SIZE) * _CACHED_SIZE
+        start, stop = start // _CACHE_UNIT_SIZE * _CACHE_UNIT_SIZE, -(-stop // _CACHE_UNIT_SIZE) * _CACHE_UNIT_SIZE
         os.posix_fadvise(descriptor, start, stop - start, os.POSIX_FADV_DONTNEED)
 
 
@@ -299,7 +299,7 @@ class UncachedReader:
         if not self._works or size < LARGE or aligned > _DIRECT_BUFFER_SIZE:
             return b""
         try:
-            buffer = self._take()
+            buffer = self._take_buffer()
             count = _read_direct(descriptor, buffer[:aligned], offset - before)
         except OSError as error:
             self._works = error.errno != errno.EINVAL  # as file systems without direct reads answer
@@ -308,7 +308,7 @@ class UncachedReader:
         self._spare.append(buffer)
         return data
 
-    def _take(self) -> memoryview:
+    def _take_buffer(self) -> memoryview:
         try:
             return self._spare.pop()
         except IndexError:

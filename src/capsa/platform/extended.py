@@ -16,7 +16,7 @@ Target: TypeAlias = int | str
 HAS_EXTENDED: Final = sys.platform in ("linux", "darwin")
 MACOS_ACL: Final = b"system.macos_acl"
 """The name of a pseudo-attribute that marks a file with a macOS ACL. It can be neither read nor set."""
-_NONE_THERE: Final = (errno.ENOTSUP, errno.ENOSYS)
+_UNSUPPORTED: Final = (errno.ENOTSUP, errno.ENOSYS)
 
 
 def list_extended(target: Target) -> list[bytes]:
@@ -31,7 +31,7 @@ def list_extended(target: Target) -> list[bytes]:
         else:
             return []
     except OSError as error:
-        if error.errno in _NONE_THERE:
+        if error.errno in _UNSUPPORTED:
             return []
         raise
 

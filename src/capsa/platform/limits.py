@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Final
 
-_LOOK_SECONDS: Final = 0.05
+_POLL_SECONDS: Final = 0.05
 _M_ARENA_MAX: Final = -8
 """The parameter of mallopt(3) that limits the number of glibc's heaps."""
 
@@ -119,7 +119,7 @@ def _crash_when(is_exceeded: Callable[[], bool]) -> Callable[[], None]:
     cancelled = threading.Event()
 
     def watch() -> None:
-        while not cancelled.wait(_LOOK_SECONDS):
+        while not cancelled.wait(_POLL_SECONDS):
             if is_exceeded():
                 if sys.platform == "win32":
                     os._exit(_ABORTED)

@@ -20,7 +20,7 @@ When descriptors have run out, it logs each of these tries and schedules another
 (https://github.com/python/cpython/issues/151615). `_set_backlog` tells the kernel how many may wait.
 """
 _RETRY_SECONDS: Final = 1.0
-_LOOK_SECONDS: Final = 5.0
+_POLL_SECONDS: Final = 5.0
 _OUTSIDE: Final = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1"}
 """Addresses that stand for any on the internet (RFC 5737, RFC 3849)."""
 
@@ -78,7 +78,7 @@ async def wait_for_connection(listening: socket.socket) -> None:
 
         def watch() -> None:
             with suppress(OSError, ValueError):  # the socket is closed, which the caller finds out by itself
-                while not there.is_set() and not select.select([listening], [], [], _LOOK_SECONDS)[0]:
+                while not there.is_set() and not select.select([listening], [], [], _POLL_SECONDS)[0]:
                     pass
             with suppress(RuntimeError):  # the event loop is closed
                 loop.call_soon_threadsafe(there.set)

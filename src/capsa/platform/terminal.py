@@ -130,7 +130,7 @@ def prepare_streams() -> None:
         try:
             os.fstat(number)
         except OSError:
-            _lead_nowhere(number)
+            _redirect_to_null(number)
     if sys.stdout is None:
         sys.stdout = Path(os.devnull).open("w", encoding="utf-8")  # noqa: SIM115 - it stays open
     if sys.stderr is None:
@@ -144,10 +144,10 @@ def prepare_streams() -> None:
 
 def forget(stream: TextIO) -> None:
     """Redirect a stream to the null device, so that Python's flush at exit discards any buffered output."""
-    _lead_nowhere(stream.fileno())
+    _redirect_to_null(stream.fileno())
 
 
-def _lead_nowhere(number: int) -> None:
+def _redirect_to_null(number: int) -> None:
     nowhere = os.open(os.devnull, os.O_RDWR)
     if nowhere != number:
         os.dup2(nowhere, number)

@@ -28,7 +28,7 @@ StoreCheck: TypeAlias = Callable[[StoreRig], Awaitable[None]]
 _LATER: Final = START + PENDING_SECONDS
 
 
-async def _live(store: BlockStore) -> tuple[list[Block], list[Block]]:
+async def _fill_with_garbage(store: BlockStore) -> tuple[list[Block], list[Block]]:
     """Fill a store with blocks and discard most of them. Return the kept blocks and the discarded blocks."""
     kept: list[Block] = []
     forgotten: list[Block] = []
@@ -49,7 +49,7 @@ async def _compact_all(store: BlockStore) -> None:
 
 async def check_compaction_changes_nothing(rig: StoreRig) -> None:
     async with running(rig.make()) as store:
-        kept, forgotten = await _live(store)
+        kept, forgotten = await _fill_with_garbage(store)
         pending, binned = make_blocks(40, 50, seed=50)
         rig.clock.time = _LATER
         await store.put(claim_id(101), [pending, binned])
@@ -75,7 +75,7 @@ async def check_compaction_changes_nothing(rig: StoreRig) -> None:
 
 async def check_compaction_beside_everything_else(rig: StoreRig) -> None:
     async with running(rig.make()) as store:
-        kept, forgotten = await _live(store)
+        kept, forgotten = await _fill_with_garbage(store)
 
         async def put_and_get() -> None:
             for turn in range(10):
@@ -95,7 +95,7 @@ async def check_compaction_beside_everything_else(rig: StoreRig) -> None:
 
 async def check_forgotten_blocks_come_back_after_compaction(rig: StoreRig) -> None:
     async with running(rig.make()) as store:
-        _, forgotten = await _live(store)
+        _, forgotten = await _fill_with_garbage(store)
         await _compact_all(store)
         rig.clock.time = _LATER
         await store.put(claim_id(300), forgotten)
@@ -106,7 +106,7 @@ async def check_forgotten_blocks_come_back_after_compaction(rig: StoreRig) -> No
 async def check_scrubbing_looks_at_everything(rig: StoreRig) -> None:
     async with running(rig.make()) as store:
         assert await store.scrub(0, 10_000) == Scrubbed(0, 0, 0, ())
-        kept, _ = await _live(store)
+        kept, _ = await _fill_with_garbage(store)
         for size in (1, 3000, 2**30):
             blocks = size_bytes = steps = 0
             position: int | None = None
@@ -219,7 +219,7 @@ async def check_much_is_abandoned_and_put_at_once(rig: StoreRig) -> None:
 
 async def check_no_claim_is_lost_by_care(rig: StoreRig) -> None:
     async with running(rig.make()) as store:
-        kept, _ = await _live(store)
+        kept, _ = await _fill_with_garbage(store)
         part = claim_part(claim_id(100), kept)
         await store.claim(part)
         await store.release(release_of(claim_id(101)))

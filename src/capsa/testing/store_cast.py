@@ -63,8 +63,8 @@ async def running(store: BlockStore) -> AsyncIterator[BlockStore]:
 
 def make_blocks(*sizes: int, seed: int = 0) -> list[Block]:
     """Return blocks of random bytes, the same for the same seed."""
-    chance = random.Random(seed)
-    return [(block_id(data), data) for data in map(chance.randbytes, sizes)]
+    rng = random.Random(seed)
+    return [(block_id(data), data) for data in map(rng.randbytes, sizes)]
 
 
 def claim_id(number: int) -> ClaimId:

@@ -23,7 +23,7 @@ from capsa.core.control.status import Status, StatusReply
 from capsa.core.files.caps import Cap
 from capsa.core.ids import BlockId, ClaimId, format_block_id
 from capsa.errors import IntegrityError, NotFoundError, RefusedError, UnreachableError
-from capsa.testing.world.members import SHAPE, TIMING, Circle, SimulatedClient
+from capsa.testing.world.members import SHAPE, TIMING, Grid, SimulatedClient
 from capsa.testing.world.world import World, simulate
 from tests.variants import few
 
@@ -38,13 +38,13 @@ class Bench:
     def __init__(self, world: World, names: str = "ann ben cat", *, copies: int = 2) -> None:
         self.world = world
         self.names = names.split()
-        self.circle = Circle(world, self.names, copies=copies)
+        self.grid = Grid(world, self.names, copies=copies)
         self.outcomes: list[Stored] = []
         for name in self.names:
-            self.circle.change(name, timing=replace(TIMING, collect=COLLECT_SECONDS))
+            self.grid.change(name, timing=replace(TIMING, collect=COLLECT_SECONDS))
 
     async def put(self, path: str, data: bytes, wish: PutOptions | None = None, *, at: str = "ann") -> Stored:
-        [stored] = (await self.circle.put(at, {path: data}, wish or PutOptions())).values()
+        [stored] = (await self.grid.put(at, {path: data}, wish or PutOptions())).values()
         assert stored.error is None, stored.error
         return stored
 
@@ -53,7 +53,7 @@ class Bench:
             async for removed in client.files.remover.remove(paths):
                 assert removed.error is None, removed.error
 
-        await self.circle.run(at, work)
+        await self.grid.run(at, work)
 
     async def trashed(self, prefix: str = "", *, later: float = 0.0) -> list[BinnedVersion]:
         """What the bin has, told so many seconds later."""
@@ -63,7 +63,7 @@ class Bench:
             contents = await client.files.catalog.contents()
             return [one async for one in list_binned(client.link, contents, prefix, now=now, shape=SHAPE)]
 
-        return await self.circle.run("ann", work)
+        return await self.grid.run("ann", work)
 
     def restoring(self, *paths: str, to: str | None = None) -> Callable[[SimulatedClient], Awaitable[Stored]]:
         """Bring the newest removed versions back; what became of the last."""
@@ -79,39 +79,39 @@ class Bench:
         return work
 
     async def restore(self, path: str, *, to: str | None = None, at: str = "ann") -> Stored:
-        return await self.circle.run(at, self.restoring(path, to=to))
+        return await self.grid.run(at, self.restoring(path, to=to))
 
     async def restore_all(self, paths: Sequence[str]) -> list[Stored]:
-        await self.circle.run("ann", self.restoring(*paths))
+        await self.grid.run("ann", self.restoring(*paths))
         return self.outcomes
 
     async def keep(self, blocks: Sequence[BlockId]) -> None:
         """Claim blocks that are at home once more."""
-        member = self.circle.members["ann"]
+        member = self.grid.members["ann"]
 
         async def work(client: SimulatedClient) -> None:
             sizes = tuple([len(await client.link.fetch(block)) for block in blocks])
             item = ClaimItem(ClaimId(bytes(15) + b"!"), 0, 0, tuple(blocks), sizes)
-            part = make_part(member.keys.signing, self.circle.network, member.device.node, 0, [item])
+            part = make_part(member.keys.signing, self.grid.network, member.device.node, 0, [item])
             await client.link.ask(c.Commit(part.signed), c.Committed)
 
-        await self.circle.run("ann", work)
+        await self.grid.run("ann", work)
 
     async def status(self) -> StatusReply:
-        return await self.circle.run("ann", lambda client: client.link.ask(Status(), StatusReply))
+        return await self.grid.run("ann", lambda client: client.link.ask(Status(), StatusReply))
 
     def now(self) -> float:
-        return self.circle.host("ann").clock.now()
+        return self.grid.host("ann").clock.now()
 
     async def empty(self, *names: str) -> None:
         for name in names or self.names:
-            await self.circle.run(name, lambda client: client.link.ask(c.EmptyBin(), c.BinEmptied))
+            await self.grid.run(name, lambda client: client.link.ask(c.EmptyBin(), c.BinEmptied))
 
     async def view(self, path: str) -> PathView:
         async def work(client: SimulatedClient) -> PathView:
             return await (await client.files.catalog.contents()).look_up(path)
 
-        return await self.circle.run("ann", work)
+        return await self.grid.run("ann", work)
 
     async def current(self, path: str) -> VersionEntry | None:
         return (await self.view(path)).current
@@ -120,13 +120,13 @@ class Bench:
         async def work(client: SimulatedClient) -> list[BlockId]:
             return [block async for block in block_ids(client.link, cap, shape=SHAPE)]
 
-        return await self.circle.run(at, work)
+        return await self.grid.run(at, work)
 
 
 def walk(story: Callable[[Bench], Awaitable[None]], names: str = "ann ben cat", *, copies: int = 2) -> None:
     async def main(world: World) -> None:
         bench = Bench(world, names, copies=copies)
-        await bench.circle.gather()
+        await bench.grid.gather()
         await story(bench)
 
     simulate(main, 7)
@@ -148,11 +148,11 @@ def test_what_was_removed_comes_back_with_the_same_bytes_under_a_new_claim(data:
         assert before is not None and after is not None
         assert after.claim != before.claim
         assert structs.replace(after, dot=before.dot, lamport=before.lamport, claim=before.claim) == before
-        assert await bench.circle.get_path("ann", "album/sea") == data
+        assert await bench.grid.get_path("ann", "album/sea") == data
         assert stored.cap is not None
-        assert await bench.circle.get("ben", stored.cap) == data
+        assert await bench.grid.get("ben", stored.cap) == data
         await bench.empty()
-        assert await bench.circle.get_path("ann", "album/sea") == data
+        assert await bench.grid.get_path("ann", "album/sea") == data
 
     walk(story)
 
@@ -185,7 +185,7 @@ def test_what_is_missing_at_home_comes_from_others_bins() -> None:
         back = await bench.restore("sea")
         assert (back.error, back.durable) == (None, 3)
         assert back.new_bytes > len(LONG)
-        assert await bench.circle.get_path("ann", "sea") == LONG
+        assert await bench.grid.get_path("ann", "sea") == LONG
 
     walk(story)
 
@@ -202,7 +202,7 @@ def test_what_nobody_has_is_not_found_and_leaves_no_entry() -> None:
         assert isinstance(back.error, NotFoundError)
         assert await bench.current("sea") is None
         assert await bench.trashed(later=BIN_SECONDS) == []  # it was removed too long ago to be told of
-        assert await bench.circle.get_path("ann", "song") == SHORT
+        assert await bench.grid.get_path("ann", "song") == SHORT
 
     walk(story)
 
@@ -236,13 +236,13 @@ def test_who_does_not_answer_may_have_what_is_missing() -> None:
         await bench.remove("sea")
         await bench.empty("ann")
         for name in ("ben", "cat"):
-            await bench.circle.host(name).stop()
+            await bench.grid.host(name).stop()
         [trashed] = await bench.trashed()
         assert (trashed.state, trashed.blocks.silent) == (BinState.UNKNOWN, 2)
         back = await bench.restore("sea")
         assert isinstance(back.error, UnreachableError)
-        bench.circle.start("ben", "cat")
-        await bench.circle.met()
+        bench.grid.start("ben", "cat")
+        await bench.grid.wait_connected()
         assert (await bench.restore("sea")).error is None
 
     walk(story)
@@ -260,8 +260,8 @@ def test_a_path_that_holds_other_bytes_is_refused_and_another_path_is_not() -> N
             assert isinstance(back.error, RefusedError)
             assert "--as" in back.error.hint
         assert (await bench.restore("sea", to="old/sea")).error is None
-        assert await bench.circle.get_path("ann", "old/sea") == LONG
-        assert await bench.circle.get_path("ann", "sea") == SHORT
+        assert await bench.grid.get_path("ann", "old/sea") == LONG
+        assert await bench.grid.get_path("ann", "sea") == SHORT
 
     walk(story)
 
@@ -270,7 +270,7 @@ def test_a_path_that_holds_other_bytes_is_refused_and_another_path_is_not() -> N
 def test_many_come_back_with_one_head_and_what_fails_stops_nothing() -> None:
     async def story(bench: Bench) -> None:
         contents = {f"k{number:02}": bytes([number]) * (number * 40) for number in range(40)}
-        await bench.circle.put("ann", contents)
+        await bench.grid.put("ann", contents)
         await bench.remove(*contents)
         await bench.put("k07", b"other")
         stored = await bench.restore_all(list(contents))
@@ -279,7 +279,7 @@ def test_many_come_back_with_one_head_and_what_fails_stops_nothing() -> None:
         dots = {one.dot.sequence for path in contents if path != "k07" and (one := await bench.current(path))}
         assert len(dots) == 1
         for path in ("k00", "k01", "k20", "k39"):
-            assert await bench.circle.get_path("ann", path) == contents[path]
+            assert await bench.grid.get_path("ann", path) == contents[path]
 
     walk(story)
 
@@ -289,18 +289,18 @@ def test_another_device_brings_back_what_it_never_had() -> None:
     async def story(bench: Bench) -> None:
         await bench.put("sea", LONG)
         await bench.put("song", SHORT)
-        bench.circle.add(bench.circle.another("desk", of="ann", via="ben"))
-        bench.circle.start("desk")
-        await bench.circle.met()
+        bench.grid.add(bench.grid.new_device("desk", of="ann", via="ben"))
+        bench.grid.start("desk")
+        await bench.grid.wait_connected()
         await bench.remove("sea", at="desk")
         await bench.remove("song")
         for path, data in (("sea", LONG), ("song", SHORT)):
             back = await bench.restore(path, at="desk")
             assert (back.error, back.durable) == (None, 3)
             assert back.new_bytes >= len(data)
-            assert await bench.circle.get_path("ann", path) == data
-        await bench.circle.host("ann").stop()
-        assert await bench.circle.get_path("desk", "sea") == LONG
+            assert await bench.grid.get_path("ann", path) == data
+        await bench.grid.host("ann").stop()
+        assert await bench.grid.get_path("desk", "sea") == LONG
 
     walk(story, "ann ben cat dan")
 
@@ -313,7 +313,7 @@ def test_a_version_of_its_own_paths_comes_back_as_well(path: str) -> None:
         await bench.remove(path)
         back = await bench.restore(path)
         assert (back.error, back.durable, back.wanted) == (None, 2, 2)
-        assert await bench.circle.get_path("ann", path) == LONG
+        assert await bench.grid.get_path("ann", path) == LONG
 
     walk(story)
 
@@ -364,7 +364,7 @@ def test_emptying_the_bin_meanwhile_loses_nothing_that_comes_back(delay: float) 
         if restoring.result().error is None:
             for name in ("ann", "ben", "cat"):
                 await bench.empty(name)
-            assert await bench.circle.get_path("ann", "sea") == LONG
+            assert await bench.grid.get_path("ann", "sea") == LONG
         else:
             assert isinstance(restoring.result().error, NotFoundError | IntegrityError)
             assert await bench.current("sea") is None
@@ -381,21 +381,21 @@ def test_power_that_fails_on_the_way_leaves_no_half_and_a_repeat_works(step: int
         stored = await bench.put("sea", LONG)
         await bench.put("song", SHORT)
         await bench.remove("sea")
-        host = bench.circle.host("ann")
+        host = bench.grid.host("ann")
         host.fail_power_after(step)
-        outcome = await bench.circle.attempt("ann", bench.restoring("sea"))
+        outcome = await bench.grid.attempt("ann", bench.restoring("sea"))
         if host.running:
             assert isinstance(outcome, Stored) and outcome.error is None, "the steps go on beyond the end"
         else:
             await host.ended()
-            bench.circle.start("ann")
-            await bench.circle.met()
+            bench.grid.start("ann")
+            await bench.grid.wait_connected()
             assert (await bench.restore("sea")).error is None
         after = await bench.current("sea")
         assert after is not None and after.cap == stored.cap
         await bench.empty()
-        assert await bench.circle.get_path("ann", "sea") == LONG
-        assert await bench.circle.get_path("ann", "song") == SHORT
+        assert await bench.grid.get_path("ann", "sea") == LONG
+        assert await bench.grid.get_path("ann", "song") == SHORT
 
     walk(story)
 
@@ -406,15 +406,15 @@ def test_a_command_that_is_killed_leaves_no_entry_or_a_whole_one(moment: float) 
     async def story(bench: Bench) -> None:
         await bench.put("sea", LONG)
         await bench.remove("sea")
-        command = bench.circle.command("ann", bench.restoring("sea"))
+        command = bench.grid.command("ann", bench.restoring("sea"))
         await asyncio.sleep(moment)
         command.power_off()
         await command.ended()
         if await bench.current("sea") is not None:
-            assert await bench.circle.get_path("ann", "sea") == LONG
+            assert await bench.grid.get_path("ann", "sea") == LONG
         back = await bench.restore("sea")
         assert back.error is None
-        assert await bench.circle.get_path("ann", "sea") == LONG
+        assert await bench.grid.get_path("ann", "sea") == LONG
         assert len((await bench.view("sea")).versions) == 1
 
     walk(story)

@@ -32,11 +32,11 @@ def workers() -> Iterator[ThreadWorkers]:
     made.close()
 
 
-def some_entries(chance: random.Random, device: NodeId, sequence: int, known: list[VersionEntry]) -> list[Entry]:
+def some_entries(rng: random.Random, device: NodeId, sequence: int, known: list[VersionEntry]) -> list[Entry]:
     """New versions and removals, also of what only another device has."""
-    paths = ["/".join(chance.choices(WORDS, k=chance.randint(1, 3))) for _ in range(chance.randint(1, 30))]
+    paths = ["/".join(rng.choices(WORDS, k=rng.randint(1, 3))) for _ in range(rng.randint(1, 30))]
     made = [version(path, sequence, place, device=device) for place, path in enumerate(paths)]
-    ended = chance.sample(known, min(len(known), chance.randint(0, 5)))
+    ended = rng.sample(known, min(len(known), rng.randint(0, 5)))
     known += made
     made.append(replace(version(".capsa-snapshots/a", sequence, 99, device=device), media_type=MEDIA_TYPE_SNAPSHOT))
     return [*made, *(removal(one, sequence, 100 + place, device=device) for place, one in enumerate(ended))]
@@ -47,13 +47,13 @@ def some_entries(chance: random.Random, device: NodeId, sequence: int, known: li
 async def test_it_says_what_a_scan_of_the_catalog_says(
     seed: int, tmp_path: Path, workers: ThreadWorkers, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    chance, catalogs, known = random.Random(seed), Catalogs(), list[VersionEntry]()
+    rng, catalogs, known = random.Random(seed), Catalogs(), list[VersionEntry]()
     monkeypatch.setattr(index, "PART_PATHS", 7)
     for sequence in range(1, 12):
-        device = chance.choice((LAPTOP, DESKTOP))
-        entries = some_entries(chance, device, sequence, known)
+        device = rng.choice((LAPTOP, DESKTOP))
+        entries = some_entries(rng, device, sequence, known)
         catalogs.add(device, *entries)
-        if chance.random() < 0.7:
+        if rng.random() < 0.7:
             assert await lines(tmp_path, catalogs, workers) == await scanned(catalogs)
     for text in ("sea", "*.jpg", "**/Sea/*", "cafe", "lake/"):
         pattern = parse_pattern(text)

@@ -47,7 +47,7 @@ async def undo(ann, meanwhile=None):
         outcomes = remove_added(client.files, past, ann.good, "docs", confirm)
         return {one.path: one.error and one.error.message async for one in outcomes}
 
-    return await ann.circle.run("ann", work)
+    return await ann.grid.run("ann", work)
 
 
 async def listed(ann):
@@ -66,22 +66,22 @@ async def hide(client, path):
 
 async def pass_the_time(ann):
     await asyncio.sleep(5)
-    ann.good = ann.circle.host("ben").clock.now()
+    ann.good = ann.grid.host("ben").clock.now()
     await asyncio.sleep(5)
 
 
 async def add_laptop(ann):
-    ann.circle.add(ann.circle.another("laptop", of="ann", via="ben"))
-    ann.circle.change("laptop", timing=ann.timing)
-    ann.circle.start("laptop")
-    await ann.circle.met()
+    ann.grid.add(ann.grid.new_device("laptop", of="ann", via="ben"))
+    ann.grid.change("laptop", timing=ann.timing)
+    ann.grid.start("laptop")
+    await ann.grid.wait_connected()
 
 
 @story
 async def test_only_new_files_within_the_folder_are_removed(world):
     ann = await Story(world).begin()
-    await ann.circle.put("ann", {"docs/new": b"new", "docs/gone": b"again", "docs2/new": b"beside", "top": b"above"})
-    await ann.circle.run("ann", lambda client: client.put({"docs/thesis": b"###"}, FURTHER))
+    await ann.grid.put("ann", {"docs/new": b"new", "docs/gone": b"again", "docs2/new": b"beside", "top": b"above"})
+    await ann.grid.run("ann", lambda client: client.put({"docs/thesis": b"###"}, FURTHER))
     assert await undo(ann) == {"docs/gone": None, "docs/new": None}
     assert await listed(ann) == KEPT | {"docs2/new", "top"}
     assert await undo(ann) == {}
@@ -96,17 +96,17 @@ async def test_the_entries_of_capsa_itself_are_not_counted(world):
         past, _ = await read_past(client.link, client.files.recorder.owner, ann.good)
         return [view.path async for view in find_added(await client.files.catalog.contents(), past, "")]
 
-    assert await ann.circle.run("ann", work) == ["new"]
+    assert await ann.grid.run("ann", work) == ["new"]
 
 
 @story
 async def test_a_file_that_was_moved_in_stays_but_a_copy_and_a_renamed_file_do_not(world):
     ann = await Story(world).begin()
-    await ann.circle.put("ann", {"other/moved": b"only here", "other/copied": b"twice", "other/empty": b""})
+    await ann.grid.put("ann", {"other/moved": b"only here", "other/copied": b"twice", "other/empty": b""})
     await pass_the_time(ann)
     added = {"docs/moved": b"only here", "docs/copied": b"twice", "docs/renamed": NOTE, "docs/empty": b""}
-    await ann.circle.put("ann", added)
-    await ann.circle.run("ann", lambda client: remove(client, "other/moved", "other/empty", "docs/note"))
+    await ann.grid.put("ann", added)
+    await ann.grid.run("ann", lambda client: remove(client, "other/moved", "other/empty", "docs/note"))
     assert "moved here" in (await undo(ann))["docs/moved"]
     assert await listed(ann) == KEPT | {"docs/moved", "other/copied"}
 
@@ -114,9 +114,9 @@ async def test_a_file_that_was_moved_in_stays_but_a_copy_and_a_renamed_file_do_n
 @story
 async def test_retained_files_and_those_that_change_after_the_question_stay(world):
     ann = await Story(world).begin()
-    await ann.circle.put("ann", {"docs/changed": b"first", "docs/new": b"new"})
+    await ann.grid.put("ann", {"docs/changed": b"first", "docs/new": b"new"})
     retained = PutOptions(retain_until=int(ann.good) + 86400)
-    await ann.circle.run("ann", lambda client: client.put({"docs/retained": b"locked"}, retained))
+    await ann.grid.run("ann", lambda client: client.put({"docs/retained": b"locked"}, retained))
     done = await undo(ann, lambda client: client.put({"docs/changed": b"second", "docs/later": b"later"}, FURTHER))
     assert {path for path, error in done.items() if error} == {"docs/changed", "docs/retained"}
     assert await listed(ann) == KEPT | {"docs/changed", "docs/later", "docs/retained"}
@@ -125,10 +125,10 @@ async def test_retained_files_and_those_that_change_after_the_question_stay(worl
 @story
 async def test_hidden_versions_are_kept(world):
     ann = await Story(world).begin()
-    await ann.circle.run("ann", lambda client: hide(client, "docs/note"))
+    await ann.grid.run("ann", lambda client: hide(client, "docs/note"))
     await pass_the_time(ann)
-    await ann.circle.run("ann", lambda client: client.put({"docs/note": b"again", "docs/lock": b"brief"}, FURTHER))
-    await ann.circle.run("ann", lambda client: hide(client, "docs/lock"))
+    await ann.grid.run("ann", lambda client: client.put({"docs/note": b"again", "docs/lock": b"brief"}, FURTHER))
+    await ann.grid.run("ann", lambda client: hide(client, "docs/lock"))
     [(path, error)] = (await undo(ann)).items()
     assert path == "docs/note" and "hidden at that time" in error
 
@@ -137,10 +137,10 @@ async def test_hidden_versions_are_kept(world):
 async def test_the_files_of_a_computer_without_an_earlier_catalog_stay_also_when_renamed(world):
     ann = await Story(world).begin()
     await add_laptop(ann)
-    await ann.circle.put("laptop", {"docs/theirs": b"theirs", "docs/first name": b"renamed"})
+    await ann.grid.put("laptop", {"docs/theirs": b"theirs", "docs/first name": b"renamed"})
     await asyncio.sleep(40)
-    await ann.circle.put("ann", {"docs/second name": b"renamed", "docs/new": b"new"})
-    await ann.circle.run("ann", lambda client: remove(client, "docs/first name"))
+    await ann.grid.put("ann", {"docs/second name": b"renamed", "docs/new": b"new"})
+    await ann.grid.run("ann", lambda client: remove(client, "docs/first name"))
     assert "no catalog of that time" in (await undo(ann))["docs/theirs"]
     assert await listed(ann) == KEPT | {"docs/theirs", "docs/second name"}
 
@@ -149,9 +149,9 @@ async def test_the_files_of_a_computer_without_an_earlier_catalog_stay_also_when
 async def test_the_new_files_of_a_known_second_computer_are_removed(world):
     ann = await Story(world).begin()
     await add_laptop(ann)
-    await ann.circle.put("laptop", {"docs/old": b"old"})
+    await ann.grid.put("laptop", {"docs/old": b"old"})
     await pass_the_time(ann)
-    await ann.circle.put("laptop", {"docs/new": b"new"})
+    await ann.grid.put("laptop", {"docs/new": b"new"})
     await asyncio.sleep(40)
     assert await undo(ann) == {"docs/new": None}
 
@@ -160,16 +160,16 @@ async def test_the_new_files_of_a_known_second_computer_are_removed(world):
 async def test_a_file_that_was_stored_in_time_but_arrived_late_stays(world):
     ann = await Story(world).begin()
     await add_laptop(ann)
-    await ann.circle.put("laptop", {"docs/old": b"old"})
+    await ann.grid.put("laptop", {"docs/old": b"old"})
     await asyncio.sleep(40)
     for name in ("ann", "ben"):
-        await ann.circle.cut_power(name)
-    await ann.circle.put("laptop", {"docs/offline": b"on the train"})
+        await ann.grid.cut_power(name)
+    await ann.grid.put("laptop", {"docs/offline": b"on the train"})
     await pass_the_time(ann)
     for name in ("ann", "ben"):
-        ann.circle.start(name)
-    await ann.circle.met()
-    await ann.circle.put("laptop", {"docs/new": b"new"})
+        ann.grid.start(name)
+    await ann.grid.wait_connected()
+    await ann.grid.put("laptop", {"docs/new": b"new"})
     await asyncio.sleep(40)
     done = await undo(ann)
     assert "modification time is earlier" in done["docs/offline"] and done["docs/new"] is None
@@ -191,7 +191,7 @@ def test_an_upload_by_webdav_is_removed_whatever_time_its_program_gave_it(tmp_pa
 @story
 async def test_nothing_is_offered_for_removal_while_the_catalog_has_gaps(world):
     ann = await Story(world).begin()
-    await ann.circle.put("ann", {"docs/new": b"new"})
+    await ann.grid.put("ann", {"docs/new": b"new"})
 
     async def work(client):
         past, _ = await read_past(client.link, client.files.recorder.owner, ann.good)
@@ -200,4 +200,4 @@ async def test_nothing_is_offered_for_removal_while_the_catalog_has_gaps(world):
         client.files.catalog.contents = lambda: asyncio.sleep(0, today)
         return [one async for one in remove_added(client.files, past, ann.good, "docs", pytest.fail)]
 
-    assert isinstance(await ann.circle.attempt("ann", work), IncompleteError)
+    assert isinstance(await ann.grid.attempt("ann", work), IncompleteError)

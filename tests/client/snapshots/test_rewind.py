@@ -73,7 +73,7 @@ async def test_garbage_that_is_still_there_stays_below_and_emptied_snapshots_go(
         await client.put({"docs/thesis": b"###", "ransom": b"pay"}, FURTHER)
         await snapshots_of(client).remove_paths([PathRange.only("docs/note")], await ann.snapshots(client))
 
-    await ann.circle.run("ann", work)
+    await ann.grid.run("ann", work)
     assert await ann.go_back("ann", "other") == []
     await ann.go_back("ann", "docs")
     versions, snapshots = await ann.read("ann")
@@ -93,7 +93,7 @@ async def test_claims_that_were_released_behind_the_catalog_are_made_again(world
             views += [view async for view in open_snapshot(client.link, one).scan()]
         await client.files.recorder.release(sorted({one.claim for view in views for one in view.versions}))
 
-    await ann.circle.run("ann", work)
+    await ann.grid.run("ann", work)
     await asyncio.sleep(20)
     await ann.replace_computer()
     await ann.go_back("new")
@@ -106,11 +106,11 @@ def test_a_holder_that_takes_nothing_new_gives_back_its_bin(limit):
     async def main(world):
         ann = await Story(world).begin()
         await ann.ravage()
-        await ann.circle.cut_power("ben")
-        ann.circle.change("ben", **{limit: 1000})
-        ann.circle.start("ben")
+        await ann.grid.cut_power("ben")
+        ann.grid.change("ben", **{limit: 1000})
+        ann.grid.start("ben")
         await ann.replace_computer()
-        assert (await ann.circle.put("new", {"more": b"more " * 500}))["more"].durable == 1
+        assert (await ann.grid.put("new", {"more": b"more " * 500}))["more"].durable == 1
         assert [one.durable for one in await ann.go_back("new") if isinstance(one, Stored)] == [2, 2, 2]
 
     simulate(main, seed=1)
@@ -121,20 +121,20 @@ def test_a_holder_that_takes_nothing_new_gives_back_its_bin(limit):
 async def test_the_holder_decides_how_long_the_way_back_is(world):
     ann = await Story(world).begin()
     await ann.ravage()
-    [share] = (await ann.circle.run("ben", lambda client: client.link.ask(DescribeBin(), BinShares))).owners
+    [share] = (await ann.grid.run("ben", lambda client: client.link.ask(DescribeBin(), BinShares))).owners
     assert share.name == "ann" and share.size > len(FIRST + SECOND + GONE)
     assert ann.good + BIN < share.until < ann.good + BIN + ROUND
     await asyncio.sleep(BIN + 3 * ROUND)
-    assert isinstance(await ann.circle.attempt("ann", ann.going_back()), NotFoundError)
+    assert isinstance(await ann.grid.attempt("ann", ann.going_back()), NotFoundError)
 
 
 @pytest.mark.gate
 @story
 async def test_status_has_the_shortest_bin_of_the_holders(world):
     ann = Story(world, "ann ben cat", timing=replace(TIMING, bin=9 * 86400.0))
-    ann.circle.change("cat", timing=TIMING)
+    ann.grid.change("cat", timing=TIMING)
     await ann.begin()
-    status = await ann.circle.run("ann", lambda client: client.link.ask(Status(), StatusReply))
+    status = await ann.grid.run("ann", lambda client: client.link.ask(Status(), StatusReply))
     assert (status.bin_days, status.shortest_bin) == (1, 9)
 
 
@@ -142,12 +142,12 @@ async def test_status_has_the_shortest_bin_of_the_holders(world):
 @story
 async def test_the_thief_s_own_node_is_not_believed_about_times(world):
     ann = await Story(world).begin()
-    ann.circle.host("ann").clock.offset = -8.0
+    ann.grid.host("ann").clock.offset = -8.0
     await ann.sign_empty_heads(1)
-    ann.circle.add(ann.circle.another("new", of="ann", via="ben"))
-    ann.circle.start("new")
-    await ann.circle.met()
-    assert await ann.circle.run("new", ann.going_back(nodes=[ann.circle.members["ann"].device.node])) == []
+    ann.grid.add(ann.grid.new_device("new", of="ann", via="ben"))
+    ann.grid.start("new")
+    await ann.grid.wait_connected()
+    assert await ann.grid.run("new", ann.going_back(nodes=[ann.grid.members["ann"].device.node])) == []
     await ann.go_back("new")
     assert await ann.read("new") == BEFORE
 
@@ -156,7 +156,7 @@ async def test_the_thief_s_own_node_is_not_believed_about_times(world):
 @story
 async def test_a_snapshot_that_no_computer_has_now_is_named_and_stops_no_other(world):
     ann = await Story(world).begin()
-    monday, _ = await ann.circle.run("ann", ann.snapshots)
+    monday, _ = await ann.grid.run("ann", ann.snapshots)
     await ann.ravage()
     await ann.replace_computer()
 
@@ -172,7 +172,7 @@ async def test_a_snapshot_that_no_computer_has_now_is_named_and_stops_no_other(w
         client.link.fetch_several = lambda blocks: fetch_several([one for one in blocks if one != monday.entry.root])
         return await ann.going_back()(client)
 
-    done = await ann.circle.run("new", work)
+    done = await ann.grid.run("new", work)
     assert [type(one.error) for one in done if isinstance(one, Stored) and one.error] == [UnreachableError]
     assert await ann.read("new") == (BEFORE[0], BEFORE[1][1:])
 
@@ -182,8 +182,8 @@ async def test_a_snapshot_that_no_computer_has_now_is_named_and_stops_no_other(w
 async def test_a_file_in_the_place_of_a_folder_is_named_and_stays(world):
     ann = await Story(world).begin()
     await ann.ravage()
-    await ann.circle.put("ann", {"docs": b"pay"})
-    done = await ann.circle.run("ann", ann.going_back())
+    await ann.grid.put("ann", {"docs": b"pay"})
+    done = await ann.grid.run("ann", ann.going_back())
     assert [type(one.error) for one in done if isinstance(one, Stored)] == [RefusedError] * 3
     assert await ann.read("ann") == ({"docs": [(1, b"pay")]}, BEFORE[1])
 
@@ -209,7 +209,7 @@ async def test_a_head_that_cannot_be_opened_locks_no_computer_out(world):
         )
         await client.link.ask(c.PublishHead(head.signed, (), True), c.HeadPublished)
 
-    await ann.circle.run("ann", work)
+    await ann.grid.run("ann", work)
     await ann.replace_computer()
     await ann.go_back("new")
     assert await ann.read("new") == BEFORE
@@ -222,11 +222,11 @@ def test_after_a_power_cut_a_repeat_does_the_rest(delay):
         ann = await Story(world).begin()
         await ann.ravage()
         await ann.replace_computer()
-        ann.circle.command("new", ann.going_back(), failed=lambda error: None)
+        ann.grid.command("new", ann.going_back(), failed=lambda error: None)
         await asyncio.sleep(delay)
-        await ann.circle.cut_power("new")
-        ann.circle.start("new")
-        await ann.circle.met("new", "ben")
+        await ann.grid.cut_power("new")
+        ann.grid.start("new")
+        await ann.grid.wait_connected("new", "ben")
         await ann.go_back("new")
         assert await ann.lasts("new") == BEFORE
 

@@ -15,7 +15,7 @@ from capsa.client.snapshots.rewind import read_past, rewind
 from capsa.core.catalog.heads import make_head
 from capsa.core.catalog.scan import PathRange
 from capsa.core.control import commands as c
-from capsa.testing.world.members import SHAPE, TIMING, Circle
+from capsa.testing.world.members import SHAPE, TIMING, Grid
 from capsa.testing.world.world import simulate
 from tests.client.snapshots.archives import Notes
 
@@ -33,11 +33,11 @@ class Story:
     """Ann keeps two versions of a thesis and two snapshots at Ben's. One file is only in the first of them."""
 
     def __init__(self, world, names="ann ben", **at_ben):
-        self.circle = Circle(world, names.split(), copies=len(names.split()) - 1)
+        self.grid = Grid(world, names.split(), copies=len(names.split()) - 1)
         self.timing = replace(TIMING, tick=4.0, sync=30.0, collect=ROUND, bin=BIN)
         for name in names.split():
-            self.circle.change(name, timing=self.timing)
-        self.circle.change("ben", **at_ben)
+            self.grid.change(name, timing=self.timing)
+        self.grid.change("ben", **at_ben)
         self.good = 0.0
 
     async def begin(self):
@@ -48,10 +48,10 @@ class Story:
             assert [one.error async for one in client.files.remover.remove(["docs/gone"])] == [None]
             await snapshots_of(client).make("docs", "tuesday")
 
-        await self.circle.gather()
-        await self.circle.run("ann", work)
+        await self.grid.gather()
+        await self.grid.run("ann", work)
         await asyncio.sleep(5)
-        self.good = self.circle.host("ben").clock.now()
+        self.good = self.grid.host("ben").clock.now()
         await asyncio.sleep(5)
         return self
 
@@ -65,7 +65,7 @@ class Story:
             await service.forget(await self.snapshots(client))
             await client.link.ask(c.EmptyBin(), c.BinEmptied)
 
-        await self.circle.run("ann", work)
+        await self.grid.run("ann", work)
         await asyncio.sleep(20)
 
     async def sign_empty_heads(self, count):
@@ -83,14 +83,14 @@ class Story:
                 await client.link.ask(c.PublishHead(head.signed, (), True), c.HeadPublished)
                 await asyncio.sleep(1)
 
-        await self.circle.run("ann", work)
+        await self.grid.run("ann", work)
 
     async def replace_computer(self):
-        await self.circle.cut_power("ann")
-        self.circle.add(self.circle.another("new", of="ann", via="ben"))
-        self.circle.change("new", timing=self.timing)
-        self.circle.start("new")
-        await self.circle.met("new", "ben")
+        await self.grid.cut_power("ann")
+        self.grid.add(self.grid.new_device("new", of="ann", via="ben"))
+        self.grid.change("new", timing=self.timing)
+        self.grid.start("new")
+        await self.grid.wait_connected("new", "ben")
 
     def going_back(self, folder="", **how):
         async def work(client):
@@ -104,7 +104,7 @@ class Story:
         return work
 
     async def go_back(self, name, folder=""):
-        done = await self.circle.run(name, self.going_back(folder))
+        done = await self.grid.run(name, self.going_back(folder))
         assert not [one.error for one in done if isinstance(one, Stored) and one.error]
         return done
 
@@ -125,15 +125,15 @@ class Story:
                 snapshots.append((one.name, {view.path: await client.get(view.current.cap) async for view in views}))
             return versions, snapshots
 
-        return await self.circle.run(name, work)
+        return await self.grid.run(name, work)
 
     async def lasts(self, name):
         """Return what Ben alone still has of it when all bins are empty."""
         await asyncio.sleep(BIN + 3 * ROUND)
-        await self.circle.cut_power(name)
-        self.circle.add(self.circle.another("third", of="ann", via="ben"))
-        self.circle.start("third")
-        await self.circle.met("third", "ben")
+        await self.grid.cut_power(name)
+        self.grid.add(self.grid.new_device("third", of="ann", via="ben"))
+        self.grid.start("third")
+        await self.grid.wait_connected("third", "ben")
         return await self.read("third")
 
 

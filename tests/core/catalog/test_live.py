@@ -54,11 +54,11 @@ def test_the_second_listing_reads_few_pages_however_many_paths_were_removed():
 
 @pytest.mark.parametrize("seed", range(6))
 def test_spent_pages_never_hide_a_path_whatever_two_devices_do(seed):
-    chance, shelf, spent = random.Random(seed), Shelf(), set()
+    rng, shelf, spent = random.Random(seed), Shelf(), set()
     roots, versions, hidden = {LAPTOP: None, DESKTOP: None}, {}, {}
     for step in range(1, 25):
-        device, first, entries = chance.choice([LAPTOP, DESKTOP]), chance.randrange(60), []
-        deed, count = chance.choice(["put", "remove", "remove", "hide", "show"]), chance.choice([1, 40])
+        device, first, entries = rng.choice([LAPTOP, DESKTOP]), rng.randrange(60), []
+        deed, count = rng.choice(["put", "remove", "remove", "hide", "show"]), rng.choice([1, 40])
         for path in (f"{number:02}" for number in range(first, first + count)):
             place = partial(removal, sequence=step, device=device, lamport=step)
             if deed == "put":
@@ -73,23 +73,23 @@ def test_spent_pages_never_hide_a_path_whatever_two_devices_do(seed):
             elif deed == "show" and path in hidden:
                 entries.append(place(hidden.pop(path), index=len(entries)))
         roots[device] = shelf.insert(roots[device], entries).root
-        for paths in (PathRange.under(str(chance.randrange(9))), PathRange()):
+        for paths in (PathRange.under(str(rng.randrange(9))), PathRange()):
             wanted = sorted(path for path in versions if path not in hidden and path in paths)
             assert listed(shelf, roots.values(), paths, spent) == wanted
 
 
 @pytest.mark.parametrize("seed", range(8))
 def test_names_come_in_the_order_of_their_bytes_from_any_place(seed):
-    chance, shelf = random.Random(seed), Shelf()
+    rng, shelf = random.Random(seed), Shelf()
 
     def any_name():
-        return "/".join(chance.choices(PARTS, k=chance.randint(1, 3))) + chance.choice(["", "", "/"])
+        return "/".join(rng.choices(PARTS, k=rng.randint(1, 3))) + rng.choice(["", "", "/"])
 
     names = {path_of_name(name): name for name in (any_name() for _ in range(60))}
     kinds = {path: Kind.FOLDER if name.endswith("/") else Kind.FILE for path, name in names.items()}
     root = shelf.insert(None, [version(path, index=n, kind=kinds[path]) for n, path in enumerate(names)]).root
     for _ in range(25):
-        prefix, low, later = any_name()[: chance.randrange(4)], *sorted(any_name()[: chance.randrange(9)] for _ in "12")
+        prefix, low, later = any_name()[: rng.randrange(4)], *sorted(any_name()[: rng.randrange(9)] for _ in "12")
         cursor = NameCursor(
             partial(LiveCursor, [root]), lambda view: ["/" * (view.current.kind is Kind.FOLDER)], prefix, low
         )

@@ -122,11 +122,11 @@ def test_many_who_flood_cannot_keep_out_who_leads() -> None:
 
 @pytest.mark.gate
 @given(st.randoms(use_true_random=False), st.data())
-def test_the_order_of_arrival_does_not_matter(chance: Random, data: st.DataObject) -> None:
+def test_the_order_of_arrival_does_not_matter(rng: Random, data: st.DataObject) -> None:
     numbers = st.tuples(st.sampled_from(["ann", "ben", "eve"]), st.integers(1, 5), st.sampled_from("abcd"))
     changes = [change(*each) for each in data.draw(st.lists(numbers, max_size=12))]
     shuffled = [*changes, *changes[:3]]
-    chance.shuffle(shuffled)
+    rng.shuffle(shuffled)
     assert order(_once(shuffled)) == order(_once(changes))
 
 

@@ -18,9 +18,9 @@ def test_equal_contents_count_once() -> None:
 
 @pytest.mark.parametrize("seed", range(3))
 def test_of_very_many_a_sample_is_enough(seed: int) -> None:
-    chance, found, wanted = random.Random(seed), DistinctSize(2_000), 0
+    rng, found, wanted = random.Random(seed), DistinctSize(2_000), 0
     for _ in range(20_000):
-        content, size = chance.randbytes(8), int(chance.paretovariate(1.1) * 1000)
+        content, size = rng.randbytes(8), int(rng.paretovariate(1.1) * 1000)
         wanted += size
         found.add(content, size)
         found.add(content, size)

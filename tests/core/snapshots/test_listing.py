@@ -20,15 +20,15 @@ def test_what_is_written_comes_back(count: int) -> None:
 
 @pytest.mark.gate
 def test_a_listing_depends_on_its_versions_alone_and_a_change_rewrites_little() -> None:
-    chance, listings = random.Random(22), Listings()
-    entries = {f"{chance.randrange(10**6):06}": 1 for _ in range(4_000)}
+    rng, listings = random.Random(22), Listings()
+    entries = {f"{rng.randrange(10**6):06}": 1 for _ in range(4_000)}
     root = listings.write(_versions(entries))
     whole = listings.written
     for night in range(2, 6):
-        for path in chance.sample(sorted(entries), 5):
+        for path in rng.sample(sorted(entries), 5):
             del entries[path]
         for _ in range(5):
-            entries[f"{chance.randrange(10**6):06}"] = night
+            entries[f"{rng.randrange(10**6):06}"] = night
         root = listings.write(_versions(entries), root)
         assert listings.written < whole / 2
         assert listings.read(root) == _versions(entries)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from capsa.testing.swarm.plans import Does
+from capsa.testing.swarm.plans import ActionKind
 from capsa.testing.swarm.violations import Invariant
 from tests.mutants.mutant import GONE, Edit, Mutant, mutant
 from tests.mutants.needs import (
@@ -55,7 +55,7 @@ CLIENT: Final[tuple[Mutant, ...]] = (
             ClaimId(number.to_bytes(CLAIM_ID_SIZE, "big")) for number in range(len(jobs))
 """,
         ),
-        needs=any_of(Does.REMOVE),
+        needs=any_of(ActionKind.REMOVE),
     ),
     mutant(
         "other bytes of the same size are taken for unchanged",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from capsa.testing.swarm.plans import Befalls
+from capsa.testing.swarm.plans import FaultKind
 from capsa.testing.swarm.violations import Invariant
 from tests.mutants.mutant import GONE, Edit, Mutant, mutant
 from tests.mutants.needs import any_of
@@ -100,7 +100,7 @@ UPDATE items SET released = 1 WHERE owner = ?2 AND released = 0 AND ?1 IS NOT 0
         return await self._inner.get(block)
 """,
         ),
-        needs=any_of(Befalls.ROT),
+        needs=any_of(FaultKind.ROT),
     ),
     mutant(
         "a sync that failed is tried again",
@@ -118,6 +118,6 @@ UPDATE items SET released = 1 WHERE owner = ?2 AND released = 0 AND ?1 IS NOT 0
             segment.file.sync()
 """,
         ),
-        needs=any_of(Befalls.SYNC_FAILS),
+        needs=any_of(FaultKind.SYNC_FAILS),
     ),
 )

@@ -4,24 +4,28 @@ from __future__ import annotations
 
 from typing import Final
 
-from capsa.testing.swarm.members.plans import Does, MembersPlan
+from capsa.testing.swarm.members.plans import ActionKind, MembersPlan
 from capsa.testing.swarm.violations import Invariant
 from capsa.testing.swarm.workloads import MEMBERS as WORKLOAD
 from tests.mutants.mutant import Edit, Mutant, mutant
 
 
 def _a_leak(plan: MembersPlan) -> bool:
-    return plan.has(Does.LEAK)
+    return plan.has(ActionKind.LEAK)
 
 
 def _a_replay(plan: MembersPlan) -> bool:
-    return plan.has(Does.REPLAY)
+    return plan.has(ActionKind.REPLAY)
 
 
 def _a_new_secret(plan: MembersPlan) -> bool:
     """Somebody comes later who does not know it."""
-    changes = [act.at for act in plan.acts if act.does is Does.ROTATE]
-    return any(act.at > changes[0] for act in plan.acts if changes and act.does in (Does.INVITE, Does.DEVICE))
+    changes = [action.at for action in plan.actions if action.kind is ActionKind.ROTATE]
+    return any(
+        action.at > changes[0]
+        for action in plan.actions
+        if changes and action.kind in (ActionKind.INVITE, ActionKind.DEVICE)
+    )
 
 
 MEMBERS: Final[tuple[Mutant, ...]] = (

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from capsa.testing.swarm.plans import Befalls
+from capsa.testing.swarm.plans import FaultKind
 from capsa.testing.swarm.violations import Invariant
 from capsa.testing.world.lying.lies import Lie
 from tests.mutants.mutant import GONE, Edit, Mutant, mutant
@@ -123,7 +123,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         await self.is_due()
 """,
         ),
-        needs=any_of(Befalls.LOST_STORE),
+        needs=any_of(FaultKind.LOST_STORE),
     ),
     mutant(
         "a release is told to nobody else",

@@ -6,20 +6,22 @@ from collections.abc import Callable
 from enum import StrEnum
 from typing import Final
 
-from capsa.testing.swarm.packs.plans import Deed
-from capsa.testing.swarm.snapshots.plans import Does, SnapshotsPlan
+from capsa.testing.swarm.packs.plans import PackActionKind
+from capsa.testing.swarm.snapshots.plans import ActionKind, SnapshotsPlan
 from capsa.testing.swarm.violations import Invariant
 from capsa.testing.swarm.workloads import PACKS as WORKLOAD
 from tests.mutants.mutant import Edit, Mutant, mutant
 
 
-def _rewrites_after(does: StrEnum, seconds: float) -> Callable[[SnapshotsPlan], bool]:
+def _rewrites_after(kind: StrEnum, seconds: float) -> Callable[[SnapshotsPlan], bool]:
     """Whether the first device rewrites packs within so many seconds after such an act."""
 
     def needs(plan: SnapshotsPlan) -> bool:
-        whole = [act for act in plan.acts if not act.steps]
-        rewrites = [act.at for act in whole if act.does is Deed.COMPACT and act.home == plan.devices[0]]
-        return any(0.5 < at - act.at < seconds for act in whole if act.does is does for at in rewrites)
+        whole = [action for action in plan.actions if not action.steps]
+        rewrites = [
+            action.at for action in whole if action.kind is PackActionKind.COMPACT and action.home == plan.devices[0]
+        ]
+        return any(0.5 < at - action.at < seconds for action in whole if action.kind is kind for at in rewrites)
 
     return needs
 
@@ -60,7 +62,7 @@ PACKS: Final[tuple[Mutant, ...]] = (
             transaction.ended.append(now.claim)
 """,
         ),
-        needs=_rewrites_after(Does.HALVES, 10),
+        needs=_rewrites_after(ActionKind.HALVES, 10),
         workload=WORKLOAD,
     ),
     mutant(
@@ -75,7 +77,7 @@ PACKS: Final[tuple[Mutant, ...]] = (
     return sum(one.lamport == version.lamport for one in beside) == 1
 """,
         ),
-        needs=_rewrites_after(Deed.SHARE, 30),
+        needs=_rewrites_after(PackActionKind.SHARE, 30),
         workload=WORKLOAD,
     ),
     mutant(
@@ -90,7 +92,7 @@ PACKS: Final[tuple[Mutant, ...]] = (
         return entry if moved is None else describe(replace(moved, claim=entry.claim), attributes_of(entry))
 """,
         ),
-        needs=_rewrites_after(Deed.SNAPSHOT, 30),
+        needs=_rewrites_after(PackActionKind.SNAPSHOT, 30),
         workload=WORKLOAD,
     ),
 )

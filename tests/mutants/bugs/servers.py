@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from capsa.testing.swarm.servers.plans import Does
+from capsa.testing.swarm.servers.plans import ActionKind
 from capsa.testing.swarm.violations import Invariant
 from capsa.testing.swarm.workloads import SERVERS as WORKLOAD
 from tests.mutants.mutant import Edit, Mutant, mutant
@@ -22,7 +22,7 @@ SERVERS: Final[tuple[Mutant, ...]] = (
             await self._collect_reports(sorted(due), heard, [])
 """,
         ),
-        needs=lambda plan: not plan.repairs_soon and any(act.does is Does.POWER for act in plan.acts),
+        needs=lambda plan: not plan.repairs_soon and any(action.kind is ActionKind.POWER for action in plan.actions),
         workload=WORKLOAD,
     ),
 )

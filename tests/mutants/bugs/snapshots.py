@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from capsa.testing.swarm.snapshots.plans import TROUBLES, Does, SnapshotsPlan
+from capsa.testing.swarm.snapshots.plans import FAULTS, ActionKind, SnapshotsPlan
 from capsa.testing.swarm.violations import Invariant
 from capsa.testing.swarm.workloads import SNAPSHOTS as WORKLOAD
 from tests.mutants.mutant import Edit, Mutant, mutant
@@ -14,20 +14,20 @@ _CLAIMING: Final = range(38, 51)
 
 
 def _forgets(plan: SnapshotsPlan) -> bool:
-    return plan.has(Does.FORGET) or plan.has(Does.FORGET_OLD)
+    return plan.has(ActionKind.FORGET) or plan.has(ActionKind.FORGET_OLD)
 
 
 def _removes(plan: SnapshotsPlan) -> bool:
-    return plan.has(Does.REMOVE)
+    return plan.has(ActionKind.REMOVE)
 
 
 def _forgets_for_others(plan: SnapshotsPlan) -> bool:
-    return plan.has(Does.TAKEN_FOR_GONE) and len(plan.devices) > 1
+    return plan.has(ActionKind.TAKEN_FOR_GONE) and len(plan.devices) > 1
 
 
 def _kills_makers(plan: SnapshotsPlan) -> bool:
-    return any(act.does is Does.SNAPSHOT and act.steps in _CLAIMING for act in plan.acts) and not any(
-        act.does in TROUBLES for act in plan.acts
+    return any(action.kind is ActionKind.SNAPSHOT and action.steps in _CLAIMING for action in plan.actions) and not any(
+        action.kind in FAULTS for action in plan.actions
     )
 
 

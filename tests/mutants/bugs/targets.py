@@ -7,7 +7,7 @@ from typing import Final
 from capsa.testing.swarm.targets.plans import REMOTE, ends_with_clearance
 from capsa.testing.swarm.violations import Invariant
 from capsa.testing.swarm.workloads import YEARS as WORKLOAD
-from capsa.testing.swarm.years.plans import Does, Feature, YearsPlan
+from capsa.testing.swarm.years.plans import ActionKind, Feature, YearsPlan
 from tests.mutants.bugs.years import in_order
 from tests.mutants.mutant import Edit, Mutant, mutant
 
@@ -17,16 +17,25 @@ def _is_alone(plan: YearsPlan) -> bool:
 
 
 def _a_new_target_follows_a_recovery(plan: YearsPlan) -> bool:
-    has_two_media = len({act.medium for act in plan.acts}) > 1
-    return _is_alone(plan) and has_two_media and in_order(plan, Does.RECOVER, Does.ADD) and not plan.has(Does.REPLACE)
+    has_two_media = len({action.medium for action in plan.actions}) > 1
+    return (
+        _is_alone(plan)
+        and has_two_media
+        and in_order(plan, ActionKind.RECOVER, ActionKind.ADD)
+        and not plan.has(ActionKind.REPLACE)
+    )
 
 
 def _a_restore_meets_damage(plan: YearsPlan) -> bool:
-    return _is_alone(plan) and Feature.NO_LOCAL_COPY in plan.features and in_order(plan, Does.DAMAGE, Does.RESTORE_ALL)
+    return (
+        _is_alone(plan)
+        and Feature.NO_LOCAL_COPY in plan.features
+        and in_order(plan, ActionKind.DAMAGE, ActionKind.RESTORE_ALL)
+    )
 
 
 def _a_disk_misses_a_backup(plan: YearsPlan) -> bool:
-    return bool(plan.media) and in_order(plan, Does.BACKUP, Does.PULL, Does.BACKUP)
+    return bool(plan.media) and in_order(plan, ActionKind.BACKUP, ActionKind.PULL, ActionKind.BACKUP)
 
 
 TARGETS: Final[tuple[Mutant, ...]] = (
@@ -74,7 +83,7 @@ TARGETS: Final[tuple[Mutant, ...]] = (
         except (FormatError, HomeError) as error:
 """,
         ),
-        needs=lambda plan: plan.has(Does.DAMAGE),
+        needs=lambda plan: plan.has(ActionKind.DAMAGE),
         workload=WORKLOAD,
     ),
     mutant(
@@ -91,7 +100,7 @@ TARGETS: Final[tuple[Mutant, ...]] = (
             if cached and name == cached.name:
 """,
         ),
-        needs=lambda plan: in_order(plan, Does.STRAY, Does.BACKUP),
+        needs=lambda plan: in_order(plan, ActionKind.STRAY, ActionKind.BACKUP),
         workload=WORKLOAD,
     ),
     mutant(
@@ -167,7 +176,7 @@ TARGETS: Final[tuple[Mutant, ...]] = (
         if found:
 """,
         ),
-        needs=lambda plan: _is_alone(plan) and plan.has(Does.WEAR),
+        needs=lambda plan: _is_alone(plan) and plan.has(ActionKind.WEAR),
         workload=WORKLOAD,
     ),
 )

@@ -6,42 +6,50 @@ from typing import Final
 
 from capsa.testing.swarm.violations import Invariant
 from capsa.testing.swarm.workloads import YEARS as WORKLOAD
-from capsa.testing.swarm.years.plans import Does, YearsPlan
+from capsa.testing.swarm.years.plans import ActionKind, YearsPlan
 from tests.mutants.mutant import Edit, Mutant, mutant
 
 
-def in_order(plan: YearsPlan, *kinds: Does) -> bool:
+def in_order(plan: YearsPlan, *kinds: ActionKind) -> bool:
     """These acts follow each other, and none of them is killed."""
-    acts = (act.does for act in plan.acts if not act.steps)
-    return all(does in acts for does in kinds)
+    actions = (action.kind for action in plan.actions if not action.steps)
+    return all(kind in actions for kind in kinds)
 
 
 def _a_holder_fails(plan: YearsPlan) -> bool:
-    return plan.copies == 1 and any(in_order(plan, Does.RECOVER, does) for does in (Does.WIPE, Does.VANISH))
+    return plan.copies == 1 and any(
+        in_order(plan, ActionKind.RECOVER, kind) for kind in (ActionKind.WIPE, ActionKind.VANISH)
+    )
 
 
 def _few_friends(plan: YearsPlan) -> bool:
-    return len(plan.friends) == plan.copies and len(plan.desks) == 1 and plan.has(Does.RECOVER)
+    return len(plan.friends) == plan.copies and len(plan.slots) == 1 and plan.has(ActionKind.RECOVER)
 
 
 def _a_successor_mirrors(plan: YearsPlan) -> bool:
-    return in_order(plan, Does.MIRROR, Does.REPLACE, Does.RESTORE, Does.MIRROR)
+    return in_order(plan, ActionKind.MIRROR, ActionKind.REPLACE, ActionKind.RESTORE, ActionKind.MIRROR)
 
 
 def _a_successor_mirrors_without_restoring(plan: YearsPlan) -> bool:
-    return in_order(plan, Does.MIRROR, Does.REPLACE, Does.MIRROR) and not in_order(plan, Does.RESTORE)
+    return in_order(plan, ActionKind.MIRROR, ActionKind.REPLACE, ActionKind.MIRROR) and not in_order(
+        plan, ActionKind.RESTORE
+    )
 
 
 def _a_backup_is_left(plan: YearsPlan) -> bool:
-    return in_order(plan, Does.NIGHT, Does.RECOVER) and not in_order(plan, Does.RECOVER, Does.NIGHT)
+    return in_order(plan, ActionKind.NIGHT, ActionKind.RECOVER) and not in_order(
+        plan, ActionKind.RECOVER, ActionKind.NIGHT
+    )
 
 
 def _holders_are_revoked(plan: YearsPlan) -> bool:
-    return plan.copies == 1 and any(in_order(plan, does, Does.REVOKE) for does in (Does.RECOVER, Does.OFFLOAD))
+    return plan.copies == 1 and any(
+        in_order(plan, kind, ActionKind.REVOKE) for kind in (ActionKind.RECOVER, ActionKind.OFFLOAD)
+    )
 
 
 def _a_theft_is_undone(plan: YearsPlan) -> bool:
-    return in_order(plan, Does.STEAL, Does.RECOVER, Does.REWIND)
+    return in_order(plan, ActionKind.STEAL, ActionKind.RECOVER, ActionKind.REWIND)
 
 
 YEARS: Final[tuple[Mutant, ...]] = (

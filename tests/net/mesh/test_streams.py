@@ -59,12 +59,12 @@ async def test_both_directions_survive_lost_connections_and_a_reused_buffer(mesh
 
     async def disturb():
         for _ in range(5):
-            await asyncio.sleep(chance.uniform(0, 0.02))
+            await asyncio.sleep(rng.uniform(0, 0.02))
             mesh.network.lose("a", "b")
             await asyncio.sleep(0.1)
             await b.send(a.id, "waits for the next connection")
 
-    chance, buffer = random.Random(seed), bytearray(PIECE if seed % 2 else 77)
+    rng, buffer = random.Random(seed), bytearray(PIECE if seed % 2 else 77)
     a, b = await mesh.connected(*"ab")
     serving = mesh.beside(reverse())
     async with a.open_stream(b.id) as stream:

@@ -10,7 +10,7 @@ import pytest
 
 from capsa.core.control import status as q
 from capsa.node.peers import routes
-from capsa.testing.world.members import Circle, SimulatedClient
+from capsa.testing.world.members import Grid, SimulatedClient
 from capsa.testing.world.world import World, simulate
 from tests.node.network import Network, live
 
@@ -64,14 +64,14 @@ async def test_where_a_node_is_found_and_what_it_keeps(tmp_path: Path) -> None:
 @pytest.mark.gate
 def test_how_far_clocks_of_members_are_ahead() -> None:
     async def main(world: World) -> None:
-        circle = Circle(world, ["ann", "ben", "cat"])
-        circle.host("ben").clock.offset = 7200.0
-        await circle.gather()
+        grid = Grid(world, ["ann", "ben", "cat"])
+        grid.host("ben").clock.offset = 7200.0
+        await grid.gather()
 
         async def ask(client: SimulatedClient) -> tuple[float, ...]:
             return (await client.link.ask(q.Examine(), q.Examined)).clocks_ahead
 
-        assert sorted(round(ahead, -1) for ahead in await circle.run("ann", ask)) == [0.0, 7200.0]
-        assert sorted(round(ahead, -1) for ahead in await circle.run("ben", ask)) == [-7200.0, -7200.0]
+        assert sorted(round(ahead, -1) for ahead in await grid.run("ann", ask)) == [0.0, 7200.0]
+        assert sorted(round(ahead, -1) for ahead in await grid.run("ben", ask)) == [-7200.0, -7200.0]
 
     simulate(main, 1)

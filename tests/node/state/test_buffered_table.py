@@ -32,10 +32,10 @@ def merged(database):
 @pytest.mark.parametrize("seed", range(3))
 def test_it_answers_as_a_dictionary_across_merges_and_restarts(database, monkeypatch, seed):
     monkeypatch.setattr(buffered_table, "LOGGED_MAX", 200)
-    chance, table, expected = random.Random(seed), BufferedTable(database, "things"), {}
+    rng, table, expected = random.Random(seed), BufferedTable(database, "things"), {}
     for _ in range(40):
-        some = rows(chance.sample(range(300), chance.choice([1, 5, 100])), chance.randbytes(chance.randrange(4)))
-        match chance.randrange(5):
+        some = rows(rng.sample(range(300), rng.choice([1, 5, 100])), rng.randbytes(rng.randrange(4)))
+        match rng.randrange(5):
             case 0:
                 table = BufferedTable(database, "things")
             case 1:

@@ -8,7 +8,7 @@ import pytest
 
 from capsa.stores.bucket.base import BucketError
 from capsa.testing.store_cast import claim_id, claim_part, ids_of, running
-from capsa.testing.world.bucket import Trouble
+from capsa.testing.world.bucket import RequestFault
 from tests.stores.bucket.steps import (
     HOUR,
     always,
@@ -35,11 +35,11 @@ def expire(bucket, blocks):
 
 
 def refuse_listing(method, name):
-    return Trouble.REFUSED if (method, name) == ("list", "segments") else None
+    return RequestFault.REFUSED if (method, name) == ("list", "segments") else None
 
 
 def refuse_listing_once_marked(bucket):
-    bucket.trouble = lambda *request: refuse_listing(*request) if markers(bucket) else None
+    bucket.choose_fault = lambda *request: refuse_listing(*request) if markers(bucket) else None
 
 
 @pytest.mark.parametrize("question", ["claimed", "present"])
@@ -77,7 +77,7 @@ async def test_while_the_check_fails_nothing_is_confirmed_or_deleted_and_the_sto
         if failing == "the listing":
             refuse_listing_once_marked(bucket)
         else:
-            bucket.trouble = lambda _, name: Trouble.BUSY if name in names else None
+            bucket.choose_fault = lambda _, name: RequestFault.BUSY if name in names else None
         await asyncio.sleep(HOUR)
         for refused in (store.claimed(ids_of(lost)), store.claim(claim_part(claim_id(4), kept))):
             with pytest.raises(BucketError):
@@ -85,7 +85,7 @@ async def test_while_the_check_fails_nothing_is_confirmed_or_deleted_and_the_sto
         await compact_all(store)
         assert store.outage and store.failure and before.keys() <= bucket.objects.keys()
         assert bucket.requests["list"] < 300
-        bucket.trouble = always(None)
+        bucket.choose_fault = always(None)
         await asyncio.sleep(320)
         assert await store.claimed(ids_of(lost + kept)) == ids_of(kept) and not store.outage
 
@@ -100,7 +100,7 @@ async def test_a_restart_between_the_loss_and_the_listing_hides_nothing(rig, buc
         refuse_listing_once_marked(bucket)
         await asyncio.sleep(30 if noticed else 0)
     assert bool(markers(bucket)) == noticed
-    bucket.trouble = always(None)
+    bucket.choose_fault = always(None)
     async with running(rig.make(serving=serving)) as store:
         assert await store.claimed(ids_of(lost + kept)) == ids_of(kept)
 
@@ -114,9 +114,9 @@ async def test_a_listing_that_began_before_a_second_loss_does_not_clear_the_alar
         def lose_more_after_the_listing(_, name):
             if name in names:
                 expire(bucket, second)
-                bucket.trouble = always(None)
+                bucket.choose_fault = always(None)
 
-        bucket.trouble = lose_more_after_the_listing
+        bucket.choose_fault = lose_more_after_the_listing
         await asyncio.sleep(20)
         assert await store.claimed(ids_of(first + second + kept)) == ids_of(kept)
 
@@ -127,6 +127,6 @@ async def test_a_cleared_alarm_costs_no_further_listing(rig, bucket):
         blocks = await keep(store, 1)
         expire(bucket, [])
         await asyncio.sleep(30)
-    bucket.trouble = refuse_listing
+    bucket.choose_fault = refuse_listing
     async with running(rig.make(serving=False)) as store:
         await check_has(store, blocks)

@@ -13,7 +13,7 @@ from capsa.stores.bucket.base import BucketError
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.wrappers.verify import VerifyingStore
 from capsa.testing.store_cast import claim_id, claim_part, ids_of, make_blocks, running
-from capsa.testing.world.bucket import SimBucket, Trouble
+from capsa.testing.world.bucket import RequestFault, SimBucket
 from capsa.testing.world.world import simulate
 from tests.stores.bucket.steps import (
     always,
@@ -31,11 +31,11 @@ from tests.stores.rigs import SEGMENT_SIZE, BucketRig, sim_disk
 from tests.variants import few
 
 
-@pytest.mark.parametrize("trouble", [Trouble.BUSY, Trouble.HANGS, Trouble.UNANSWERED])
+@pytest.mark.parametrize("trouble", [RequestFault.BUSY, RequestFault.HANGS, RequestFault.UNANSWERED])
 @virtual
 async def test_a_request_that_fails_twice_is_repeated_and_leaves_one_object(rig, bucket, trouble):
     tries = {}
-    bucket.trouble = lambda *request: trouble if next(tries.setdefault(request, count())) < 2 else None
+    bucket.choose_fault = lambda *request: trouble if next(tries.setdefault(request, count())) < 2 else None
     async with running(rig.make()) as store:
         await check_has(store, blocks := await keep(store, 1))
     assert all(object_with(bucket, block) for block in blocks)
@@ -49,12 +49,12 @@ async def test_a_service_that_answers_slowly_gets_more_time(rig, latency_s):
     assert [await requests.look_up("f/x")] == await requests.page("f")
 
 
-@pytest.mark.parametrize("trouble", list(Trouble))
+@pytest.mark.parametrize("trouble", list(RequestFault))
 @virtual
 async def test_an_outage_is_an_error_and_no_loss_also_over_a_restart(rig, bucket, trouble):
     async with running(rig.make()) as store:
         blocks = await keep(store, 1)
-    bucket.trouble = always(trouble)
+    bucket.choose_fault = always(trouble)
     async with running(VerifyingStore(rig.make())) as store:
         with pytest.raises(BucketError):
             await store.get(blocks[0][0])
@@ -64,7 +64,7 @@ async def test_an_outage_is_an_error_and_no_loss_also_over_a_restart(rig, bucket
                 await refused
         assert store.failure and spool_size(rig) < 7 * SEGMENT_SIZE
         assert (await store.scrub(0, 10**9)).damaged == () and await store.damaged() == []
-        bucket.trouble = always(None)
+        bucket.choose_fault = always(None)
         await asyncio.sleep(200)
         assert store.failure is None and spool_size(rig) == 0
         await check_has(store, blocks)
@@ -76,11 +76,13 @@ async def test_a_rebuild_that_is_cut_short_does_not_pass_for_a_small_store(rig, 
     async with running(rig.make()) as store:
         blocks = await keep(store, 1, 100)
     rig.disk, seen = sim_disk(), count()
-    bucket.trouble = lambda one, name: Trouble.BUSY if one == method and "segments" in name and next(seen) else None
+    bucket.choose_fault = lambda one, name: (
+        RequestFault.BUSY if one == method and "segments" in name and next(seen) else None
+    )
     with pytest.raises(BucketError):
         await (store := rig.make()).open()
     await store.close()
-    bucket.trouble = always(None)
+    bucket.choose_fault = always(None)
     async with running(rig.make()) as store:
         await check_has(store, blocks)
 
@@ -104,14 +106,14 @@ async def test_a_full_bucket_serves_and_gets_room_again_also_after_a_restart(rig
 
 @virtual
 async def test_a_key_that_only_reads_gets_all_back_but_begins_no_store(rig, bucket):
-    bucket.trouble = only_reading = always(Trouble.REFUSED, "put", "delete")
+    bucket.choose_fault = only_reading = always(RequestFault.REFUSED, "put", "delete")
     with pytest.raises(BucketError):
         await rig.make().open()
     assert not rig.disk.contents()
-    bucket.trouble = always(None)
+    bucket.choose_fault = always(None)
     async with running(rig.make()) as store:
         blocks = await keep(store, 1)
-    bucket.trouble = only_reading
+    bucket.choose_fault = only_reading
     await check_bucket_has(rig, blocks)
 
 
@@ -149,18 +151,18 @@ def test_what_was_confirmed_outlives_power_failures_full_disks_wipes_and_a_bad_s
     bucket, confirmed, numbers = SimBucket(latency_s=0.05), {}, count(1)
 
     async def main(world):
-        chance, host = world.chance, world.host("node")
+        rng, host = world.rng, world.host("node")
 
         async def work(store):
             for _ in range(4):
                 with suppress(DiskError, NoSpaceError):
                     number = next(numbers)
-                    confirmed[number] = blocks = await keep(store, number, chance.randint(1, 20))
-                    if chance.random() < 0.6:
+                    confirmed[number] = blocks = await keep(store, number, rng.randint(1, 20))
+                    if rng.random() < 0.6:
                         await store.claim(claim_part(claim_id(10_000 + number), blocks[::5]))
                         confirmed[number] = blocks[::5]
                         await thin_out(store, number, blocks)
-                    await chance.choice([store.compact, store.compact, store.compare, lambda: store.scrub(0, 10**5)])()
+                    await rng.choice([store.compact, store.compact, store.compare, lambda: store.scrub(0, 10**5)])()
 
         async def live(host):
             rig = BucketRig(bucket, host.disk, host.workers)
@@ -168,24 +170,24 @@ def test_what_was_confirmed_outlives_power_failures_full_disks_wipes_and_a_bad_s
             with suppress(BucketError):
                 async with running(rig.make()) as store, asyncio.TaskGroup() as group:
                     assert not await store.missing([block for blocks in confirmed.values() for block, _ in blocks])
-                    if chance.random() < 0.2:
-                        host.disk.capacity = sum(map(len, host.disk.contents().values())) + chance.randrange(50_000)
+                    if rng.random() < 0.2:
+                        host.disk.capacity = sum(map(len, host.disk.contents().values())) + rng.randrange(50_000)
                     for _ in range(2):
                         group.create_task(work(store))
 
-        bucket.trouble = lambda *_: chance.choice(list(Trouble)) if chance.random() < 0.05 else None
+        bucket.choose_fault = lambda *_: rng.choice(list(RequestFault)) if rng.random() < 0.05 else None
         capacity = host.disk.capacity
         for life in count():
             if life >= 6 and confirmed:
                 break
-            host.fail_power_after(chance.randrange(1, 2500))
+            host.fail_power_after(rng.randrange(1, 2500))
             host.start(live)
             await host.ended()
             await host.crash()
             host.disk.capacity = capacity
-            if chance.random() < 0.3:
+            if rng.random() < 0.3:
                 host.disk.replace("store")
-        bucket.trouble = always(None)
+        bucket.choose_fault = always(None)
         await check_bucket_has(BucketRig(bucket), [block for blocks in confirmed.values() for block in blocks])
 
     simulate(main, seed)
@@ -194,7 +196,7 @@ def test_what_was_confirmed_outlives_power_failures_full_disks_wipes_and_a_bad_s
 @virtual
 async def test_a_bucket_that_lists_but_cannot_be_read_is_down_all_the_time(rig, bucket):
     async with running(rig.make()) as store:
-        bucket.trouble = always(Trouble.REFUSED, "get")
+        bucket.choose_fault = always(RequestFault.REFUSED, "get")
         for _ in range(10):
             await asyncio.sleep(21)
             assert store.outage
@@ -215,7 +217,7 @@ async def test_an_upload_ends_though_the_line_has_become_very_slow(rig, bucket):
 async def test_a_reader_does_not_wait_long_for_a_bucket_that_hangs(rig, bucket):
     async with running(rig.make(segment_size=4 * 2**20)) as store:
         [(block, _)] = await keep(store, 1, 1, 2**20)
-        bucket.trouble = always(Trouble.HANGS)
+        bucket.choose_fault = always(RequestFault.HANGS)
         with pytest.raises(BucketError):
             await asyncio.wait_for(store.get(block), 60)
     async with asyncio.timeout(10), running(rig.make(serving=False)) as store:

@@ -25,8 +25,8 @@ class Server:
     """Answers reads out of order, and records their sizes."""
 
     def __init__(self):
-        self._chance = Random(0)
-        self.contents = {str(one.name): self._chance.randbytes(OBJECT_SIZE) for one in OBJECTS}
+        self._rng = Random(0)
+        self.contents = {str(one.name): self._rng.randbytes(OBJECT_SIZE) for one in OBJECTS}
         self.sizes = []
         self.windows_at_once = self._windows = 0
 
@@ -34,7 +34,7 @@ class Server:
         self.sizes.append(stop - start)
         self._windows += (is_window := stop - start > BLOCK_SIZE)
         self.windows_at_once = max(self.windows_at_once, self._windows)
-        await asyncio.sleep(self._chance.uniform(0.1, 0.4))
+        await asyncio.sleep(self._rng.uniform(0.1, 0.4))
         self._windows -= is_window
         return self.contents[name][start:stop], None
 

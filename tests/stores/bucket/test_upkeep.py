@@ -11,7 +11,7 @@ from capsa.errors import IntegrityError, NotFoundError
 from capsa.stores.bucket.base import BucketError
 from capsa.stores.wrappers.verify import VerifyingStore
 from capsa.testing.store_cast import claim_id, claim_part, ids_of, running
-from capsa.testing.world.bucket import Trouble
+from capsa.testing.world.bucket import RequestFault
 from tests.stores.bucket.steps import (
     DAY,
     HOUR,
@@ -105,7 +105,7 @@ async def test_an_archived_object_is_given_up_after_days_and_never_deleted(rig, 
     async with running(rig.make()) as store:
         blocks = await keep(store, 1)
         archived = object_with(bucket, blocks[0])
-        bucket.trouble = lambda *request: Trouble.REFUSED if request == ("get", archived) else None
+        bucket.choose_fault = lambda *request: RequestFault.REFUSED if request == ("get", archived) else None
         assert (await store.scrub(0, 10**9)).position == 0
         await asyncio.sleep(DAY)
         assert store.read_failure and not await store.damaged()
@@ -150,7 +150,7 @@ async def test_within_the_minimum_storage_duration_only_unused_objects_are_delet
 async def test_nothing_is_deleted_while_its_copy_is_only_in_the_spool(rig, bucket):
     async with running(rig.make()) as store:
         kept = await thin_out(store, 1, await keep(store, 1, 50))
-        bucket.trouble = always(Trouble.BUSY, "put")
+        bucket.choose_fault = always(RequestFault.BUSY, "put")
         await compact_all(store)
         await asyncio.sleep(HOUR)
         await compact_all(store)
@@ -186,7 +186,7 @@ async def test_upkeep_keeps_to_its_budget_over_restarts_and_jumps_of_the_clock(r
         kept = await thin_out(store, 1, await keep(store, 1, 100))
         await asyncio.sleep(120)
     asked, before = [], segments(bucket)
-    bucket.trouble, bucket.downloaded = lambda _, name: asked.append(name) if "segments/" in name else None, 0
+    bucket.choose_fault, bucket.downloaded = lambda _, name: asked.append(name) if "segments/" in name else None, 0
     for _ in range(3):
         async with running(rig.make()) as store:
             step = await store.scrub(1, 10**9)
@@ -208,10 +208,10 @@ async def test_upkeep_keeps_to_its_budget_over_restarts_and_jumps_of_the_clock(r
 async def test_after_a_failed_read_only_its_range_is_tried_again(rig, bucket):
     async with running(rig.make()) as store:
         blocks = await keep(store, 1)
-        bucket.trouble = always(Trouble.BUSY)
+        bucket.choose_fault = always(RequestFault.BUSY)
         with pytest.raises(BucketError):
             await store.sample(blocks[0][0], 0, 100)
-        bucket.trouble = always(None)
+        bucket.choose_fault = always(None)
         for _ in range(2):
             await store.compare()
         assert store.usage.upkeep_bytes == 100 and not store.read_failure

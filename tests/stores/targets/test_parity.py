@@ -16,7 +16,7 @@ from capsa.stores.bucket.base import UnreadableError
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.parity import ParityBucket, ParityContext
 from capsa.testing.targets import TARGET_CHECKS
-from capsa.testing.world.bucket import Trouble
+from capsa.testing.world.bucket import RequestFault
 from capsa.testing.world.places import SimDrive, SimPlaces, address_of
 from capsa.testing.world.world import simulate
 from tests.core.targets.parity_reference import PREFIX, sample_object
@@ -195,10 +195,10 @@ async def test_readers_share_one_read_of_the_index_and_the_cache_is_bounded(disk
         assert disk.requests["get"] == 5 + index_reads
 
 
-@pytest.mark.parametrize("trouble", [Trouble.BUSY, Trouble.REFUSED, Trouble.HANGS])
+@pytest.mark.parametrize("trouble", [RequestFault.BUSY, RequestFault.REFUSED, RequestFault.HANGS])
 @simulated
 async def test_trouble_with_a_sidecar_fails_nothing(disk, trouble):
-    disk.trouble = lambda method, name: trouble if "/parity" in name else None
+    disk.choose_fault = lambda method, name: trouble if "/parity" in name else None
     path, data = await disk.store(100)
     assert await disk.read(path) == data
     await disk.bucket.delete(path)

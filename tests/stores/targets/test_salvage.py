@@ -12,7 +12,7 @@ from capsa.errors import NotFoundError
 from capsa.stores.bucket.base import BucketError, UnreadableError
 from capsa.stores.targets.store import TargetStore
 from capsa.testing.store_cast import claim_id, claim_part, ids_of, make_blocks, running
-from capsa.testing.world.bucket import Trouble
+from capsa.testing.world.bucket import RequestFault
 from capsa.testing.world.places import SimDrive
 from tests.stores.bucket.steps import check_has, compact_all, object_with, thin_out, virtual
 from tests.stores.rigs import BucketRig, sim_disk
@@ -210,7 +210,7 @@ async def test_a_reader_ignores_the_markers(drive, fault):
     if fault == "a stray marker":
         drive.objects["writers/v2-x"] = b""
     else:
-        drive.trouble = lambda method, name: Trouble.REFUSED if name.startswith("writers") else None
+        drive.choose_fault = lambda method, name: RequestFault.REFUSED if name.startswith("writers") else None
     async with opened(drive, may_write=False) as store:
         await check_has(store, blocks)
 
@@ -237,13 +237,13 @@ async def test_compaction_reads_around_a_bad_sector_in_deleted_data(drive):
         await check_has(store, kept)
 
 
-@pytest.mark.parametrize("trouble", [Trouble.BUSY, Trouble.REFUSED, Trouble.HANGS])
+@pytest.mark.parametrize("trouble", [RequestFault.BUSY, RequestFault.REFUSED, RequestFault.HANGS])
 @virtual
 async def test_failed_requests_for_an_object_are_reported_and_are_no_loss(drive, trouble):
     async with opened(drive) as store:
         blocks = await keep(store)
         failing = object_with(drive, blocks[0])
-        drive.trouble = lambda method, name: trouble if name == failing else None
+        drive.choose_fault = lambda method, name: trouble if name == failing else None
         for read in (store.get(blocks[0][0]), check(store)):
             with pytest.raises(BucketError):
                 await read

@@ -7,9 +7,9 @@ import pytest
 from capsa.core.control.commands import StoreBlocks
 from capsa.core.encryption import sealed_size
 from capsa.core.messages import Message
-from capsa.testing.swarm.life import live
 from capsa.testing.swarm.plans import draw
 from capsa.testing.swarm.promises import Promises
+from capsa.testing.swarm.simulation import run_files
 from capsa.testing.world.members import SHAPE
 
 
@@ -28,8 +28,8 @@ def test_every_invariant_holds_with_batches_of_every_size(monkeypatch: pytest.Mo
 
     monkeypatch.setattr(Promises, "asked", counting)
     for seed in range(40):  # about one run in four has a batch of several blocks
-        account = live(draw(seed))
-        assert not account.invariant, account.found
+        result = run_files(draw(seed))
+        assert not result.invariant, result.found
         if seed >= 5 and len(batches) >= 3:
             break
     assert batches == {1, 2, 3}

@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 
 from capsa.testing.swarm.campaign import run_seeds
-from capsa.testing.swarm.life import live
 from capsa.testing.swarm.plans import draw
-from capsa.testing.swarm.reports import format_account
+from capsa.testing.swarm.reports import format_result
+from capsa.testing.swarm.simulation import run_files
 
 LIVES = 10
 AT_ONCE = 5
@@ -26,24 +26,24 @@ AT_ONCE = 5
 @pytest.mark.parametrize("part", range(LIVES // AT_ONCE))
 def test_every_invariant_holds_in_fresh_lives(part: int, fresh_seed: int) -> None:
     first = fresh_seed + part * AT_ONCE
-    failed = [account for account in run_seeds(range(first, first + AT_ONCE), jobs=1) if account.invariant]
+    failed = [result for result in run_seeds(range(first, first + AT_ONCE), jobs=1) if result.invariant]
     assert not failed, "\n".join(
-        f"{format_account(account)}\n  PYTHONPATH=src .venv/bin/python -m capsa.testing.world --replay {account.seed}"
-        for account in failed
+        f"{format_result(result)}\n  PYTHONPATH=src .venv/bin/python -m capsa.testing.world --replay {result.seed}"
+        for result in failed
     )
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", [772000047, 773000407], ids=["a copy is left", "none is left"])
 def test_every_invariant_holds_when_a_write_is_lost_and_another_holder_is_gone(seed: int) -> None:
-    account = live(draw(seed))
-    assert not account.invariant, account.found
+    result = run_files(draw(seed))
+    assert not result.invariant, result.found
 
 
 @pytest.mark.full
 def test_every_invariant_holds_when_a_block_of_a_killed_put_rots() -> None:
-    account = live(draw(1943))
-    assert not account.invariant, account.found
+    result = run_files(draw(1943))
+    assert not result.invariant, result.found
 
 
 @pytest.mark.full

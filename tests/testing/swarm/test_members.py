@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from capsa.testing.swarm.campaign import run_seeds
-from capsa.testing.swarm.members.plans import Act, Does, MembersPlan, draw_members
-from capsa.testing.swarm.reports import format_account
+from capsa.testing.swarm.members.plans import Action, ActionKind, MembersPlan, draw_members
+from capsa.testing.swarm.reports import format_result
 from capsa.testing.swarm.workloads import MEMBERS, WORKLOADS
 from tests.variants import few
 
@@ -16,51 +16,55 @@ LIVES = 5
 def test_plan_depends_on_seed_alone_and_many_have_all_kinds_of_acts() -> None:
     plans = [draw_members(seed) for seed in range(200)]
     assert plans == [draw_members(seed) for seed in range(200)]
-    assert {act.does for plan in plans for act in plan.acts} == set(Does)
+    assert {action.kind for plan in plans for action in plan.actions} == set(ActionKind)
 
 
 def test_plan_shrinks_to_acts_that_fail() -> None:
-    plan = next(plan for seed in range(100) if len((plan := draw_members(seed)).acts) > 10)
-    guilty = plan.acts[2], plan.acts[7]
-    small = WORKLOADS[MEMBERS].shrink(plan, lambda some: {*guilty} <= {*some.acts})
-    assert small.acts == guilty
+    plan = next(plan for seed in range(100) if len((plan := draw_members(seed)).actions) > 10)
+    guilty = plan.actions[2], plan.actions[7]
+    small = WORKLOADS[MEMBERS].shrink(plan, lambda some: {*guilty} <= {*some.actions})
+    assert small.actions == guilty
 
 
 @pytest.mark.gate
 @pytest.mark.parametrize("seed", few([3, 20, 12]))
 def test_every_invariant_holds(seed: int) -> None:
-    account = WORKLOADS[MEMBERS].live(draw_members(seed))
-    assert not account.invariant, account.found
+    result = WORKLOADS[MEMBERS].run(draw_members(seed))
+    assert not result.invariant, result.found
 
 
 @pytest.mark.full
 def test_a_node_that_dies_before_it_ends_its_announced_absence_is_not_replaced() -> None:
-    acts = Act(10.0, Does.AWAY, "ann", "ann", "", 0), Act(15.0, Does.GONE, "ann", "ben", "", 0)
-    account = WORKLOADS[MEMBERS].live(MembersPlan(1, 2, ("ann", "ben", "cat", "dan"), acts))
-    assert not account.invariant, account.found
+    actions = Action(10.0, ActionKind.AWAY, "ann", "ann", "", 0), Action(15.0, ActionKind.GONE, "ann", "ben", "", 0)
+    result = WORKLOADS[MEMBERS].run(MembersPlan(1, 2, ("ann", "ben", "cat", "dan"), actions))
+    assert not result.invariant, result.found
 
 
 @pytest.mark.full
 def test_a_computer_that_left_may_have_a_secret_that_it_made_itself() -> None:
-    acts = Act(1.0, Does.LEAVE, "dan", "dan", "", 0), Act(80.0, Does.ROTATE, "dan", "dan", "", 0)
-    account = WORKLOADS[MEMBERS].live(MembersPlan(1, 2, ("ann", "ben", "cat", "dan"), acts))
-    assert not account.invariant, account.found
+    actions = Action(1.0, ActionKind.LEAVE, "dan", "dan", "", 0), Action(80.0, ActionKind.ROTATE, "dan", "dan", "", 0)
+    result = WORKLOADS[MEMBERS].run(MembersPlan(1, 2, ("ann", "ben", "cat", "dan"), actions))
+    assert not result.invariant, result.found
 
 
 @pytest.mark.full
 def test_a_computer_may_leave_its_files_with_members_of_whose_revocation_it_cannot_know() -> None:
-    unheard = [Act(at, Does.REVOKE, "ann", other, "", 1) for at, other in ((40.0, "ben"), (45.0, "dan"))]
-    acts = Act(1.0, Does.LEAVE, "ann", "ann", "", 0), *unheard, Act(50.0, Does.LEAVE, "cat", "cat", "", 0)
-    account = WORKLOADS[MEMBERS].live(MembersPlan(1, 1, ("ann", "ben", "cat", "dan", "eve"), acts))
-    assert not account.invariant, account.found
+    unheard = [Action(at, ActionKind.REVOKE, "ann", other, "", 1) for at, other in ((40.0, "ben"), (45.0, "dan"))]
+    actions = (
+        Action(1.0, ActionKind.LEAVE, "ann", "ann", "", 0),
+        *unheard,
+        Action(50.0, ActionKind.LEAVE, "cat", "cat", "", 0),
+    )
+    result = WORKLOADS[MEMBERS].run(MembersPlan(1, 1, ("ann", "ben", "cat", "dan", "eve"), actions))
+    assert not result.invariant, result.found
 
 
 @pytest.mark.full
 def test_a_founder_who_was_invited_again_does_not_go_with_the_inviter() -> None:
-    invite = Act(1.0, Does.INVITE_AGAIN, "ben", "ann", "new1", 0)
-    acts = invite, Act(30.0, Does.REVOKE_WITH_INVITEES, "ann", "ben", "", 1)
-    account = WORKLOADS[MEMBERS].live(MembersPlan(1, 2, ("ann", "ben", "cat", "dan"), acts))
-    assert not account.invariant, account.found
+    invite = Action(1.0, ActionKind.INVITE_AGAIN, "ben", "ann", "new1", 0)
+    actions = invite, Action(30.0, ActionKind.REVOKE_WITH_INVITEES, "ann", "ben", "", 1)
+    result = WORKLOADS[MEMBERS].run(MembersPlan(1, 2, ("ann", "ben", "cat", "dan"), actions))
+    assert not result.invariant, result.found
 
 
 @pytest.mark.full
@@ -73,13 +77,13 @@ def test_a_founder_who_was_invited_again_does_not_go_with_the_inviter() -> None:
     ],
 )
 def test_every_invariant_holds_in_a_rare_life(seed):
-    account = WORKLOADS[MEMBERS].live(draw_members(seed))
-    assert not account.invariant, account.found
+    result = WORKLOADS[MEMBERS].run(draw_members(seed))
+    assert not result.invariant, result.found
 
 
 @pytest.mark.full
 def test_every_invariant_holds_in_fresh_lives(fresh_seed: int) -> None:
     seeds = range(fresh_seed, fresh_seed + LIVES)
-    failed = [account for account in run_seeds(seeds, jobs=1, workload=MEMBERS) if account.invariant]
+    failed = [result for result in run_seeds(seeds, jobs=1, workload=MEMBERS) if result.invariant]
     command = "PYTHONPATH=src .venv/bin/python -m capsa.testing.world --workload members --replay"
-    assert not failed, "\n".join(f"{format_account(account)}\n  {command} {account.seed}" for account in failed)
+    assert not failed, "\n".join(f"{format_result(result)}\n  {command} {result.seed}" for result in failed)

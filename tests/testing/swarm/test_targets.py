@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from capsa.testing.swarm.campaign import run_seeds
-from capsa.testing.swarm.reports import format_account
+from capsa.testing.swarm.reports import format_result
 from capsa.testing.swarm.workloads import WORKLOADS, YEARS
 from capsa.testing.swarm.years.plans import Feature
 from capsa.testing.swarm.years.sentences import named_targets
@@ -38,7 +38,7 @@ def test_a_status_is_read_as_its_owner_would(sentence, named):
 @pytest.mark.parametrize("seed", [23, 31], ids=["without a daemon", "with a friend"])
 def test_a_seed_is_the_same_each_time(seed):
     first, second = run_seeds([seed, seed], jobs=1, workload=YEARS)
-    assert not first.invariant, format_account(first)
+    assert not first.invariant, format_result(first)
     assert first.schedule == second.schedule
 
 
@@ -62,5 +62,5 @@ def test_a_seed_is_the_same_each_time(seed):
     ],
 )
 def test_a_seed_that_has_found_a_fault(seed):
-    [account] = run_seeds([seed], jobs=1, workload=YEARS)
-    assert not account.invariant, format_account(account)
+    [result] = run_seeds([seed], jobs=1, workload=YEARS)
+    assert not result.invariant, format_result(result)

@@ -11,8 +11,8 @@ from capsa.net.base import Connection, Listener, Receiver, ReceiverFactory, Tran
 from capsa.net.transports.http import HttpTransport
 from capsa.net.transports.urls import Url
 from capsa.net.transports.ws import WebSocketTransport
-from capsa.testing.swarm.life import live
 from capsa.testing.swarm.plans import draw
+from capsa.testing.swarm.simulation import run_files
 from capsa.testing.world.members import PEER_PORT
 from capsa.testing.world.network import parse_address
 
@@ -67,5 +67,5 @@ _names = count()
 @pytest.mark.parametrize("web", [SimulatedWebSockets, SimulatedHttp])
 def test_every_invariant_holds_over_the_web(fresh_seed: int, web: type[_SimulatedWeb]) -> None:
     for seed in range(fresh_seed, fresh_seed + 3):
-        account = live(draw(seed), web)
-        assert not account.invariant, f"seed {seed}: {account.invariant}: {account.found}"
+        result = run_files(draw(seed), web)
+        assert not result.invariant, f"seed {seed}: {result.invariant}: {result.found}"

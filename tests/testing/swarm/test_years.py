@@ -10,13 +10,13 @@ from msgspec.structs import replace
 from capsa.advice import advise
 from capsa.client.snapshots import renewal
 from capsa.testing.swarm.campaign import run_seeds
-from capsa.testing.swarm.reports import format_account
+from capsa.testing.swarm.reports import format_result
 from capsa.testing.swarm.workloads import WORKLOADS, YEARS
 from capsa.testing.swarm.years.plans import (
-    Act,
-    Does,
+    Action,
+    ActionKind,
     Feature,
-    Seen,
+    RareEvent,
     YearsPlan,
     draw_concurrent,
     draw_without_target,
@@ -24,76 +24,113 @@ from capsa.testing.swarm.years.plans import (
 )
 
 
-def live(*acts, copies=1, friends=("ben",), desks=("home",)):
+def run(*actions, copies=1, friends=("ben",), slots=("home",)):
     """Live acts, given as (seconds, what, where), and check that all invariants hold."""
-    planned = tuple(Act(at, does, place, chance) for chance, (at, does, place) in enumerate(acts))
-    account = WORKLOADS[YEARS].live(YearsPlan(1, copies, desks, friends, one_folder=False, acts=planned))
-    assert not account.invariant, account.found
-    return account
+    planned = tuple(Action(at, kind, place, rng) for rng, (at, kind, place) in enumerate(actions))
+    result = WORKLOADS[YEARS].run(YearsPlan(1, copies, slots, friends, one_folder=False, actions=planned))
+    assert not result.invariant, result.found
+    return result
 
 
 def test_plan_depends_on_seed_alone_and_many_have_all_kinds_of_acts():
     plans = [WORKLOADS[YEARS].draw(seed) for seed in range(300)]
     assert plans == [WORKLOADS[YEARS].draw(seed) for seed in range(300)]
-    assert {act.does for plan in plans for act in plan.acts} == set(Does)
+    assert {action.kind for plan in plans for action in plan.actions} == set(ActionKind)
     assert {feature for plan in plans for feature in plan.features} == set(Feature)
 
 
 def test_plan_shrinks_to_acts_that_fail():
-    plan = next(plan for seed in range(100) if len((plan := draw_years(seed)).acts) > 10)
-    guilty = plan.acts[2], plan.acts[7]
-    assert WORKLOADS[YEARS].shrink(plan, lambda some: {*guilty} <= {*some.acts}).acts == guilty
+    plan = next(plan for seed in range(100) if len((plan := draw_years(seed)).actions) > 10)
+    guilty = plan.actions[2], plan.actions[7]
+    assert WORKLOADS[YEARS].shrink(plan, lambda some: {*guilty} <= {*some.actions}).actions == guilty
 
 
 @pytest.mark.full
 def test_each_act_of_a_routine_takes_effect_with_all_features():
-    kinds = (Does.BACKUP, Does.S3, Does.COPIES, Does.NIGHT, Does.ROT, Does.BACKUP, Does.REPAIR)
-    acts = tuple(Act(0, does, "home", chance, routine=True) for chance, does in enumerate(kinds))
-    plan = YearsPlan(1, 1, ("home",), ("ben", "cat"), one_folder=False, acts=acts, features=tuple(Feature))
-    account = WORKLOADS[YEARS].live(plan)
-    assert not account.invariant, account.found
-    assert account.troubles.keys() == set(kinds)
-    assert {Seen.IN_BUCKET, Seen.NO_LOCAL_COPY, Seen.RULE_FORGOT, Seen.RESTORED, Seen.EMPTIED} <= {*account.sometimes}
+    kinds = (
+        ActionKind.BACKUP,
+        ActionKind.S3,
+        ActionKind.COPIES,
+        ActionKind.NIGHT,
+        ActionKind.ROT,
+        ActionKind.BACKUP,
+        ActionKind.REPAIR,
+    )
+    actions = tuple(Action(0, kind, "home", rng, routine=True) for rng, kind in enumerate(kinds))
+    plan = YearsPlan(1, 1, ("home",), ("ben", "cat"), one_folder=False, actions=actions, features=tuple(Feature))
+    result = WORKLOADS[YEARS].run(plan)
+    assert not result.invariant, result.found
+    assert result.faults.keys() == set(kinds)
+    assert {
+        RareEvent.IN_BUCKET,
+        RareEvent.NO_LOCAL_COPY,
+        RareEvent.RULE_FORGOT,
+        RareEvent.RESTORED,
+        RareEvent.EMPTIED,
+    } <= {*result.rare_events}
 
 
 @pytest.mark.full
 def test_a_backup_goes_on_when_its_computer_is_replaced_twice():
-    after_a_loss = (Does.LOSE, Does.RECOVER, Does.REPLACE, Does.RESTORE, Does.NIGHT)
-    acts = [(20 * number, does, "home") for number, does in enumerate((Does.NIGHT, *after_a_loss * 2))]
-    account = live(*acts)
-    assert (account.sometimes[Seen.RESUMED], account.sometimes[Seen.REPLACED_TWICE]) == (2, 1)
+    after_a_loss = (ActionKind.LOSE, ActionKind.RECOVER, ActionKind.REPLACE, ActionKind.RESTORE, ActionKind.NIGHT)
+    actions = [(20 * number, kind, "home") for number, kind in enumerate((ActionKind.NIGHT, *after_a_loss * 2))]
+    result = run(*actions)
+    assert (result.rare_events[RareEvent.RESUMED], result.rare_events[RareEvent.REPLACED_TWICE]) == (2, 1)
 
 
 @pytest.mark.full
 def test_files_that_a_plan_destroys_are_counted():
-    account = live((0, Does.PUT, "home"), (10, Does.LOSE, "home"), (11, Does.RECOVER, "home"), (40, Does.WIPE, "ben"))
-    assert account.sometimes[Seen.DESTROYED]
+    result = run(
+        (0, ActionKind.PUT, "home"),
+        (10, ActionKind.LOSE, "home"),
+        (11, ActionKind.RECOVER, "home"),
+        (40, ActionKind.WIPE, "ben"),
+    )
+    assert result.rare_events[RareEvent.DESTROYED]
 
 
 @pytest.mark.full
 def test_versions_and_snapshots_come_back_after_a_theft():
-    acts = (Does.PUT, Does.NIGHT, Does.STEAL, Does.RECOVER, Does.REPLACE, Does.REWIND)
-    account = live(*((15 * number, does, "home") for number, does in enumerate(acts)))
-    assert account.sometimes[Seen.VERSION_BACK] and account.sometimes[Seen.SNAPSHOT_BACK]
+    actions = (
+        ActionKind.PUT,
+        ActionKind.NIGHT,
+        ActionKind.STEAL,
+        ActionKind.RECOVER,
+        ActionKind.REPLACE,
+        ActionKind.REWIND,
+    )
+    result = run(*((15 * number, kind, "home") for number, kind in enumerate(actions)))
+    assert result.rare_events[RareEvent.VERSION_BACK] and result.rare_events[RareEvent.SNAPSHOT_BACK]
 
 
 @pytest.mark.full
 def test_a_seed_is_the_same_in_another_scratch_folder():
-    seed = next(seed for seed in range(100) if WORKLOADS[YEARS].draw(seed).has(Does.NIGHT, Does.REPLACE, Does.RESTORE))
+    seed = next(
+        seed
+        for seed in range(100)
+        if WORKLOADS[YEARS].draw(seed).has(ActionKind.NIGHT, ActionKind.REPLACE, ActionKind.RESTORE)
+    )
     first, second = run_seeds([seed, seed], jobs=1, workload=YEARS)
-    assert first.schedule == second.schedule, format_account(first)
+    assert first.schedule == second.schedule, format_result(first)
 
 
 @pytest.mark.full
 def test_a_seed_with_backups_to_a_target_is_the_same_each_time():
-    first, second = (WORKLOADS[YEARS].live(draw_years(412375)) for _ in range(2))
-    assert first.schedule == second.schedule, format_account(first)
+    first, second = (WORKLOADS[YEARS].run(draw_years(412375)) for _ in range(2))
+    assert first.schedule == second.schedule, format_result(first)
 
 
 @pytest.mark.full
 def test_a_stopped_backup_is_named_though_a_friend_joins_as_its_computer_is_revoked():
-    acts = (Does.NIGHT, Does.LOSE, Does.RECOVER, Does.READ, Does.READ, Does.INVITE)
-    live(*((20 * number, does, "home") for number, does in enumerate(acts)))
+    actions = (
+        ActionKind.NIGHT,
+        ActionKind.LOSE,
+        ActionKind.RECOVER,
+        ActionKind.READ,
+        ActionKind.READ,
+        ActionKind.INVITE,
+    )
+    run(*((20 * number, kind, "home") for number, kind in enumerate(actions)))
 
 
 @pytest.mark.full
@@ -103,17 +140,17 @@ def test_claims_that_were_lost_without_their_blocks_are_signed_again(seed):
     plans = [replace(draw_concurrent(seed), seed=order) for order in range(seed, seed + 30)]
     with mock.patch.object(renewal, "OpenClaim", wraps=renewal.OpenClaim) as claim:
         while plans and not claim.called:
-            account = WORKLOADS[YEARS].live(plans.pop(0))
-            assert not account.invariant, account.found
+            result = WORKLOADS[YEARS].run(plans.pop(0))
+            assert not result.invariant, result.found
     assert claim.called
 
 
 @pytest.mark.gate
 def test_every_invariant_holds_in_fresh_lives(fresh_seed):
-    accounts = run_seeds(range(fresh_seed, fresh_seed + 3), jobs=1, workload=YEARS)
-    failed = [account for account in accounts if account.invariant]
+    results = run_seeds(range(fresh_seed, fresh_seed + 3), jobs=1, workload=YEARS)
+    failed = [result for result in results if result.invariant]
     command = "PYTHONPATH=src .venv/bin/python -m capsa.testing.world --workload years --replay"
-    assert not failed, "\n".join(f"{format_account(account)}\n  {command} {account.seed}" for account in failed)
+    assert not failed, "\n".join(f"{format_result(result)}\n  {command} {result.seed}" for result in failed)
 
 
 @pytest.mark.full
@@ -165,8 +202,8 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed):
     ],
 )
 def test_lives_with_a_rare_coincidence_end_well(seed):
-    account = WORKLOADS[YEARS].live(draw_without_target(seed))
-    assert not account.invariant, format_account(account)
+    result = WORKLOADS[YEARS].run(draw_without_target(seed))
+    assert not result.invariant, format_result(result)
 
 
 @pytest.mark.full
@@ -186,13 +223,13 @@ def test_lives_with_a_rare_coincidence_end_well(seed):
     ],
 )
 def test_lives_with_a_target_end_well(seed):
-    account = WORKLOADS[YEARS].live(draw_years(seed))
-    assert not account.invariant, format_account(account)
+    result = WORKLOADS[YEARS].run(draw_years(seed))
+    assert not result.invariant, format_result(result)
 
 
 @pytest.mark.full
 def test_advice_that_does_not_help_fails_a_life(monkeypatch):
     wrong = advise("Run `capsa target add DISK`, or `capsa target remove {name}`.", name="no such target")
     monkeypatch.setattr("capsa.api.targets.records.advise_on_target", lambda target: wrong)
-    account = WORKLOADS[YEARS].live(draw_years(412007))
-    assert account.invariant and "is no longer updated" in format_account(account)
+    result = WORKLOADS[YEARS].run(draw_years(412007))
+    assert result.invariant and "is no longer updated" in format_result(result)

@@ -56,14 +56,14 @@ async def scenario(world: World) -> str:
     for name in NAMES:
         world.host(name).start(chat)
     for _ in range(2):
-        host = world.host(world.chance.choice(NAMES))
-        await asyncio.sleep(world.chance.uniform(1, 20))
+        host = world.host(world.rng.choice(NAMES))
+        await asyncio.sleep(world.rng.uniform(1, 20))
         await host.crash()
-        await asyncio.sleep(world.chance.uniform(1, 20))
+        await asyncio.sleep(world.rng.uniform(1, 20))
         host.start()
-        one = {world.chance.choice(NAMES)}
+        one = {world.rng.choice(NAMES)}
         world.network.partition(one, set(NAMES) - one)
-        await asyncio.sleep(world.chance.uniform(1, 100))
+        await asyncio.sleep(world.rng.uniform(1, 100))
         world.network.heal()
     await world.stop()
     return world.trace.digest

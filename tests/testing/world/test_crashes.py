@@ -5,9 +5,9 @@ from __future__ import annotations
 import random
 from collections import defaultdict
 
-from capsa.testing.world.crashes import RULES, state_by_chance, states
+from capsa.testing.world.crashes import RULES, random_crash_state, states
 from capsa.testing.world.disk import SimDisk
-from capsa.testing.world.platter import Platter
+from capsa.testing.world.disk_state import DiskState
 from capsa.testing.world.sources import SeededEntropy
 
 
@@ -20,9 +20,9 @@ def a_disk() -> SimDisk:
     return disk
 
 
-def found_by_rule(platter: Platter, name: str = "f/a") -> dict[str, set[bytes | None]]:
+def found_by_rule(disk_state: DiskState, name: str = "f/a") -> dict[str, set[bytes | None]]:
     found: dict[str, set[bytes | None]] = defaultdict(set)
-    for rule, files in states(platter, random.Random(0)):
+    for rule, files in states(disk_state, random.Random(0)):
         content = files.content(files.names[name]) if name in files.names else None
         found[rule].add(None if content is None else content.read(0, len(content)))
     return found
@@ -39,7 +39,7 @@ def test_writes_are_kept_and_lost_in_any_order() -> None:
     file = disk.open("f/a")
     for number, letter in enumerate(b"xyz"):
         file.write(512 * number, [bytes([letter]) * 512])
-    found = found_by_rule(disk.platter)
+    found = found_by_rule(disk.disk_state)
     assert {sectors(one) for one in found["all lost"]} == {"...."}
     assert {sectors(one) for one in found["all kept"]} == {"xyz."}
     assert {sectors(one) for one in found["one kept alone"]} == {"x...", ".y..", "..z."}
@@ -52,20 +52,20 @@ def test_of_overlapping_writes_either_may_be_lost() -> None:
     file = disk.open("f/a")
     file.write(0, [b"x" * 1024])
     file.write(512, [b"y" * 1024])
-    assert {sectors(one) for one in found_by_rule(disk.platter)["one kept alone"]} == {"xx..", ".yy."}
+    assert {sectors(one) for one in found_by_rule(disk.disk_state)["one kept alone"]} == {"xx..", ".yy."}
 
 
 def test_writes_are_torn_between_sectors() -> None:
     disk = a_disk()
     disk.open("f/a").write(0, [b"x" * 2048])
-    torn = {sectors(one) for one in found_by_rule(disk.platter)["one torn"]}
+    torn = {sectors(one) for one in found_by_rule(disk.disk_state)["one torn"]}
     assert torn == {"..xx", "xx..", "xx.x", "...."}
 
 
 def test_a_file_may_have_grown_and_not_been_filled() -> None:
     disk = a_disk()
     disk.open("f/a").write(2048, [b"x" * 100])
-    assert {one[2048:] for one in found_by_rule(disk.platter)["one torn"] if one} == {b"", bytes(100)}
+    assert {one[2048:] for one in found_by_rule(disk.disk_state)["one torn"] if one} == {b"", bytes(100)}
 
 
 def test_cutting_and_allocating_may_be_lost() -> None:
@@ -73,7 +73,7 @@ def test_cutting_and_allocating_may_be_lost() -> None:
     file = disk.open("f/a")
     file.truncate(512)
     file.allocate(1024)
-    found = found_by_rule(disk.platter)
+    found = found_by_rule(disk.disk_state)
     assert found["all kept"] == {b"." * 512 + bytes(512)}
     assert found["one kept alone"] == {b"." * 512, b"." * 2048}, "allocating never cuts"
 
@@ -81,7 +81,7 @@ def test_cutting_and_allocating_may_be_lost() -> None:
 def test_folder_entries_and_contents_are_kept_apart() -> None:
     disk = a_disk()
     disk.open("f/b", create=True).write(0, [b"x" * 512])
-    found = found_by_rule(disk.platter, "f/b")
+    found = found_by_rule(disk.disk_state, "f/b")
     assert found["entries without contents"] == {b"", bytes(512)}
     assert found["contents without entries"] == {None}
     assert found["all kept"] == {b"x" * 512}
@@ -90,7 +90,7 @@ def test_folder_entries_and_contents_are_kept_apart() -> None:
 def test_a_rename_happens_or_does_not() -> None:
     disk = a_disk()
     disk.rename("f/a", "f/b")
-    names = {tuple(sorted(files.names)) for _, files in states(disk.platter, random.Random(0))}
+    names = {tuple(sorted(files.names)) for _, files in states(disk.disk_state, random.Random(0))}
     assert names == {("f/a",), ("f/b",)}
 
 
@@ -100,7 +100,7 @@ def test_what_was_synced_is_in_every_state() -> None:
     file.write(0, [b"x" * 512])
     file.sync()
     file.write(512, [b"y" * 512])
-    for rule, contents in found_by_rule(disk.platter).items():
+    for rule, contents in found_by_rule(disk.disk_state).items():
         for one in contents:
             assert sectors(one)[0] == "x" and sectors(one)[2:] == "..", rule
 
@@ -108,10 +108,10 @@ def test_what_was_synced_is_in_every_state() -> None:
 def test_looking_at_states_changes_nothing() -> None:
     disk = a_disk()
     disk.open("f/a").write(0, [b"x" * 2048])
-    first = [(rule, files.digest()) for rule, files in states(disk.platter, random.Random(0))]
-    for _, files in states(disk.platter, random.Random(0)):
+    first = [(rule, files.digest()) for rule, files in states(disk.disk_state, random.Random(0))]
+    for _, files in states(disk.disk_state, random.Random(0)):
         disk.after(files).open("f/a").write(0, [b"z" * 4096])
-    assert [(rule, files.digest()) for rule, files in states(disk.platter, random.Random(0))] == first
+    assert [(rule, files.digest()) for rule, files in states(disk.disk_state, random.Random(0))] == first
     assert {rule for rule, _ in first} == set(RULES)
 
 
@@ -127,10 +127,10 @@ def test_a_history_knows_every_step() -> None:
     moments = [
         (
             step and step - begun,
-            sorted(sectors(one) for one in found_by_rule(platter)["all lost"]),
-            len(platter.pending),
+            sorted(sectors(one) for one in found_by_rule(disk_state)["all lost"]),
+            len(disk_state.pending),
         )
-        for step, platter in history.moments()
+        for step, disk_state in history.moments()
     ]
     assert moments == [(0, ["...."], 0), (1, ["...."], 1), (2, ["...."], 2), (3, ["xy.."], 0), (4, ["xy.."], 1)]
 
@@ -144,14 +144,14 @@ def test_a_database_that_is_not_durable_may_lose_several_transactions() -> None:
         database.execute("INSERT INTO rows VALUES (?)", (row,))
     counts = set()
     for seed in range(60):
-        after = disk.after(state_by_chance(disk.platter, random.Random(seed))).database("f/db", durable=False)
+        after = disk.after(random_crash_state(disk.disk_state, random.Random(seed))).database("f/db", durable=False)
         (count,) = after.execute("SELECT count(*) FROM rows").fetchone() or (None,)
         assert list(after.execute("SELECT row FROM rows")) == [(row,) for row in range(int(str(count)))]
         counts.add(count)
     assert counts == {0, 1, 2, 3}
     database.close()
     for seed in range(20):
-        after = disk.after(state_by_chance(disk.platter, random.Random(seed))).database("f/db", durable=False)
+        after = disk.after(random_crash_state(disk.disk_state, random.Random(seed))).database("f/db", durable=False)
         assert list(after.execute("SELECT count(*) FROM rows")) == [(3,)]
 
 
@@ -159,8 +159,8 @@ def test_after_a_kill_all_is_seen_and_what_was_not_synced_is_so_still() -> None:
     disk = a_disk()
     disk.open("f/a").write(0, [b"x" * 512])
     disk.open("f/b", create=True).write(0, [b"y" * 512])
-    next_process = disk.resumed(disk.platter)
+    next_process = disk.resumed(disk.disk_state)
     assert next_process.contents() == disk.contents()
     next_process.open("f/a").sync()
-    lost = next(files for rule, files in states(next_process.platter, random.Random(0)) if rule == "all lost")
+    lost = next(files for rule, files in states(next_process.disk_state, random.Random(0)) if rule == "all lost")
     assert {name: content[:1] for name, content in next_process.after(lost).contents().items()} == {"f/a": b"x"}

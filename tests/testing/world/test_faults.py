@@ -120,7 +120,7 @@ def test_by_chance_some_fail_and_the_same_in_each_run() -> None:
     failed = []
     for _ in range(2):
         disk = disk_with(a=b"a")
-        disk.faults.by_chance(random.Random(1), {Operation.READ: 5})
+        disk.faults.fail_randomly(random.Random(1), {Operation.READ: 5})
         file = disk.open("f/a")
         failed.append([number for number in range(100) if reading_fails(file)])
         file.write(0, [b"b"])

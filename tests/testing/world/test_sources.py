@@ -8,7 +8,7 @@ import pytest
 
 from capsa.runtime import Lane
 from capsa.testing.world.loop import run
-from capsa.testing.world.sources import START, InlineWorkers, SeededEntropy, VirtualClock, dice
+from capsa.testing.world.sources import START, InlineWorkers, SeededEntropy, VirtualClock, seeded_rng
 from capsa.testing.world.trace import Trace
 
 
@@ -20,7 +20,7 @@ def test_entropy_is_one_stream_however_it_is_taken() -> None:
 
 def test_entropy_and_chance_are_frozen_so_that_seeds_replay_in_later_versions() -> None:
     assert SeededEntropy(1, "a").take(8).hex() == "5b0fbeb10423bcae"
-    assert dice(1, "a").random() == 0.6792234219369656
+    assert seeded_rng(1, "a").random() == 0.6792234219369656
 
 
 def test_a_clock_may_be_wrong_and_run_fast() -> None:
@@ -45,7 +45,7 @@ def test_a_clock_jumps_at_once_and_drifts_from_where_it_is() -> None:
 
 
 def workers(seed: int = 1) -> InlineWorkers:
-    return InlineWorkers("ann", dice(seed, "workers"), Trace())
+    return InlineWorkers("ann", seeded_rng(seed, "workers"), Trace())
 
 
 @pytest.mark.gate

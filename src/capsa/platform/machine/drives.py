@@ -27,7 +27,7 @@ _MEDIA_ERRORS: Final = frozenset({"EIO", "ENODATA", "EILSEQ", "EBADMSG", "EUCLEA
 """Errors of the device, and those by which file systems report a wrong checksum. Not every system has all of them."""
 _FAT_NAMES: Final = frozenset({"vfat", "msdos", "FAT", "FAT32"})
 """What Linux, macOS and Windows call FAT32 and its predecessors."""
-_NO_DISKS: Final = re.compile(
+_IGNORED_MOUNTS: Final = re.compile(
     rb"(/proc|/sys|/dev|/snap|/run/(?!media/)|/var/lib/(docker|containers|snapd))(/|$|(?<=/))"
 )
 """Mount points that are not searched for a target."""
@@ -93,7 +93,7 @@ def other_mounts(mount: bytes) -> list[bytes]:
     elif mount == b"/":
         return []
     else:
-        return [one for one in mount_points() if one not in (b"/", mount) and not _NO_DISKS.match(one)]
+        return [one for one in mount_points() if one not in (b"/", mount) and not _IGNORED_MOUNTS.match(one)]
 
 
 def external_disks() -> list[str]:

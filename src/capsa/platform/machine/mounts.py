@@ -74,7 +74,7 @@ def devices_of(kinds: Container[str], folders: Sequence[str]) -> frozenset[int]:
             continue
         if mount.device is not None:
             devices.add(mount.device)
-        elif _folded(mount.point).startswith(tuple(_folded(real_path(folder)) for folder in folders)):
+        elif _normalized(mount.point).startswith(tuple(_normalized(real_path(folder)) for folder in folders)):
             with suppress(OSError):  # its process has ended, so it cannot be entered either
                 devices.add(Path(mount.point).stat().st_dev)
     return frozenset(devices)
@@ -91,7 +91,7 @@ def lacks_change_time(kind: str, status: Status) -> bool:
     return is_unknown and status.st_ctime_ns == status.st_mtime_ns and not status.st_mtime_ns % _COARSE_TICK_NS
 
 
-def _folded(path: str) -> str:
+def _normalized(path: str) -> str:
     """Return the same text, with a final slash, for all spellings of a real path on macOS."""
     return unicodedata.normalize("NFC", f"{path.removeprefix(_DATA_VOLUME).rstrip('/')}/").casefold()
 

@@ -28,7 +28,15 @@ _PATH_SIZE_MAX: Final = 103  # sockaddr_un: 108 bytes with the final zero on Lin
 _BACKLOG: Final = 128
 _SOCKET_BUFFER_SIZE: Final = 2 * 1024 * 1024
 _PRIVATE: Final = 0o600
-_FAULTS: Final = (errno.EADDRINUSE, errno.ENOENT, errno.ENOTDIR, errno.EACCES, errno.EROFS, errno.ENOSPC, errno.EDQUOT)
+_BIND_FAILURES: Final = (
+    errno.EADDRINUSE,
+    errno.ENOENT,
+    errno.ENOTDIR,
+    errno.EACCES,
+    errno.EROFS,
+    errno.ENOSPC,
+    errno.EDQUOT,
+)
 """The errors of `bind` that are real failures, and do not mean that the file system lacks sockets.
 
 File systems without sockets report various others, such as EPERM, EIO and ENOTSUP.
@@ -40,7 +48,7 @@ _STAND_IN_SIZE_MAX: Final = 4096
 
 
 @contextlib.contextmanager
-def _short(path: Path) -> Iterator[str]:
+def _short_socket_path(path: Path) -> Iterator[str]:
     """Yield a name of the same file that fits a socket address, valid within the context."""
     if len(os.fsencode(path)) <= _PATH_SIZE_MAX:
         yield str(path)
@@ -104,7 +112,7 @@ def _open(path: Path) -> tuple[socket.socket, Path]:
     try:
         return _bind(path), path
     except OSError as error:
-        if error.errno in _FAULTS:
+        if error.errno in _BIND_FAILURES:
             raise
     real = make_stand_in(path)
     try:
@@ -119,7 +127,7 @@ def _bind(path: Path) -> socket.socket:
     try:
         with contextlib.suppress(OSError):  # Linux makes the file with this mode; on macOS a socket has none
             os.fchmod(listening.fileno(), _PRIVATE)
-        with _short(path) as name:
+        with _short_socket_path(path) as name:
             listening.bind(name)
         _make_private(path)  # before anybody can connect: nothing listens yet
         listening.setblocking(False)
@@ -155,7 +163,7 @@ def _remove_stale(path: Path) -> None:
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
         probe.setblocking(False)
         try:
-            with _short(real) as name:  # raises if the folder of a long path is gone
+            with _short_socket_path(real) as name:  # raises if the folder of a long path is gone
                 probe.connect(name)
         except (ConnectionRefusedError, FileNotFoundError):
             remove_stand_in(path, real)
@@ -192,5 +200,5 @@ async def listen(path: Path, factory: ProtocolFactory) -> Callable[[], Awaitable
 
 async def dial(path: Path, protocol: asyncio.BaseProtocol) -> None:
     """See `capsa.platform.control.dial_control`."""
-    with _short(socket_of(path)) as name:
+    with _short_socket_path(socket_of(path)) as name:
         await asyncio.get_running_loop().create_unix_connection(lambda: protocol, name)

@@ -22,7 +22,7 @@ _ENABLE_PROCESSED_INPUT: Final = 0x1
 _ANSI_OUTPUT: Final = 0x1 | 0x4  # ENABLE_PROCESSED_OUTPUT, ENABLE_VIRTUAL_TERMINAL_PROCESSING
 _KEY_EVENT: Final = 1
 _VK_MENU: Final = 0x12
-_LOOK_SECONDS: Final = 0.05
+_POLL_SECONDS: Final = 0.05
 _ENDS_OF_INPUT: Final = "\x04\x1a"  # Ctrl-D and Ctrl-Z
 _STANDARD_HANDLES: Final = (_winapi.STD_INPUT_HANDLE, _winapi.STD_OUTPUT_HANDLE, _winapi.STD_ERROR_HANDLE)
 
@@ -91,7 +91,7 @@ def _read_keys(handle: int) -> str:
             text += chr(event.UnicodeChar) * max(1, event.wRepeatCount)
 
 
-def _joined(units: str) -> str:
+def _join_surrogates(units: str) -> str:
     """Join the surrogate pairs among UTF-16 code units."""
     return units.encode("utf-16-le", "surrogatepass").decode("utf-16-le", "surrogatepass")
 
@@ -130,15 +130,15 @@ class ConsoleDialogue:
             is_erasing = self._edited and key == "\b"
             if not self._hidden and (line or not is_erasing):
                 self.write(b"\b \b" if is_erasing else key.encode(errors="replace"))
-            line = _joined(line)[:-1] if is_erasing else line + key
+            line = _join_surrogates(line)[:-1] if is_erasing else line + key
             if key == "\n" or (len(line) >= size // 4 and not self._edited):
                 break
-        return b"" if self._woken else _joined(line).encode(errors="replace")[:size]
+        return b"" if self._woken else _join_surrogates(line).encode(errors="replace")[:size]
 
     def is_ready(self, seconds: float) -> bool:
         end, handle = time.monotonic() + seconds, handle_of(self._input)
         while not (self._typed or self._woken) and time.monotonic() <= end:
-            _winapi.WaitForSingleObject(handle, round(_LOOK_SECONDS * 1000))
+            _winapi.WaitForSingleObject(handle, round(_POLL_SECONDS * 1000))
             self._typed = _read_keys(handle)
         return bool(self._typed) or self._woken
 
@@ -158,7 +158,7 @@ def watch_keys(pressed: Callable[[bytes], None]) -> Iterator[None]:
     def look() -> None:
         try:
             if keys := _read_keys(handle):
-                pressed(_joined(keys).encode(errors="replace"))
+                pressed(_join_surrogates(keys).encode(errors="replace"))
         except OSError:
             pressed(b"")
 
@@ -191,10 +191,10 @@ class _Poller:
         import asyncio  # here, since every command loads this module
 
         self._look, self._loop = look, asyncio.get_running_loop()
-        self._timer = self._loop.call_later(_LOOK_SECONDS, self._repeat)
+        self._timer = self._loop.call_later(_POLL_SECONDS, self._repeat)
 
     def _repeat(self) -> None:
-        self._timer = self._loop.call_later(_LOOK_SECONDS, self._repeat)
+        self._timer = self._loop.call_later(_POLL_SECONDS, self._repeat)
         self._look()
 
     def close(self) -> None:

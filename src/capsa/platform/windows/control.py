@@ -54,7 +54,7 @@ def _read_name(path: Path) -> str:
     return name
 
 
-async def _claim(path: Path) -> tuple[str, PipeHandle]:
+async def _create_pipe(path: Path) -> tuple[str, PipeHandle]:
     """Create the first instance of a new pipe, and write its name into the file, unless that names a live one."""
     try:
         (await _open(_read_name(path), tries=1)).close()
@@ -92,7 +92,7 @@ def _release(path: Path, name: str) -> None:
 async def listen(path: Path, factory: Callable[[], asyncio.BaseProtocol]) -> Callable[[], Awaitable[None]]:
     """See `capsa.platform.control.listen_control`."""
     loop: Any = asyncio.get_running_loop()
-    name, waiting = await _claim(path)
+    name, waiting = await _create_pipe(path)
 
     async def next_instance() -> PipeHandle:
         while True:

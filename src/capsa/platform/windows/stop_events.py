@@ -59,7 +59,7 @@ _listeners: Final[list[Callable[[str], object]]] = []
 """The process-wide stack of callbacks for stop requests. Only the last callback is called."""
 
 
-def _tell(name: str, *, is_final: bool) -> bool:
+def _dispatch(name: str, *, is_final: bool) -> bool:
     try:
         _listeners[-1](name)
     except (IndexError, RuntimeError):  # nobody listens, or the event loop is closed
@@ -70,14 +70,14 @@ def _tell(name: str, *, is_final: bool) -> bool:
 
 
 def _on_console_event(event: int) -> bool:
-    return event in _EVENTS and _tell(_EVENTS[event], is_final=event >= _CTRL_CLOSE_EVENT)
+    return event in _EVENTS and _dispatch(_EVENTS[event], is_final=event >= _CTRL_CLOSE_EVENT)
 
 
 def _on_message(window: int, message: int, first: int, second: int) -> int:
     if message == _WM_CLOSE:
-        _tell("WM_CLOSE", is_final=False)
+        _dispatch("WM_CLOSE", is_final=False)
     elif message == _WM_ENDSESSION and first:  # otherwise the logoff was called off
-        _tell("WM_ENDSESSION", is_final=True)
+        _dispatch("WM_ENDSESSION", is_final=True)
     else:
         return int(_DefWindowProcW(window, message, first, second))
     return 0

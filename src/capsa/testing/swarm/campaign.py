@@ -15,7 +15,7 @@ from unittest import mock
 from msgspec.structs import replace
 
 from capsa.platform.limits import peak_memory
-from capsa.testing.swarm.accounts import Account
+from capsa.testing.swarm.results import RunResult
 from capsa.testing.swarm.violations import Invariant
 from capsa.testing.swarm.workloads import FILES, WORKLOADS
 
@@ -25,34 +25,34 @@ MEMORY_MAX: Final = 256 * 1024 * 1024
 """Resident bytes by which a whole network in one process may grow."""
 
 
-def run_seed(seed: int, workload: str = FILES) -> Account:
+def run_seed(seed: int, workload: str = FILES) -> RunResult:
     """Simulate one seed and check its memory use. Every fiftieth seed runs twice, and must give the same events."""
-    draw, live = WORKLOADS[workload].draw, WORKLOADS[workload].live
-    before, account = peak_memory(), live(draw(seed))
-    if not account.invariant and seed % TWICE_ONE_IN == 0:
-        again = live(draw(seed))
-        if again.schedule != account.schedule:
-            found = f"{account.schedule[:16]} and {again.schedule[:16]}"
-            account = replace(account, invariant=str(Invariant.SAME_AGAIN), found=found)
+    draw, run = WORKLOADS[workload].draw, WORKLOADS[workload].run
+    before, result = peak_memory(), run(draw(seed))
+    if not result.invariant and seed % TWICE_ONE_IN == 0:
+        again = run(draw(seed))
+        if again.schedule != result.schedule:
+            found = f"{result.schedule[:16]} and {again.schedule[:16]}"
+            result = replace(result, invariant=str(Invariant.SAME_AGAIN), found=found)
     grown = peak_memory() - before
-    if not account.invariant and grown > MEMORY_MAX:
-        return replace(account, invariant=str(Invariant.BOUNDED), found=f"{grown} more bytes resident")
-    return account
+    if not result.invariant and grown > MEMORY_MAX:
+        return replace(result, invariant=str(Invariant.BOUNDED), found=f"{grown} more bytes resident")
+    return result
 
 
-def run_seeds(seeds: Sequence[int], jobs: int, workload: str = FILES) -> Iterator[Account]:
+def run_seeds(seeds: Sequence[int], jobs: int, workload: str = FILES) -> Iterator[RunResult]:
     """Simulate seeds in parallel worker processes, and yield their results in order.
 
     The workers have a fixed `PYTHONHASHSEED`, so that they iterate over sets in the same order each time.
     """
     with (
         mock.patch.dict(os.environ, PYTHONHASHSEED="0"),
-        ProcessPoolExecutor(jobs, get_context("spawn"), initializer=_settle) as processes,
+        ProcessPoolExecutor(jobs, get_context("spawn"), initializer=_init_worker) as processes,
     ):
         yield from processes.map(partial(run_seed, workload=workload), seeds, chunksize=4)
 
 
-def _settle() -> None:
+def _init_worker() -> None:
     """Prepare a process: exempt loaded modules from garbage collection, which runs at least twice a seed."""
     gc.collect()
     gc.freeze()

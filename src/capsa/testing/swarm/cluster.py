@@ -17,29 +17,29 @@ from capsa.errors import DiskError, HomeError, NoSpaceError
 from capsa.net.base import Transport
 from capsa.node.app import Node
 from capsa.node.settings import NodeConfig
+from capsa.testing.swarm.coverage import Coverage, RareEvent
+from capsa.testing.swarm.disk_records import DiskRecords, record_at
 from capsa.testing.swarm.expected import expected_copies
 from capsa.testing.swarm.plans import Plan
-from capsa.testing.swarm.platters import Platters, record_at
 from capsa.testing.swarm.promises import Promise, Promises
-from capsa.testing.swarm.sometimes import Reached, Sometimes
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.faults import Faults
 from capsa.testing.world.lying.lies import Lie
 from capsa.testing.world.lying.node import lying
-from capsa.testing.world.members import BRISK, TIMING, Circle, Member
-from capsa.testing.world.sources import dice
+from capsa.testing.world.members import BRISK, TIMING, Grid, Member
+from capsa.testing.world.sources import seeded_rng
 from capsa.testing.world.wires import Link
 from capsa.testing.world.world import Host, World
 
 DISK_SIZE: Final = 2**40
-TROUBLED: Final = replace(
+FAULT_TIMING: Final = replace(
     TIMING, replicate=5.0, tick=4.0, sync=15.0, announce=20.0, collect=15.0, bin=30.0, mend=10.0, scrub=600.0
 )
 UPLINK_PERIOD: Final = 8 * 1024
 """The bytes per measurement of upload speed. It is small, so that slow nodes soon let peers forward their blocks."""
 BATCH_RATES: Final = (256, 512, 1024)
 """The `batch_rate` settings that nodes get in rotation, so that they request three, two or one block at a time."""
-HEALED: Final = replace(TROUBLED, scrub=10.0, mend=5.0)
+HEALED_TIMING: Final = replace(FAULT_TIMING, scrub=10.0, mend=5.0)
 """The node timing after the faults have ended, with frequent scrubbing so that damage is found soon."""
 _GOOD: Final = Link(0.01)
 
@@ -51,48 +51,48 @@ TransportWrapper = Callable[[Transport], Transport]
 class Cluster:
     """The simulated nodes of one run, with a record of the faults that each has suffered."""
 
-    def __init__(self, world: World, plan: Plan, reached: Reached, wrap: TransportWrapper | None = None) -> None:
+    def __init__(self, world: World, plan: Plan, coverage: Coverage, wrap: TransportWrapper | None = None) -> None:
         self.world = world
         self.plan = plan
-        self._reached = reached
+        self._coverage = coverage
         self._wrap = wrap
         devices = dict(plan.devices)
         names = [name for name in plan.homes if name not in devices]
-        self.circle = Circle(world, names, bare=plan.bare, copies=plan.copies, timing=BRISK)
+        self.grid = Grid(world, names, bare=plan.bare, copies=plan.copies, timing=BRISK)
         for name, owner in plan.devices:
-            self.circle.add(self.circle.another(name, of=owner, via=names[0]))
+            self.grid.add(self.grid.new_device(name, of=owner, via=names[0]))
         for name, batch_rate in zip(plan.homes, cycle(BATCH_RATES)):
-            self.circle.change(name, timing=TROUBLED, uplink_period=UPLINK_PERIOD, batch_rate=batch_rate)
+            self.grid.change(name, timing=FAULT_TIMING, uplink_period=UPLINK_PERIOD, batch_rate=batch_rate)
         self._lies = {name: set[Lie]() for name, _ in plan.liars}
         for name, lies in self._lies.items():
-            self.circle.add(lying(self.circle.members[name], lies, dice(plan.seed, f"lies {name}"), reached.lie))
-        for member in list(self.circle.members.values()):
+            self.grid.add(lying(self.grid.members[name], lies, seeded_rng(plan.seed, f"lies {name}"), coverage.lie))
+        for member in list(self.grid.members.values()):
             self.add(member)
         self._excused = set(self._lies)
-        self.sick = set[str]()
+        self.had_disk_fault = set[str]()
         """The nodes whose disks have had a fault."""
-        self.robbed = set[str]()
+        self.lost_store = set[str]()
         """The nodes that have lost their whole block store."""
-        self._effaced = Counter[bytes]()
-        self._beguiled: dict[str, SimDisk] = {}
+        self._damaged_headers = Counter[bytes]()
+        self._losing_writes: dict[str, SimDisk] = {}
         self.unsure = set(self._lies)
         """The nodes that may report blocks which are missing or damaged, without others being able to tell."""
-        self.deafened = set[str]()
+        self.lost_release = set[str]()
         """The nodes on whose disks a release record was corrupted."""
-        self.hurried = False
+        self.clock_was_ahead = False
         """Whether a node has trusted a clock that was ahead, so that blocks may have left its bin early."""
-        self.platters = Platters()
-        self.promises = Promises(self.circle.network, self._hosts, self._excused, self.platters)
-        self.circle.observer = self.promises
+        self.disk_records = DiskRecords()
+        self.promises = Promises(self.grid.network, self._hosts, self._excused, self.disk_records)
+        self.grid.observer = self.promises
 
     @property
     def homes(self) -> tuple[str, ...]:
         """The names of all nodes, in the order in which they joined."""
-        return tuple(self.circle.members)
+        return tuple(self.grid.members)
 
     def found(self, block: BlockId) -> int:
         """Count the nodes that have a block on disk, or that may wrongly report having it."""
-        return len({*self.platters.holders(block, self._hosts()), *self.unsure})
+        return len({*self.disk_records.holders(block, self._hosts()), *self.unsure})
 
     @property
     def excused(self) -> Collection[str]:
@@ -105,22 +105,22 @@ class Cluster:
 
     def host(self, name: str) -> Host:
         """Return the simulated machine of a node."""
-        return self.circle.host(name)
+        return self.grid.host(name)
 
     def add(self, member: Member) -> None:
         """Add a member to the cluster, applying the cluster's transport wrapper if there is one."""
-        self.circle.add(_with_wrapper(self._wrap, member) if self._wrap else member)
+        self.grid.add(_with_wrapper(self._wrap, member) if self._wrap else member)
 
     def start(self, name: str) -> None:
         """Start a node. If a disk error stops it, that is counted as a rare event and does not fail the run."""
 
         async def serve(host: Host) -> None:
             try:
-                await self.circle.members[name].serve(host)
+                await self.grid.members[name].serve(host)
             except (DiskError, HomeError, NoSpaceError) as error:
-                if isinstance(error, NoSpaceError) and name not in self.robbed and not _has_failed(error):
+                if isinstance(error, NoSpaceError) and name not in self.lost_store and not _has_failed(error):
                     raise  # as long as it has its reserve, a full disk alone keeps no node from running
-                self._reached.note(Sometimes.DISK_FAILED)
+                self._coverage.note(RareEvent.DISK_FAILED)
 
         self.host(name).start(serve)
 
@@ -128,48 +128,48 @@ class Cluster:
         """Start all nodes, wait until they are connected, and then enable the Byzantine behaviours."""
         for name in self.homes:
             self.start(name)
-        await self.circle.met()
+        await self.grid.wait_connected()
         for name, lies in self.plan.liars:
             self._lies[name].update(lies)
 
     def excuse(self, name: str) -> None:
         """Allow a node's copies to be missing without violating an invariant."""
         self._excused.add(name)
-        self.platters.forget(self.host(name))
+        self.disk_records.forget(self.host(name))
 
     def rot(self, name: str, file: str, offset: int, mask: int) -> None:
         """Flip bits of one byte of a segment."""
         disk = self.host(name).disk
         if record := record_at(disk, file, offset):
             if offset < record.offset + RECORD_HEADER_SIZE:
-                self._effaced[record.header.id] += 1
+                self._damaged_headers[record.header.id] += 1
             if record.header.kind is RecordKind.RELEASE:
-                self.deafened.add(name)
+                self.lost_release.add(name)
         self.unsure.add(name)
         disk.rot(file, offset, mask)
 
-    def beguile(self, name: str) -> None:
+    def note_lost_writes(self, name: str) -> None:
         """Record that a node's disk silently loses writes."""
-        self._beguiled[name] = self.host(name).disk
+        self._losing_writes[name] = self.host(name).disk
         self.unsure.add(name)
 
     def expected_copies(self) -> Iterator[tuple[Promise, BlockId, int]]:
         """Return each claimed block of each promise, and the number of disks that must have it after healing."""
         # Without a power failure since then, the index knows what should be there.
-        failed = sum(self.host(name).disk is not disk for name, disk in self._beguiled.items())
+        failed = sum(self.host(name).disk is not disk for name, disk in self._losing_writes.items())
         promises = self.promises.claimed()
-        forgotten = {block: failed + self._effaced[block] for promise in promises for block in promise.blocks}
-        return expected_copies(self.circle, promises, self.robbed, forgotten)
+        forgotten = {block: failed + self._damaged_headers[block] for promise in promises for block in promise.blocks}
+        return expected_copies(self.grid, promises, self.lost_store, forgotten)
 
-    def is_rare(self, block: BlockId) -> bool:
+    def has_single_holder(self, block: BlockId) -> bool:
         """Whether exactly one running node has the block."""
-        return len(self.platters.holders(block, [host for host in self._hosts() if host.running])) == 1
+        return len(self.disk_records.holders(block, [host for host in self._hosts() if host.running])) == 1
 
     def can_lose(self, name: str) -> bool:
         """Whether every acknowledged record on a node's disk is also on the disk of another reliable node."""
-        here = self.platters.records(self.host(name))
+        here = self.disk_records.records(self.host(name))
         others = [host for host in self._hosts() if host.name not in {name, *self._excused}]
-        elsewhere = set[bytes]().union(*(self.platters.records(host) for host in others))
+        elsewhere = set[bytes]().union(*(self.disk_records.records(host) for host in others))
         return all(
             record in elsewhere
             for promise in self.promises.kept(self.host(name).clock.start)
@@ -179,8 +179,8 @@ class Cluster:
 
     def others_have_all(self, name: str) -> bool:
         """Whether every record on a node's disk, acknowledged or not, is also on another disk."""
-        others = [self.platters.records(host) for host in self._hosts() if host.name != name]
-        return self.platters.records(self.host(name)) <= set[bytes]().union(*others)
+        others = [self.disk_records.records(host) for host in self._hosts() if host.name != name]
+        return self.disk_records.records(self.host(name)) <= set[bytes]().union(*others)
 
     async def heal(self) -> None:
         """End all faults and Byzantine behaviours, and restart the nodes that are down or had disk faults."""
@@ -191,13 +191,13 @@ class Cluster:
             self.world.network.set_link(one, other, _GOOD)
         for name in self.homes:
             host = self.host(name)
-            if name in self.sick:
+            if name in self.had_disk_fault:
                 await host.stop()
-            _cure(host)
+            _clear_faults(host)
             if not host.running:
-                self.circle.change(name, timing=HEALED)
+                self.grid.change(name, timing=HEALED_TIMING)
                 self.start(name)
-        await self.circle.met()
+        await self.grid.wait_connected()
 
     def _hosts(self) -> list[Host]:
         return [self.host(name) for name in self.homes]
@@ -213,7 +213,7 @@ def _with_wrapper(wrap: TransportWrapper, member: Member) -> Member:
     return copy(member, make_node=make_node)
 
 
-def _cure(host: Host) -> None:
+def _clear_faults(host: Host) -> None:
     """End a machine's disk and clock faults. Data that was lost stays lost."""
     host.disk.faults = Faults()
     host.disk.fail_syncs(0)

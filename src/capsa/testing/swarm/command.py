@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from capsa.testing.swarm.campaign import run_seeds
-from capsa.testing.swarm.reports import format_account, format_summary
+from capsa.testing.swarm.reports import format_result, format_summary
 from capsa.testing.swarm.summary import Summary
 from capsa.testing.swarm.workloads import FILES, WORKLOADS
 
@@ -22,13 +22,13 @@ def main(arguments: Sequence[str] | None = None) -> int:
     if options.replay is not None:
         return _replay(options.replay, options.workload, small=options.shrink)
     summary = Summary(WORKLOADS[options.workload].must_happen)
-    for account in run_seeds(options.seeds, options.jobs, options.workload):
-        summary.add(account)
-        if account.invariant:
-            _say(format_account(account))
-            for line in WORKLOADS[options.workload].describe(WORKLOADS[options.workload].draw(account.seed)):
+    for result in run_seeds(options.seeds, options.jobs, options.workload):
+        summary.add(result)
+        if result.invariant:
+            _say(format_result(result))
+            for line in WORKLOADS[options.workload].describe(WORKLOADS[options.workload].draw(result.seed)):
                 _say(line)
-            _say(f"To repeat it: {_PROGRAM} --workload {options.workload} --replay {account.seed} [--shrink]")
+            _say(f"To repeat it: {_PROGRAM} --workload {options.workload} --replay {result.seed} [--shrink]")
             if options.first:
                 return 1
     for line in format_summary(summary):
@@ -39,14 +39,14 @@ def main(arguments: Sequence[str] | None = None) -> int:
 def _replay(seed: int, name: str, *, small: bool) -> int:
     workload = WORKLOADS[name]
     plan = workload.draw(seed)
-    account = workload.live(plan)
-    if small and account.invariant:
-        plan = workload.shrink(plan, lambda other: workload.live(other).invariant == account.invariant)
-        account = workload.live(plan)
+    result = workload.run(plan)
+    if small and result.invariant:
+        plan = workload.shrink(plan, lambda other: workload.run(other).invariant == result.invariant)
+        result = workload.run(plan)
     for line in workload.describe(plan):
         _say(line)
-    _say(format_account(account))
-    return 1 if account.invariant else 0
+    _say(format_result(result))
+    return 1 if result.invariant else 0
 
 
 def _parser() -> argparse.ArgumentParser:

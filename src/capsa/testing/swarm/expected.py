@@ -15,20 +15,20 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from capsa.core.copies.placement import Candidate, Orders, picks
 from capsa.core.ids import BlockId
 from capsa.testing.swarm.promises import Promise
-from capsa.testing.world.members import Circle
+from capsa.testing.world.members import Grid
 
 
 def expected_copies(
-    circle: Circle, promises: Iterable[Promise], robbed: Collection[str], forgotten: Mapping[BlockId, int]
+    grid: Grid, promises: Iterable[Promise], lost_store: Collection[str], forgotten: Mapping[BlockId, int]
 ) -> Iterator[tuple[Promise, BlockId, int]]:
     """Yield each acknowledged claim and block, with the number of copies that must exist after healing.
 
-    `robbed` names the nodes that lost their whole store. `forgotten` gives, for each block, the number of nodes that
-    may no longer know that they should hold it.
+    `lost_store` names the nodes that lost their whole store. `forgotten` gives, for each block, the number of nodes
+    that may no longer know that they should hold it.
     """
-    members = {member.device.node: member for member in circle.members.values()}
+    members = {member.device.node: member for member in grid.members.values()}
     orders = Orders(Candidate(node, one.keys.owner, "", one.config.capacity) for node, one in members.items())
-    nodes = {circle.members[name].device.node for name in robbed}
+    nodes = {grid.members[name].device.node for name in lost_store}
     for promise in promises:
         owner = members[promise.home].keys.owner
         for block in promise.blocks:

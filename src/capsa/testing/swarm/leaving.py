@@ -8,18 +8,18 @@ from typing import Final
 from msgspec.structs import replace
 
 from capsa.core.ids import BlockId
-from capsa.testing.swarm.cluster import HEALED, Cluster
-from capsa.testing.swarm.platters import cached_records
-from capsa.testing.swarm.sometimes import Reached, Sometimes
+from capsa.testing.swarm.cluster import HEALED_TIMING, Cluster
+from capsa.testing.swarm.coverage import Coverage, RareEvent
+from capsa.testing.swarm.disk_records import cached_records
 from capsa.testing.swarm.violations import Invariant, violated
 
 REPAIR_SECONDS: Final = 900.0
 """The simulated time within which a lost node's copies must be replaced."""
-_AFTER: Final = replace(HEALED, repair_after=60.0, confirm=120.0)
+_AFTER: Final = replace(HEALED_TIMING, repair_after=60.0, confirm=120.0)
 _POLL_SECONDS: Final = 5.0
 
 
-async def check_repair(cluster: Cluster, reached: Reached) -> None:
+async def check_repair(cluster: Cluster, coverage: Coverage) -> None:
     """Start all nodes of a stopped cluster except the lost node, and check that they replace its copies."""
     wanted: dict[BlockId, int] = {}
     for _, block, copies in cluster.expected_copies():
@@ -33,15 +33,15 @@ async def check_repair(cluster: Cluster, reached: Reached) -> None:
     for name in left:
         if name in cluster.unsure:  # scrubbing bypasses a real cache, but the simulated one would hide lost writes
             cluster.host(name).disk.drop_caches()
-        cluster.circle.change(name, timing=_AFTER)
+        cluster.grid.change(name, timing=_AFTER)
         cluster.start(name)
-    await cluster.circle.met(*left)
+    await cluster.grid.wait_connected(*left)
     give_up = asyncio.get_running_loop().time() + REPAIR_SECONDS
     while missing := _missing(cluster, wanted, left, takers):
         if asyncio.get_running_loop().time() > give_up:
             violated(Invariant.REPAIRED, f"without {cluster.plan.leaves} {missing}")
         await asyncio.sleep(_POLL_SECONDS)
-    reached.note(Sometimes.REPAIRED)
+    coverage.note(RareEvent.REPAIRED)
     for name in left:
         await cluster.host(name).stop()
 
@@ -49,13 +49,13 @@ async def check_repair(cluster: Cluster, reached: Reached) -> None:
 def _only_in_caches(cluster: Cluster, left: list[str]) -> set[bytes]:
     """Return the records that some of these nodes can read, though none of their disks has really written them."""
     cached = set[bytes]().union(*(cached_records(cluster.host(name)) for name in left if name in cluster.unsure))
-    return cached.difference(*(cluster.platters.records(cluster.host(name)) for name in left))
+    return cached.difference(*(cluster.disk_records.records(cluster.host(name)) for name in left))
 
 
 def _missing(cluster: Cluster, wanted: dict[BlockId, int], left: list[str], takers: list[str]) -> str:
     """Describe a block with too few copies; empty if none. No block needs more copies than there are storage nodes."""
     hosts = [cluster.host(name) for name in left]
-    disks = [cluster.platters.records(host) for host in hosts]
+    disks = [cluster.disk_records.records(host) for host in hosts]
     for block, copies in wanted.items():
         if (found := sum(block in disk for disk in disks)) < min(copies, len(takers)):
             return f"{block.hex()[:8]} is on {found} disks, and wanted on {copies}"

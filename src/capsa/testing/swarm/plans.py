@@ -14,7 +14,7 @@ from typing import Final, TypeVar
 from msgspec import Struct
 
 from capsa.testing.world.lying.lies import Lie
-from capsa.testing.world.sources import dice
+from capsa.testing.world.sources import seeded_rng
 
 T = TypeVar("T")
 
@@ -27,7 +27,7 @@ _PATHS: Final = ("kanarie", "kanarie 2", "folder/kanarie", "folder/kanarie 2", "
 _CONTENT_SIZES: Final = (0, 1, 100, 500, 1_000, 3_000, 9_000, 30_000)
 
 
-class Does(StrEnum):
+class ActionKind(StrEnum):
     """The kinds of file operations in the default workload."""
 
     PUT = "put"
@@ -38,7 +38,7 @@ class Does(StrEnum):
     REMOVE = "remove"
 
 
-class Befalls(StrEnum):
+class FaultKind(StrEnum):
     """The kinds of faults that the default workload injects."""
 
     CRASH = "power cut"
@@ -62,13 +62,13 @@ class Befalls(StrEnum):
     LOST_STORE = "store lost"
 
 
-class Deed(Struct, frozen=True):
+class Action(Struct, frozen=True):
     """One planned file operation on one computer."""
 
     at: float
     """The start time, in simulated seconds since the run began."""
     home: str
-    does: Does
+    kind: ActionKind
     path: str
     content: int
     """The seed of the file's content. The same seed gives the same bytes."""
@@ -82,13 +82,13 @@ class Deed(Struct, frozen=True):
     """The seconds after which the command is killed if it still runs; None to let it finish."""
 
 
-class Trouble(Struct, frozen=True):
+class Fault(Struct, frozen=True):
     """One planned fault on one computer."""
 
     at: float
-    befalls: Befalls
+    kind: FaultKind
     home: str
-    chance: int
+    seed: int
     """The random seed for the fault's details."""
 
 
@@ -105,8 +105,8 @@ class Plan(Struct, frozen=True):
     """The computers that store no blocks for others."""
     liars: tuple[tuple[str, tuple[Lie, ...]], ...]
     """The Byzantine nodes, each with the ways in which it misbehaves until the faults end."""
-    deeds: tuple[Deed, ...]
-    troubles: tuple[Trouble, ...]
+    actions: tuple[Action, ...]
+    faults: tuple[Fault, ...]
     recovers: bool
     """Whether the first owner recovers all files on a new computer at the end."""
     leaves: str = ""
@@ -115,21 +115,25 @@ class Plan(Struct, frozen=True):
     @property
     def writers(self) -> tuple[str, ...]:
         """The computers on which the plan stores or removes files."""
-        writing = {deed.home for deed in self.deeds if deed.does in (Does.PUT, Does.FOLDER, Does.REMOVE)}
+        writing = {
+            action.home
+            for action in self.actions
+            if action.kind in (ActionKind.PUT, ActionKind.FOLDER, ActionKind.REMOVE)
+        }
         return tuple(name for name in self.homes if name in writing)
 
 
 def draw(seed: int) -> Plan:
     """Generate the default workload's plan for a seed."""
-    chance = dice(seed, "plan")
-    size = chance.choice(_SIZES)
+    rng = seeded_rng(seed, "plan")
+    size = rng.choice(_SIZES)
     homes = NAMES[:size]
-    owners = homes[: chance.choice((1, 1, 2, 2, 3))]
-    devices = ((homes[-1], homes[0]),) if size > 3 and chance.random() < 0.3 else ()
+    owners = homes[: rng.choice((1, 1, 2, 2, 3))]
+    devices = ((homes[-1], homes[0]),) if size > 3 and rng.random() < 0.3 else ()
     others = [name for name in homes if name not in owners and name not in dict(devices)]
-    bare = (others.pop(),) if len(others) > 2 and chance.random() < 0.3 else ()
-    liars = ((others[0], tuple(_some(list(Lie), chance))),) if others and chance.random() < 0.15 else ()
-    copies = chance.randint(1, max(1, min(3, size - len(bare) - len(liars) - 1)))
+    bare = (others.pop(),) if len(others) > 2 and rng.random() < 0.3 else ()
+    liars = ((others[0], tuple(_some(list(Lie), rng))),) if others and rng.random() < 0.15 else ()
+    copies = rng.randint(1, max(1, min(3, size - len(bare) - len(liars) - 1)))
     writing = (*owners, *(device for device, _ in devices))
     return Plan(
         seed=seed,
@@ -138,47 +142,47 @@ def draw(seed: int) -> Plan:
         devices=devices,
         bare=bare,
         liars=liars,
-        deeds=_deeds(chance, writing, copies),
-        troubles=_troubles(chance, homes),
-        recovers=(recovers := chance.random() < 0.15),
-        leaves=chance.choice(homes) if size > 3 and not liars and not recovers and chance.random() < 0.4 else "",
+        actions=_actions(rng, writing, copies),
+        faults=_faults(rng, homes),
+        recovers=(recovers := rng.random() < 0.15),
+        leaves=rng.choice(homes) if size > 3 and not liars and not recovers and rng.random() < 0.4 else "",
     )
 
 
-def _some(kinds: Sequence[T], chance: random.Random) -> list[T]:
+def _some(kinds: Sequence[T], rng: random.Random) -> list[T]:
     """Return a random sample of one to six items."""
-    return chance.sample(list(kinds), chance.randint(1, min(len(kinds), 6)))
+    return rng.sample(list(kinds), rng.randint(1, min(len(kinds), 6)))
 
 
-def _deeds(chance: random.Random, homes: Sequence[str], copies: int) -> tuple[Deed, ...]:
-    kinds = [Does.PUT, *_some(list(Does), chance)]
-    private, short, retained, killed = (chance.random() < 0.25 for _ in range(4))
-    deeds = []
-    for _ in range(chance.randint(3, 10)):
-        does = chance.choice(kinds)
-        deeds.append(
-            Deed(
-                at=chance.uniform(0, SECONDS),
-                home=chance.choice(homes),
-                does=does,
-                path="folder" if does is Does.FOLDER else chance.choice(_PATHS),
-                content=chance.randrange(6),
-                size=chance.choice(_CONTENT_SIZES),
-                copies=chance.randint(0, copies) if short and chance.random() < 0.5 else None,
-                private=private and chance.random() < 0.5,
-                new_version=chance.random() < 0.7,
-                wait=chance.random() < 0.8,
-                retain=chance.choice((100, 1_000)) if retained and chance.random() < 0.7 else 0,
-                killed_after=chance.expovariate(4) if killed and chance.random() < 0.5 else None,
+def _actions(rng: random.Random, homes: Sequence[str], copies: int) -> tuple[Action, ...]:
+    kinds = [ActionKind.PUT, *_some(list(ActionKind), rng)]
+    private, short, retained, killed = (rng.random() < 0.25 for _ in range(4))
+    actions = []
+    for _ in range(rng.randint(3, 10)):
+        kind = rng.choice(kinds)
+        actions.append(
+            Action(
+                at=rng.uniform(0, SECONDS),
+                home=rng.choice(homes),
+                kind=kind,
+                path="folder" if kind is ActionKind.FOLDER else rng.choice(_PATHS),
+                content=rng.randrange(6),
+                size=rng.choice(_CONTENT_SIZES),
+                copies=rng.randint(0, copies) if short and rng.random() < 0.5 else None,
+                private=private and rng.random() < 0.5,
+                new_version=rng.random() < 0.7,
+                wait=rng.random() < 0.8,
+                retain=rng.choice((100, 1_000)) if retained and rng.random() < 0.7 else 0,
+                killed_after=rng.expovariate(4) if killed and rng.random() < 0.5 else None,
             )
         )
-    return tuple(sorted(deeds, key=lambda deed: deed.at))
+    return tuple(sorted(actions, key=lambda action: action.at))
 
 
-def _troubles(chance: random.Random, homes: Sequence[str]) -> tuple[Trouble, ...]:
-    kinds = _some(list(Befalls), chance)
-    troubles = [
-        Trouble(chance.uniform(0, SECONDS), chance.choice(kinds), chance.choice(homes), chance.randrange(2**32))
-        for _ in range(chance.randint(0, 12))
+def _faults(rng: random.Random, homes: Sequence[str]) -> tuple[Fault, ...]:
+    kinds = _some(list(FaultKind), rng)
+    faults = [
+        Fault(rng.uniform(0, SECONDS), rng.choice(kinds), rng.choice(homes), rng.randrange(2**32))
+        for _ in range(rng.randint(0, 12))
     ]
-    return tuple(sorted(troubles, key=lambda trouble: trouble.at))
+    return tuple(sorted(faults, key=lambda fault: fault.at))

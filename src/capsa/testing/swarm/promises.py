@@ -29,7 +29,7 @@ from capsa.core.control.commands import (
 )
 from capsa.core.ids import BlockId, ClaimId, NetworkId, NodeId
 from capsa.core.messages import Message
-from capsa.testing.swarm.platters import Platters
+from capsa.testing.swarm.disk_records import DiskRecords
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import Host
@@ -69,14 +69,14 @@ class Promises:
         network: NetworkId,
         hosts: Callable[[], Collection[Host]],
         excused: Collection[str],
-        platters: Platters,
+        disk_records: DiskRecords,
         *,
         restored: Collection[str] = (),
     ) -> None:
         self._network = network
         self._hosts = hosts
         self._excused = excused
-        self._platters = platters
+        self._disk_records = disk_records
         self._restored = restored
         self._promises: dict[tuple[ClaimId, bytes], Promise] = {}
         self._released: dict[ClaimId, float] = {}
@@ -205,7 +205,7 @@ class Promises:
     def _acknowledged(self, part: ClaimPart, durable: Collection[int], folder: Collection[str]) -> None:
         for item, copies in zip(part.items, durable, strict=True):
             records = (part.digest, *item.ids)
-            found = tuple(frozenset(self._platters.holders(record, self._hosts())) for record in records)
+            found = tuple(frozenset(self._disk_records.holders(record, self._hosts())) for record in records)
             self._promises[item.claim, part.digest] = Promise(
                 part.home, item.claim, part.digest, item.ids, copies, item.copies + 1, item.retain_until, found
             )

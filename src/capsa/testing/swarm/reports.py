@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
-from capsa.testing.swarm.accounts import Account
-from capsa.testing.swarm.plans import Deed, Plan, Trouble
+from capsa.testing.swarm.plans import Action, Fault, Plan
+from capsa.testing.swarm.results import RunResult
 from capsa.testing.swarm.summary import Summary
 
 
@@ -16,9 +16,9 @@ def format_plan(plan: Plan) -> Iterator[str]:
     yield f"{homes}; {plan.copies} copies besides the home's{', then a new device' * plan.recovers}"
     if plan.leaves:
         yield f"in the end {plan.leaves} is gone for good"
-    events: list[Deed | Trouble] = [*plan.deeds, *plan.troubles]
+    events: list[Action | Fault] = [*plan.actions, *plan.faults]
     for event in sorted(events, key=lambda event: event.at):
-        yield f"{event.at:8.3f} {event.home:<4} {_deed(event) if isinstance(event, Deed) else _trouble(event)}"
+        yield f"{event.at:8.3f} {event.home:<4} {_action(event) if isinstance(event, Action) else _fault(event)}"
 
 
 def _home(plan: Plan, name: str) -> str:
@@ -28,24 +28,26 @@ def _home(plan: Plan, name: str) -> str:
     return f"{name} ({'; '.join(facts)})" if facts else name
 
 
-def _trouble(trouble: Trouble) -> str:
-    return f"-- {trouble.befalls}"
+def _fault(fault: Fault) -> str:
+    return f"-- {fault.kind}"
 
 
-def _deed(deed: Deed) -> str:
-    facts = [f"bytes {deed.content} × {deed.size}"]
-    facts += [f"copies {deed.copies}"] * (deed.copies is not None)
-    facts += ["private"] * deed.private + ["no new version"] * (not deed.new_version) + ["no wait"] * (not deed.wait)
-    facts += [f"retained for {deed.retain} s"] * bool(deed.retain)
-    if deed.killed_after is not None:
-        facts.append(f"killed after {deed.killed_after:.3f} s")
-    return f"{deed.does} {deed.path} ({', '.join(facts)})"
+def _action(action: Action) -> str:
+    facts = [f"bytes {action.content} × {action.size}"]
+    facts += [f"copies {action.copies}"] * (action.copies is not None)
+    facts += (
+        ["private"] * action.private + ["no new version"] * (not action.new_version) + ["no wait"] * (not action.wait)
+    )
+    facts += [f"retained for {action.retain} s"] * bool(action.retain)
+    if action.killed_after is not None:
+        facts.append(f"killed after {action.killed_after:.3f} s")
+    return f"{action.kind} {action.path} ({', '.join(facts)})"
 
 
-def format_account(account: Account) -> str:
+def format_result(result: RunResult) -> str:
     """Return the result of a seed: one line, or several after a violation."""
-    line = f"seed {account.seed}  schedule {account.schedule[:16]}  {account.cpu_seconds:.2f} CPU-s"
-    return f"{line}\n  VIOLATED: {account.found}" if account.invariant else f"{line}  all invariants hold"
+    line = f"seed {result.seed}  schedule {result.schedule[:16]}  {result.cpu_seconds:.2f} CPU-s"
+    return f"{line}\n  VIOLATED: {result.found}" if result.invariant else f"{line}  all invariants hold"
 
 
 def format_summary(summary: Summary) -> Iterator[str]:
@@ -56,15 +58,15 @@ def format_summary(summary: Summary) -> Iterator[str]:
         f"{summary.cpu_seconds / seeds:.2f} CPU-s and {summary.homes / seeds:.1f} nodes each"
     )
     for title, counts in (
-        ("planned", summary.deeds),
-        ("took effect", summary.troubles),
-        ("reached", summary.sometimes),
+        ("planned", summary.actions),
+        ("took effect", summary.faults),
+        ("reached", summary.rare_events),
     ):
         yield f"{title}: {_counted(counts)}"
     if summary.never:
         yield f"NEVER REACHED, so that this campaign proves less than it should: {', '.join(summary.never)}"
     if summary.failed:
-        yield f"failed: {' '.join(str(account.seed) for account in summary.failed)}"
+        yield f"failed: {' '.join(str(result.seed) for result in summary.failed)}"
 
 
 def _counted(counts: Counter[str]) -> str:

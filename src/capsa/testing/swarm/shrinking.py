@@ -27,12 +27,12 @@ def _once(plan: Plan, fails: Callable[[Plan], bool]) -> Plan:
     quiet = replace(plan, recovers=False, leaves="")
     if plan != quiet and fails(quiet):
         plan = quiet
-    troubles = tuple(fewest(plan.troubles, lambda some: fails(replace(plan, troubles=tuple(some)))))
-    deeds = tuple(fewest(plan.deeds, lambda some: fails(replace(plan, troubles=troubles, deeds=tuple(some)))))
-    return replace(plan, troubles=troubles, deeds=deeds)
+    faults = tuple(minimize(plan.faults, lambda some: fails(replace(plan, faults=tuple(some)))))
+    actions = tuple(minimize(plan.actions, lambda some: fails(replace(plan, faults=faults, actions=tuple(some)))))
+    return replace(plan, faults=faults, actions=actions)
 
 
-def fewest(all_of: Sequence[T], fails: Callable[[Sequence[T]], bool]) -> Sequence[T]:
+def minimize(all_of: Sequence[T], fails: Callable[[Sequence[T]], bool]) -> Sequence[T]:
     """Return a small subsequence that still fails, found by removing ever smaller slices."""
     size = len(all_of)
     while size:

@@ -7,9 +7,9 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import Final
 
-from capsa.testing.swarm.accounts import Account
+from capsa.testing.swarm.results import RunResult
 
-SEEDS_TELLING: Final = 1000
+COVERAGE_SEEDS_MIN: Final = 1000
 """The number of seeds from which a campaign must reach every rare event. Shorter campaigns may miss some."""
 
 
@@ -22,28 +22,28 @@ class Summary:
     seeds: int = 0
     cpu_seconds: float = 0.0
     homes: int = 0
-    deeds: Counter[str] = field(default_factory=Counter)
-    troubles: Counter[str] = field(default_factory=Counter)
-    sometimes: Counter[str] = field(default_factory=Counter)
-    failed: list[Account] = field(default_factory=list)
+    actions: Counter[str] = field(default_factory=Counter)
+    faults: Counter[str] = field(default_factory=Counter)
+    rare_events: Counter[str] = field(default_factory=Counter)
+    failed: list[RunResult] = field(default_factory=list)
 
-    def add(self, account: Account) -> None:
+    def add(self, result: RunResult) -> None:
         """Add the result of one seed to the totals."""
         self.seeds += 1
-        self.cpu_seconds += account.cpu_seconds
-        self.homes += account.homes
-        self.deeds.update(account.deeds)
-        self.troubles.update(account.troubles)
-        self.sometimes.update(account.sometimes)
-        if account.invariant:
-            self.failed.append(account)
+        self.cpu_seconds += result.cpu_seconds
+        self.homes += result.homes
+        self.actions.update(result.actions)
+        self.faults.update(result.faults)
+        self.rare_events.update(result.rare_events)
+        if result.invariant:
+            self.failed.append(result)
 
     @property
     def never(self) -> list[str]:
         """Return rare events that never happened; nothing if the campaign was too short for them."""
-        if self.seeds < SEEDS_TELLING:
+        if self.seeds < COVERAGE_SEEDS_MIN:
             return []
-        return [event for event in self.must_happen if not self.sometimes[event] + self.troubles[event]]
+        return [event for event in self.must_happen if not self.rare_events[event] + self.faults[event]]
 
     @property
     def passed(self) -> bool:

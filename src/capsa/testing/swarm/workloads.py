@@ -8,25 +8,25 @@ from typing import Any, Final, Generic, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.testing.swarm.accounts import Account
-from capsa.testing.swarm.life import live
-from capsa.testing.swarm.members.life import live_members
-from capsa.testing.swarm.members.plans import Does, MembersPlan, draw_members
+from capsa.testing.swarm.coverage import RareEvent
+from capsa.testing.swarm.members.plans import ActionKind, MembersPlan, draw_members
+from capsa.testing.swarm.members.simulation import run_members
 from capsa.testing.swarm.packs import plans as packs
-from capsa.testing.swarm.packs.life import live_packs
+from capsa.testing.swarm.packs.simulation import run_packs
 from capsa.testing.swarm.plans import draw
 from capsa.testing.swarm.reports import format_plan
+from capsa.testing.swarm.results import RunResult
 from capsa.testing.swarm.servers import plans as servers
-from capsa.testing.swarm.servers.life import live_servers
-from capsa.testing.swarm.shrinking import fewest, shrink
-from capsa.testing.swarm.snapshots.life import live_snapshots
-from capsa.testing.swarm.snapshots.plans import Does as Deed
+from capsa.testing.swarm.servers.simulation import run_servers
+from capsa.testing.swarm.shrinking import minimize, shrink
+from capsa.testing.swarm.simulation import run_files
+from capsa.testing.swarm.snapshots.plans import ActionKind as SnapshotsActionKind
 from capsa.testing.swarm.snapshots.plans import SnapshotsPlan, draw_snapshots
-from capsa.testing.swarm.sometimes import Sometimes
-from capsa.testing.swarm.targets.life import live_with_targets
+from capsa.testing.swarm.snapshots.simulation import run_snapshots
 from capsa.testing.swarm.targets.plans import draw_with_targets, is_about_targets
-from capsa.testing.swarm.years.life import live_years
+from capsa.testing.swarm.targets.simulation import run_with_targets
 from capsa.testing.swarm.years.plans import MUST_HAPPEN, YearsPlan, describe_years, draw_years
+from capsa.testing.swarm.years.simulation import run_years
 
 P = TypeVar("P")
 A = TypeVar("A", MembersPlan, SnapshotsPlan, YearsPlan, servers.ServersPlan)
@@ -36,7 +36,7 @@ class Workload(Struct, Generic[P], frozen=True):
     """The functions that generate, run, describe and shrink the plans of one kind of simulation."""
 
     draw: Callable[[int], P]
-    live: Callable[[P], Account]
+    run: Callable[[P], RunResult]
     describe: Callable[[P], Iterator[str]]
     shrink: Callable[[P, Callable[[P], bool]], P]
     must_happen: Collection[str]
@@ -45,26 +45,27 @@ class Workload(Struct, Generic[P], frozen=True):
 
 def _describe_members(plan: MembersPlan) -> Iterator[str]:
     yield f"{', '.join(plan.homes)}; {plan.copies} copies besides the home's"
-    for act in plan.acts:
-        yield f"{act.at:8.3f} {act.home:<5} {act.does} ({', '.join(filter(None, (act.other, act.new)))})"
+    for action in plan.actions:
+        yield f"{action.at:8.3f} {action.home:<5} {action.kind} ({', '.join(filter(None, (action.other, action.new)))})"
 
 
 def _describe_snapshots(plan: SnapshotsPlan) -> Iterator[str]:
     yield ", ".join(plan.devices)
-    for act in plan.acts:
-        yield f"{act.at:8.3f} {act.home:<5} {act.does}{f', killed at step {act.steps}' * bool(act.steps)}"
+    for action in plan.actions:
+        killed = f", killed at step {action.steps}" * bool(action.steps)
+        yield f"{action.at:8.3f} {action.home:<5} {action.kind}{killed}"
 
 
 def _draw_years(seed: int) -> YearsPlan:
     return draw_with_targets(seed) if is_about_targets(seed) else draw_years(seed)
 
 
-def _live_years(plan: YearsPlan) -> Account:
-    return live_with_targets(plan) if plan.media else live_years(plan)
+def _run_years(plan: YearsPlan) -> RunResult:
+    return run_with_targets(plan) if plan.media else run_years(plan)
 
 
-def _shrink_acts(plan: A, fails: Callable[[A], bool]) -> A:
-    return replace(plan, acts=tuple(fewest(plan.acts, lambda some: fails(replace(plan, acts=tuple(some))))))
+def _shrink_actions(plan: A, fails: Callable[[A], bool]) -> A:
+    return replace(plan, actions=tuple(minimize(plan.actions, lambda some: fails(replace(plan, actions=tuple(some))))))
 
 
 FILES: Final = "files"
@@ -74,10 +75,14 @@ PACKS: Final = "packs"
 SERVERS: Final = "servers"
 YEARS: Final = "years"
 WORKLOADS: Final[Mapping[str, Workload[Any]]] = {
-    FILES: Workload(draw, live, format_plan, shrink, tuple(Sometimes)),
-    MEMBERS: Workload(draw_members, live_members, _describe_members, _shrink_acts, tuple(Does)),
-    SNAPSHOTS: Workload(draw_snapshots, live_snapshots, _describe_snapshots, _shrink_acts, tuple(Deed)),
-    PACKS: Workload(packs.draw_packs, live_packs, _describe_snapshots, _shrink_acts, tuple(packs.Deed)),
-    SERVERS: Workload(servers.draw_servers, live_servers, servers.describe_servers, _shrink_acts, tuple(servers.Does)),
-    YEARS: Workload(_draw_years, _live_years, describe_years, _shrink_acts, MUST_HAPPEN),
+    FILES: Workload(draw, run_files, format_plan, shrink, tuple(RareEvent)),
+    MEMBERS: Workload(draw_members, run_members, _describe_members, _shrink_actions, tuple(ActionKind)),
+    SNAPSHOTS: Workload(
+        draw_snapshots, run_snapshots, _describe_snapshots, _shrink_actions, tuple(SnapshotsActionKind)
+    ),
+    PACKS: Workload(packs.draw_packs, run_packs, _describe_snapshots, _shrink_actions, tuple(packs.PackActionKind)),
+    SERVERS: Workload(
+        servers.draw_servers, run_servers, servers.describe_servers, _shrink_actions, tuple(servers.ActionKind)
+    ),
+    YEARS: Workload(_draw_years, _run_years, describe_years, _shrink_actions, MUST_HAPPEN),
 }

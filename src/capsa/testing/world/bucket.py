@@ -25,7 +25,7 @@ _CALM_SECONDS: Final = 60.0
 """The time after a fault in which there is no other one, so that a repeated request succeeds."""
 
 
-class Trouble(Enum):
+class RequestFault(Enum):
     """The faults that can be injected into a request to a simulated bucket."""
 
     BUSY = auto()
@@ -48,7 +48,7 @@ class SimBucket:
         """The Unix times of objects, as far as a test sets them."""
         self.unlisted = set[str]()
         self.quota = math.inf
-        self.trouble: Callable[[str, str], Trouble | None] = lambda method, name: None
+        self.choose_fault: Callable[[str, str], RequestFault | None] = lambda method, name: None
         """A hook that receives each request's method and object name, and returns the fault to inject, or None."""
         self.requests = Counter[str]()
         self.downloaded = 0
@@ -90,15 +90,15 @@ class SimBucket:
     async def _request(self, method: str, name: str) -> AsyncIterator[None]:
         self.requests[method] += 1
         await asyncio.sleep(self.latency_s / 2)
-        trouble = self.trouble(method, name)
-        if trouble is Trouble.BUSY:
+        fault = self.choose_fault(method, name)
+        if fault is RequestFault.BUSY:
             raise BucketError("The bucket's service is busy or down (503).")
-        if trouble is Trouble.REFUSED:
+        if fault is RequestFault.REFUSED:
             raise BucketRefusedError("The bucket refuses the credentials (403).")
-        if trouble is Trouble.HANGS:
+        if fault is RequestFault.HANGS:
             await asyncio.Event().wait()
         yield
-        await (asyncio.Event().wait() if trouble is Trouble.UNANSWERED else asyncio.sleep(self.latency_s / 2))
+        await (asyncio.Event().wait() if fault is RequestFault.UNANSWERED else asyncio.sleep(self.latency_s / 2))
 
 
 class _Change(Struct, frozen=True):
@@ -115,8 +115,8 @@ class _Change(Struct, frozen=True):
 class SimService:
     """The simulated delays and failures of a cloud drive. By default it is consistent, and never fails."""
 
-    def __init__(self, chance: random.Random) -> None:
-        self.chance = chance
+    def __init__(self, rng: random.Random) -> None:
+        self.rng = rng
         self.latency_s = 0.05
         self.lag: Callable[[str], tuple[float, float]] = lambda name: (0.0, 0.0)
         """Returns for how many seconds a change to an object stays hidden from reads, and from listings."""
@@ -141,7 +141,7 @@ class SimService:
         """Delay changes by up to `lag_s` seconds, most often in the listing of segments. Let a few requests fail."""
 
         def delay(share: float) -> float:
-            return self.chance.uniform(0, lag_s) if self.chance.random() < share else 0.0
+            return self.rng.uniform(0, lag_s) if self.rng.random() < share else 0.0
 
         self.lag = lambda name: (delay(0.1), delay(0.9 if f"/{OBJECTS}/" in name else 0.2))
         self.fault_share = 0.02
@@ -149,9 +149,9 @@ class SimService:
     async def travel(self) -> None:
         """Simulate the network delay of a request or response, which may randomly be throttled, dropped or hang."""
         await asyncio.sleep(self.latency_s / 2)
-        if loop_time() >= self._calm_until and self.chance.random() < self.fault_share / 2:
+        if loop_time() >= self._calm_until and self.rng.random() < self.fault_share / 2:
             self._calm_until = loop_time() + _CALM_SECONDS
-            match self.chance.choice(("throttled", "dropped", "dropped", "hangs")):
+            match self.rng.choice(("throttled", "dropped", "dropped", "hangs")):
                 case "throttled":
                     await asyncio.sleep(_THROTTLED_SECONDS)
                 case "dropped":
@@ -192,7 +192,7 @@ class SimRemote:
         data = b"".join(pieces)
         async with self._request("put", name):
             self._note_change(name)
-            await self._storage.put(name, [data[: self._service.chance.randrange(len(data))]])
+            await self._storage.put(name, [data[: self._service.rng.randrange(len(data))]])
             self.on_request("upload", name)
             await self._service.travel()
             self._note_change(name)

@@ -110,7 +110,7 @@ class End:
         if isinstance(item, bytes):
             self._trace.note("bytes", self._remote, self._local, len(item))
             if self._closing or self._ended:
-                self._other._make_room(len(item))
+                self._other._free_window(len(item))
             else:
                 self._unread.append(memoryview(item))
                 self._deliver()
@@ -142,17 +142,17 @@ class End:
             buffer[:size] = data[:size]
             if size < len(data):
                 self._unread.appendleft(data[size:])
-            self._other._make_room(size)
+            self._other._free_window(size)
             self._receiver.buffer_updated(size)
         if self._other_closed and not self._unread and not self._paused and not self._ended:
             self._end(None)
 
-    def _make_room(self, size: int) -> None:
+    def _free_window(self, size: int) -> None:
         self._outgoing.free(size)
         if self._kept is not None:
-            asyncio.get_running_loop().call_soon(self._write_on)
+            asyncio.get_running_loop().call_soon(self._continue_writing)
 
-    def _write_on(self) -> None:
+    def _continue_writing(self) -> None:
         if self._kept is None or self._ended:
             return
         rest = self._outgoing.take(self._kept)

@@ -11,15 +11,15 @@ from functools import partial
 from typing import Final, TypeAlias
 
 from capsa.testing.world.changes import Change, Entries, Files, Pending, Write
-from capsa.testing.world.platter import Platter
+from capsa.testing.world.disk_state import DiskState
 
 Landed: TypeAlias = tuple[Change, ...]
 """The durable part of one change."""
 Outcome: TypeAlias = list[Landed]
 """The durable part of each pending change, in order."""
-Making: TypeAlias = Callable[[], Outcome]
+OutcomeFactory: TypeAlias = Callable[[], Outcome]
 """A function that builds a crash outcome on demand. There are hundreds at each step, and few are used."""
-Rule: TypeAlias = Callable[[Sequence[Pending], random.Random], Iterator[Making]]
+Rule: TypeAlias = Callable[[Sequence[Pending], random.Random], Iterator[OutcomeFactory]]
 
 _SUBSETS: Final = 8
 
@@ -54,16 +54,16 @@ def without_middle(change: Pending) -> Landed:
     return _sectors(change, lambda sectors: sectors[: len(sectors) // 2] + sectors[len(sectors) // 2 + 1 :])
 
 
-def by_chance(change: Pending, chance: random.Random) -> Landed:
+def random_outcome(change: Pending, rng: random.Random) -> Landed:
     """Choose randomly how much of an unsynced change survives a crash: all, nothing, its length, or some sectors."""
-    match chance.randrange(6):
+    match rng.randrange(6):
         case 0 | 1:
             return kept(change)
         case 2 | 3:
             return lost(change)
         case 4:
             return hollow(change)
-    return _sectors(change, lambda sectors: [sector for sector in sectors if chance.randrange(2)])
+    return _sectors(change, lambda sectors: [sector for sector in sectors if rng.randrange(2)])
 
 
 def _written(change: Pending, part: Callable[[Write], list[Write]]) -> Landed:
@@ -95,23 +95,23 @@ def _but_one(
     return [landed if change is chosen else others(change) for change in pending]
 
 
-def _all_lost(pending: Sequence[Pending], chance: random.Random) -> Iterator[Making]:
+def _all_lost(pending: Sequence[Pending], rng: random.Random) -> Iterator[OutcomeFactory]:
     yield partial(_each, pending, lost)
 
 
-def _all_kept(pending: Sequence[Pending], chance: random.Random) -> Iterator[Making]:
+def _all_kept(pending: Sequence[Pending], rng: random.Random) -> Iterator[OutcomeFactory]:
     yield partial(_each, pending, kept)
 
 
 def _one(fate: Callable[[Pending], Landed], others: Callable[[Pending], Landed]) -> Rule:
-    def rule(pending: Sequence[Pending], chance: random.Random) -> Iterator[Making]:
+    def rule(pending: Sequence[Pending], rng: random.Random) -> Iterator[OutcomeFactory]:
         for chosen in pending:
             yield partial(_but_one, pending, chosen, fate(chosen), others)
 
     return rule
 
 
-def _one_torn(pending: Sequence[Pending], chance: random.Random) -> Iterator[Making]:
+def _one_torn(pending: Sequence[Pending], rng: random.Random) -> Iterator[OutcomeFactory]:
     """Tear each write in each way, and keep or lose all others."""
     for tear in (without_front, without_end, without_middle, hollow):
         for chosen in pending:
@@ -120,23 +120,23 @@ def _one_torn(pending: Sequence[Pending], chance: random.Random) -> Iterator[Mak
                     yield partial(_but_one, pending, chosen, torn, others)
 
 
-def _entries_without_contents(pending: Sequence[Pending], chance: random.Random) -> Iterator[Making]:
+def _entries_without_contents(pending: Sequence[Pending], rng: random.Random) -> Iterator[OutcomeFactory]:
     for empty in (lost, hollow):
         yield partial(_each, pending, partial(_by_kind, kept, empty))
 
 
-def _contents_without_entries(pending: Sequence[Pending], chance: random.Random) -> Iterator[Making]:
+def _contents_without_entries(pending: Sequence[Pending], rng: random.Random) -> Iterator[OutcomeFactory]:
     yield partial(_each, pending, partial(_by_kind, lost, kept))
 
 
-def _some(pending: Sequence[Pending], chance: random.Random) -> Iterator[Making]:
+def _some(pending: Sequence[Pending], rng: random.Random) -> Iterator[OutcomeFactory]:
     for _ in range(_SUBSETS):
-        yield partial(_by_seed, pending, chance.getrandbits(64))
+        yield partial(_by_seed, pending, rng.getrandbits(64))
 
 
 def _by_seed(pending: Sequence[Pending], seed: int) -> Outcome:
-    chance = random.Random(seed)
-    return [by_chance(change, chance) for change in pending]
+    rng = random.Random(seed)
+    return [random_outcome(change, rng) for change in pending]
 
 
 RULES: Final[Mapping[str, Rule]] = {
@@ -151,39 +151,39 @@ RULES: Final[Mapping[str, Rule]] = {
 }
 
 
-def possible(platter: Platter, chance: random.Random) -> Iterator[tuple[str, Callable[[], Files]]]:
+def possible(disk_state: DiskState, rng: random.Random) -> Iterator[tuple[str, Callable[[], Files]]]:
     """Yield each state that a power failure could leave now, as a rule's name and a function that builds the state.
 
     Some states may be equal. The functions are only valid while the disk is unchanged. With all changes lost or all
     kept, each non-durable database is also rolled back to each transaction that it may lose.
     """
     for name, rule in RULES.items():
-        for outcome in rule(platter.pending, chance):
-            yield name, partial(_found, platter, outcome)
-    for outcome in (*_all_lost(platter.pending, chance), *_all_kept(platter.pending, chance)):
-        for database, transactions in platter.transactions.items():
+        for outcome in rule(disk_state.pending, rng):
+            yield name, partial(_found, disk_state, outcome)
+    for outcome in (*_all_lost(disk_state.pending, rng), *_all_kept(disk_state.pending, rng)):
+        for database, transactions in disk_state.transactions.items():
             for number in range(len(transactions)):
-                yield f"{database} rolled back", partial(_rolled_back, platter, outcome, database, number)
+                yield f"{database} rolled back", partial(_rolled_back, disk_state, outcome, database, number)
 
 
-def states(platter: Platter, chance: random.Random) -> Iterator[tuple[str, Files]]:
+def states(disk_state: DiskState, rng: random.Random) -> Iterator[tuple[str, Files]]:
     """Yield each file tree that a power failure could leave now, with the name of the rule that produced it."""
-    for name, make in possible(platter, chance):
+    for name, make in possible(disk_state, rng):
         yield name, make()
 
 
-def _found(platter: Platter, outcome: Making) -> Files:
-    return platter.found(outcome())
+def _found(disk_state: DiskState, outcome: OutcomeFactory) -> Files:
+    return disk_state.found(outcome())
 
 
-def _rolled_back(platter: Platter, outcome: Making, database: str, transaction: int) -> Files:
-    return platter.rolled_back(platter.found(outcome()), database, transaction)
+def _rolled_back(disk_state: DiskState, outcome: OutcomeFactory, database: str, transaction: int) -> Files:
+    return disk_state.rolled_back(disk_state.found(outcome()), database, transaction)
 
 
-def state_by_chance(platter: Platter, chance: random.Random) -> Files:
+def random_crash_state(disk_state: DiskState, rng: random.Random) -> Files:
     """Return one of all states that are possible after a power failure now."""
-    found = platter.found([by_chance(change, chance) for change in platter.pending])
-    for database, transactions in platter.transactions.items():
-        if transactions and chance.randrange(2):
-            found = platter.rolled_back(found, database, chance.randrange(len(transactions)))
+    found = disk_state.found([random_outcome(change, rng) for change in disk_state.pending])
+    for database, transactions in disk_state.transactions.items():
+        if transactions and rng.randrange(2):
+            found = disk_state.rolled_back(found, database, rng.randrange(len(transactions)))
     return found

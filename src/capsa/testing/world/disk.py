@@ -1,6 +1,6 @@
 """A simulated disk with fault injection, which may lose unsynced changes at a power failure.
 
-`capsa.testing.world.platter` defines which states a power failure can leave. `crash` picks one randomly, and
+`capsa.testing.world.disk_state` defines which states a power failure can leave. `crash` picks one randomly, and
 `capsa.testing.world.crashes` enumerates them over a recorded history. In addition:
 
 - Readers see a change at once, but it is durable only after a `sync` of its file or folder.
@@ -28,9 +28,9 @@ from capsa.core.ids import Buffer
 from capsa.runtime import Entropy
 from capsa.stores.disk import FileStatus
 from capsa.testing.world.changes import SECTOR_SIZE, Change, Entries, Files, Pending, Resize, Write
-from capsa.testing.world.crashes import by_chance, state_by_chance
+from capsa.testing.world.crashes import random_crash_state, random_outcome
+from capsa.testing.world.disk_state import DiskState, Event, History
 from capsa.testing.world.faults import Faults, Operation
-from capsa.testing.world.platter import Event, History, Platter
 from capsa.testing.world.vfs import SimVfs
 
 if TYPE_CHECKING:
@@ -112,7 +112,7 @@ class SimDisk:
         self._off = False
         self._failing_syncs = 0
         self._seen = files if files is not None else Files()
-        self.platter = Platter(self._seen.fork())
+        self.disk_state = DiskState(self._seen.fork())
         self._history: History | None = None
         self._used = self._seen.size()
         self._next_file = max(self._seen.contents, default=0) + 1
@@ -126,27 +126,27 @@ class SimDisk:
         This object fails all further operations.
         """
         self._off = True
-        return self.after(found if found is not None else state_by_chance(self.platter, self._chance()))
+        return self.after(found if found is not None else random_crash_state(self.disk_state, self._rng()))
 
     def after(self, files: Files) -> SimDisk:
         """Return a disk like this one, on which a power failure has left these files."""
         return SimDisk(self._entropy, capacity=self.capacity, files=files.fork())
 
-    def resumed(self, platter: Platter) -> SimDisk:
+    def resumed(self, disk_state: DiskState) -> SimDisk:
         """Return a disk as the next process finds it without a power failure, with its unsynced changes."""
-        disk = self.after(platter.found([change.landing for change in platter.pending]))
-        disk.platter = platter.fork()
+        disk = self.after(disk_state.found([change.landing for change in disk_state.pending]))
+        disk.disk_state = disk_state.fork()
         disk._next_file = self._next_file  # what is pending may concern files that have no name any more
         return disk
 
     def record(self) -> History:
         """Start recording all changes and syncs, and return the history that collects them."""
-        self._history = History(self.platter)
+        self._history = History(self.disk_state)
         return self._history
 
     def drop_caches(self) -> None:
         """Drop the simulated page cache, so that readers see the effects of lost and misdirected writes."""
-        found = self.platter.found([change.landing for change in self.platter.pending])
+        found = self.disk_state.found([change.landing for change in self.disk_state.pending])
         for name, file in self._seen.names.items():
             self._seen.contents[file] = found.content(found.names.get(name, file)).fork()
 
@@ -158,8 +158,8 @@ class SimDisk:
         """Flip bits of one byte of a file, both in durable storage and in the cache."""
         file = self._seen.names[name]
         self._seen.content(file).mutable()[offset] ^= mask
-        if offset < len(self.platter.synced.content(file)):
-            self.platter.synced.content(file).mutable()[offset] ^= mask
+        if offset < len(self.disk_state.synced.content(file)):
+            self.disk_state.synced.content(file).mutable()[offset] ^= mask
 
     def replace(self, name: str, contents: Mapping[str, bytes] | None = None) -> None:
         """Durably delete a file or folder ("" for everything), as another program would. Open files remain usable.
@@ -231,9 +231,9 @@ class SimDisk:
         change.apply(self._seen)
         self._used += self.size_of(change.file) - before
         landing: tuple[Change, ...] = (change,)
-        if isinstance(change, Write) and (astray := self.faults.astray(name)) is not None:
-            target = self._seen.names.get(astray.name) if astray.name is not None else None
-            landing = () if target is None else (Write(target, max(0, change.offset + astray.shift), change.data),)
+        if isinstance(change, Write) and (destination := self.faults.write_destination(name)) is not None:
+            target = self._seen.names.get(destination.name) if destination.name is not None else None
+            landing = () if target is None else (Write(target, max(0, change.offset + destination.shift), change.data),)
         self._add(Pending(change.file, landing))
 
     def sync(self, file: int, name: str) -> None:
@@ -241,7 +241,7 @@ class SimDisk:
         if self.power_fails_syncing is not None and fnmatchcase(name, self.power_fails_syncing):
             self._off = True
         self._begin_sync()
-        pending = self.platter.of(file)
+        pending = self.disk_state.of(file)
         failed: OSError | None = None
         try:
             self.faults.check(Operation.SYNC, name)
@@ -250,19 +250,19 @@ class SimDisk:
         if self._failing_syncs > 0:
             self._failing_syncs -= 1
             failed = OSError(errno.EIO, os.strerror(errno.EIO), name)
-        chance = self._chance() if failed is not None else None
-        fates = [change.landing if chance is None else by_chance(change, chance) for change in pending]
-        self._do(partial(Platter.settle, place=file, landed=[one for landed in fates for one in landed]))
+        rng = self._rng() if failed is not None else None
+        fates = [change.landing if rng is None else random_outcome(change, rng) for change in pending]
+        self._do(partial(DiskState.settle, place=file, landed=[one for landed in fates for one in landed]))
         if failed is not None:
             raise failed
 
     def committed(self, name: str) -> None:
         """Note that a database that is not durable has committed a transaction."""
-        self._do(partial(Platter.commit, name=name))
+        self._do(partial(DiskState.commit, name=name))
 
     def checkpointed(self, name: str) -> None:
         """Note that all that a database has committed is durable."""
-        self._do(partial(Platter.checkpoint, name=name))
+        self._do(partial(DiskState.checkpoint, name=name))
 
     # The `Disk` protocol.
 
@@ -315,8 +315,8 @@ class SimDisk:
     def sync_folder(self, name: str) -> None:
         self.check(Operation.FOLDER, name)
         self._begin_sync()
-        landed = [one for change in self.platter.of(name) for one in change.landing]
-        self._do(partial(Platter.settle, place=name, landed=landed))
+        landed = [one for change in self.disk_state.of(name) for one in change.landing]
+        self._do(partial(DiskState.settle, place=name, landed=landed))
 
     def space(self) -> tuple[int, int]:
         self.check_power()
@@ -341,7 +341,7 @@ class SimDisk:
 
     def _add(self, change: Pending) -> None:
         self.steps += 1
-        self._do(partial(Platter.add, change=change))
+        self._do(partial(DiskState.add, change=change))
         self._fail_if_due()
 
     def _begin_sync(self) -> None:
@@ -356,9 +356,9 @@ class SimDisk:
             self.check_power()
 
     def _do(self, event: Event) -> None:
-        event(self.platter)
+        event(self.disk_state)
         if self._history is not None:
             self._history.note(self.steps, event)
 
-    def _chance(self) -> random.Random:
+    def _rng(self) -> random.Random:
         return random.Random(self._entropy.take(8))

@@ -28,7 +28,7 @@ class Operation(StrEnum):
 
 
 @dataclass(slots=True)
-class _Strike:
+class _Trigger:
     """The trigger of a fault."""
 
     pattern: str
@@ -51,21 +51,21 @@ class _Strike:
 class _Failure:
     operation: Operation
     error: int
-    strike: _Strike
+    trigger: _Trigger
 
 
 @dataclass(slots=True)
-class _Stray:
+class _WriteFault:
     """A scheduled fault that silently loses or misdirects a write."""
 
     target: str | None
     """The file that receives the write: empty for the intended file, or None if the write is lost."""
     shift: int
-    strike: _Strike
+    trigger: _Trigger
 
 
 @dataclass(frozen=True, slots=True)
-class Astray:
+class WriteDestination:
     """The actual destination of a lost or misdirected write."""
 
     name: str | None
@@ -87,20 +87,20 @@ class Faults:
         self.lag_seconds = 0.0
         """The simulated delay that is added to each worker job that uses this disk."""
         self._failures: list[_Failure] = []
-        self._strays: list[_Stray] = []
-        self._chance: random.Random | None = None
+        self._write_faults: list[_WriteFault] = []
+        self._rng: random.Random | None = None
         self._one_in: Mapping[Operation, int] = {}
 
     def fail(
         self, operation: Operation, pattern: str = "*", *, error: int = errno.EIO, after: int = 0, count: int = 1
     ) -> None:
         """Schedule errors: the next `after` matching operations succeed, and the following `count` operations fail."""
-        self._failures.append(_Failure(operation, error, _Strike(pattern, after, count)))
+        self._failures.append(_Failure(operation, error, _Trigger(pattern, after, count)))
 
     @property
     def struck(self) -> bool:
         """Whether all scheduled errors have occurred."""
-        return all(failure.strike.count <= 0 for failure in self._failures)
+        return all(failure.trigger.count <= 0 for failure in self._failures)
 
     def shut(self, pattern: str) -> None:
         """Let files of these names not be opened (EACCES)."""
@@ -108,15 +108,15 @@ class Faults:
 
     def lose_writes(self, pattern: str = "*", *, after: int = 0) -> None:
         """Lose a write that was acknowledged, synced, and is read back from memory."""
-        self._strays.append(_Stray(None, 0, _Strike(pattern, after, 1)))
+        self._write_faults.append(_WriteFault(None, 0, _Trigger(pattern, after, 1)))
 
     def misdirect(self, pattern: str = "*", *, to: str = "", shift: int = 0, after: int = 0) -> None:
         """Redirect one matching write to the file `to` (by default its own), with its offset moved by `shift`."""
-        self._strays.append(_Stray(to, shift, _Strike(pattern, after, 1)))
+        self._write_faults.append(_WriteFault(to, shift, _Trigger(pattern, after, 1)))
 
-    def by_chance(self, chance: random.Random, one_in: Mapping[Operation, int]) -> None:
+    def fail_randomly(self, rng: random.Random, one_in: Mapping[Operation, int]) -> None:
         """Make operations fail randomly with EIO, each with a probability of `1 / one_in[operation]`."""
-        self._chance = chance
+        self._rng = rng
         self._one_in = one_in
 
     def check(self, operation: Operation, name: str) -> None:
@@ -125,15 +125,15 @@ class Faults:
         if self.read_only and changes:
             raise OSError(errno.EROFS, os.strerror(errno.EROFS), name)
         for failure in self._failures:
-            if failure.operation is operation and failure.strike.due(name):
+            if failure.operation is operation and failure.trigger.due(name):
                 raise OSError(failure.error, os.strerror(failure.error), name)
         rate = self._one_in.get(operation, 0)
-        if self._chance is not None and rate and self._chance.randrange(rate) == 0:
+        if self._rng is not None and rate and self._rng.randrange(rate) == 0:
             raise OSError(errno.EIO, os.strerror(errno.EIO), name)
 
-    def astray(self, name: str) -> Astray | None:
+    def write_destination(self, name: str) -> WriteDestination | None:
         """Return where a write to this file really goes; None if it goes where it belongs."""
-        for stray in self._strays:
-            if stray.strike.due(name):
-                return Astray(None if stray.target is None else stray.target or name, stray.shift)
+        for fault in self._write_faults:
+            if fault.trigger.due(name):
+                return WriteDestination(None if fault.target is None else fault.target or name, fault.shift)
         return None

@@ -14,13 +14,13 @@ from capsa.api.home.folder import Credentials, DataDirectory, HomeContents
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.keys import OwnerKeys
 from capsa.runtime import Clock
-from capsa.testing.world.members import Circle, SimulatedClient
+from capsa.testing.world.members import Grid, SimulatedClient
 
 
-def lay_out_home(circle: Circle, name: str, root: Path) -> DataDirectory:
+def create_data_directory(grid: Grid, name: str, root: Path) -> DataDirectory:
     """Create a simulated member's data directory in a real folder, without the node's database and block store."""
-    config = circle.members[name].config
-    entropy, device_seed = circle.seeds[config.owner], circle.seeds[config.node]
+    config = grid.members[name].config
+    entropy, device_seed = grid.seeds[config.owner], grid.seeds[config.node]
     credentials = Credentials(config.credentials, config.bootstrap)
     return DataDirectory.create(
         root, HomeContents(config.network, config.secret, entropy, device_seed, name, credentials)

@@ -11,7 +11,7 @@ from capsa.core.claims import ClaimPart
 from capsa.core.ids import BlockId, ClaimId, block_id
 from capsa.stores.segments import SegmentStore
 from capsa.testing.world.disk import SimDisk
-from capsa.testing.world.members import SEGMENT_SIZE, Circle
+from capsa.testing.world.members import SEGMENT_SIZE, Grid
 from capsa.testing.world.sources import SeededEntropy
 from capsa.testing.world.world import Host, World
 
@@ -30,50 +30,50 @@ async def _opened(host: Host) -> AsyncIterator[SegmentStore]:
         await store.close()
 
 
-async def holdings(circle: Circle, name: str, owner: str = "ann") -> set[Holding]:
+async def holdings(grid: Grid, name: str, owner: str = "ann") -> set[Holding]:
     """Return the intact blocks on a member's disk that have a claim of their owner's there, with that claim."""
     found: set[Holding] = set()
 
     async def look(host: Host) -> None:
         async with _opened(host) as store:
-            for digest in await store.parts(circle.members[owner].keys.owner):
-                part = ClaimPart.parse(await store.part(digest), circle.network)
+            for digest in await store.parts(grid.members[owner].keys.owner):
+                part = ClaimPart.parse(await store.part(digest), grid.network)
                 here = set(await store.claimed([block for block, _, _ in part.blocks]))
                 for block, _, item in part.blocks:
                     if block in here and block_id(await store.get(block)) == block:
                         found.add((item.claim, block))
 
-    circle.host(name).start(look)
-    await circle.host(name).ended()
+    grid.host(name).start(look)
+    await grid.host(name).ended()
     return found
 
 
-async def copies(circle: Circle, names: Iterable[str], owner: str = "ann") -> Counter[Holding]:
+async def copies(grid: Grid, names: Iterable[str], owner: str = "ann") -> Counter[Holding]:
     """Count the members' disks with each block and its claim."""
     counts: Counter[Holding] = Counter()
     for name in names:
-        counts.update(await holdings(circle, name, owner))
+        counts.update(await holdings(grid, name, owner))
     return counts
 
 
 async def forget_block(
-    circle: Circle, name: str, owner: str = "ann", index: int = 0, *, among: Container[bytes] | None = None
+    grid: Grid, name: str, owner: str = "ann", index: int = 0, *, among: Container[bytes] | None = None
 ) -> BlockId:
     """Silently delete one of an owner's blocks from a stopped node, and return its id. `among` limits the choice."""
     taken: list[BlockId] = []
 
     async def take(host: Host) -> None:
         async with _opened(host) as store:
-            for digest in sorted(await store.parts(circle.members[owner].keys.owner)):
-                part = ClaimPart.parse(await store.part(digest), circle.network)
+            for digest in sorted(await store.parts(grid.members[owner].keys.owner)):
+                part = ClaimPart.parse(await store.part(digest), grid.network)
                 taken.extend(await store.claimed([block for block in part.ids if among is None or block in among]))
                 if len(taken) > index:
                     taken[:] = [taken[index]]
                     await store.give_up(taken, part.owner, [item.claim for item in part.items])
                     return
 
-    circle.host(name).start(take)
-    await circle.host(name).ended()
+    grid.host(name).start(take)
+    await grid.host(name).ended()
     return taken[0]
 
 

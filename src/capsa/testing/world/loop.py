@@ -176,7 +176,7 @@ def run(main: Coroutine[Any, Any, T]) -> T:
     try:
         with asyncio.Runner(loop_factory=VirtualLoop) as runner:
             try:
-                return runner.run(_owning_all(main))
+                return runner.run(_run_and_check_leaks(main))
             finally:
                 expect_end(runner.get_loop())
     finally:
@@ -184,7 +184,7 @@ def run(main: Coroutine[Any, Any, T]) -> T:
             gc.enable()
 
 
-async def _owning_all(main: Coroutine[Any, Any, T]) -> T:
+async def _run_and_check_leaks(main: Coroutine[Any, Any, T]) -> T:
     result = await main
     await asyncio.sleep(0)  # what was done in the last turn may end in this one
     loop = asyncio.get_running_loop()

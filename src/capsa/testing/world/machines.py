@@ -13,7 +13,7 @@ from typing import Final, TypeVar
 from capsa.core.messages import Message
 from capsa.errors import CapsaError, DiskError, HomeError, NoSpaceError
 from capsa.testing.world.disk import DISK_SIZE
-from capsa.testing.world.members import Circle, CommandObserver, SimulatedClient, Work
+from capsa.testing.world.members import CommandObserver, Grid, SimulatedClient, Work
 from capsa.testing.world.world import Host, World
 
 T = TypeVar("T")
@@ -27,9 +27,9 @@ REMOTE_PATIENCE_SECONDS: Final = 900.0
 class Machines:
     """Starts the nodes of a simulated network, and runs commands on them that can be killed at a chosen message."""
 
-    def __init__(self, world: World, circle: Circle) -> None:
+    def __init__(self, world: World, grid: Grid) -> None:
         self.world = world
-        self.circle = circle
+        self.grid = grid
         self.patience_s = PATIENCE_SECONDS
         self.locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         """A lock for each computer, which is held while it is stopped and restarted."""
@@ -38,16 +38,16 @@ class Machines:
         self._left = Counter[str]()
         """For each computer, the number of messages that remain until its command is killed."""
         self._kill: dict[str, Callable[[], None]] = {}
-        circle.observer = self
+        grid.observer = self
 
     @property
     def homes(self) -> tuple[str, ...]:
         """The names of all computers, including lost and revoked ones."""
-        return tuple(self.circle.members)
+        return tuple(self.grid.members)
 
     def host(self, home: str) -> Host:
         """Return the simulated machine with this name."""
-        return self.circle.host(home)
+        return self.grid.host(home)
 
     def hosts(self) -> list[Host]:
         """Return all machines."""
@@ -58,7 +58,7 @@ class Machines:
 
         async def serve(host: Host) -> None:
             try:
-                await self.circle.members[home].serve(host)
+                await self.grid.members[home].serve(host)
             except (DiskError, HomeError, NoSpaceError) as error:
                 self.world.trace.note("ended", home, type(error).__name__)
 
@@ -68,7 +68,7 @@ class Machines:
         """Start all nodes, and wait until they are connected."""
         for home in self.homes:
             self.start(home)
-        await self.circle.met()
+        await self.grid.wait_connected()
 
     async def fill_disk(self, home: str, room: int, seconds: float) -> None:
         """Limit the free space on a computer's disk to `room` bytes for the given time."""
@@ -94,7 +94,7 @@ class Machines:
                 async with asyncio.timeout(self.patience_s):
                     outcomes.append(await work(client))
 
-        host = self.circle.command(home, main, failed=outcomes.append)
+        host = self.grid.command(home, main, failed=outcomes.append)
         if steps:
             self._left[home], self._kill[home] = steps, kill or host.power_off
         await host.ended()

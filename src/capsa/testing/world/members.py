@@ -1,6 +1,6 @@
 """The members of a simulated network: real nodes on simulated hosts, and the commands that use them.
 
-A `Circle` is one network. Each owner's node runs on the host of its name; each command is another host beside it, so
+A `Grid` is one network. Each owner's node runs on the host of its name; each command is another host beside it, so
 that a scenario may kill either.
 """
 
@@ -57,9 +57,9 @@ CAPACITY: Final = 10**9
 PEER_PORT: Final = 1
 CONTROL_PORT: Final = 2
 
-_BESIDE: Final = Link(latency_s=50e-6)
+_CONTROL_LINK: Final = Link(latency_s=50e-6)
 _POLL_SECONDS: Final = 0.25
-_PLAIN: Final = PutOptions()
+_DEFAULT_OPTIONS: Final = PutOptions()
 _MEETING_SECONDS_MAX: Final = 60.0
 
 
@@ -109,13 +109,13 @@ class SimulatedClient:
     reader: FileReader
     host: Host
 
-    def put_each(self, contents: Mapping[str, bytes], options: PutOptions = _PLAIN) -> AsyncIterator[Stored]:
+    def put_each(self, contents: Mapping[str, bytes], options: PutOptions = _DEFAULT_OPTIONS) -> AsyncIterator[Stored]:
         """Store contents by path, and yield each file's result as soon as it is acknowledged."""
         return self.files.put(
             [Job(path, partial(Content, data), len(data)) for path, data in contents.items()], options
         )
 
-    async def put(self, contents: Mapping[str, bytes], options: PutOptions = _PLAIN) -> list[Stored]:
+    async def put(self, contents: Mapping[str, bytes], options: PutOptions = _DEFAULT_OPTIONS) -> list[Stored]:
         """Store contents by path, and return each file's result."""
         return [stored async for stored in self.put_each(contents, options)]
 
@@ -160,7 +160,7 @@ def _observed(session: Session, home: str, observer: CommandObserver) -> Session
     return session
 
 
-class Circle:
+class Grid:
     """A simulated capsa network with one member for each name. The first member founds it, and invites the others.
 
     The members named in `bare` store no blocks for others. Each invited member initially knows only the founder's
@@ -218,12 +218,12 @@ class Circle:
         credentials = (grant, encode_signed(joining), encode_signed(certificate))
         return self._member(name, owner, device, credentials, (f"sim://{via}:{PEER_PORT}",))
 
-    def another(self, name: str, *, of: str, via: str) -> Member:
+    def new_device(self, name: str, *, of: str, via: str) -> Member:
         """Create an additional computer for the owner of the computer `of`, as `capsa recover` does.
 
         It knows the address of the node `via`. Call `add` to register it.
         """
-        owner, device = self.members[of].keys, self._new_device()
+        owner, device = self.members[of].keys, self._new_device_key()
         certificate = certify(owner.signing, device, self._network, created=int(START))
         return self._member(name, owner, device, (encode_signed(certificate),), (f"sim://{via}:{PEER_PORT}",))
 
@@ -254,9 +254,9 @@ class Circle:
     def _new_keys(self) -> tuple[OwnerKeys, DeviceKey]:
         keys = OwnerKeys.from_entropy(seed := self._entropy.take(32))
         self.seeds[keys.owner] = seed
-        return keys, self._new_device()
+        return keys, self._new_device_key()
 
-    def _new_device(self) -> DeviceKey:
+    def _new_device_key(self) -> DeviceKey:
         device = DeviceKey(seed := self._entropy.take(32))
         self.seeds[device.node] = seed
         return device
@@ -288,7 +288,7 @@ class Circle:
         for name in names or self.members:
             self.host(name).start(self.members[name].serve)
 
-    async def met(self, *names: str) -> float:
+    async def wait_connected(self, *names: str) -> float:
         """Wait until the named nodes (by default all) see each other as alive; return the seconds that this took."""
         names = names or tuple(self.members)
         loop = asyncio.get_running_loop()
@@ -310,9 +310,9 @@ class Circle:
     async def gather(self) -> None:
         """Start all nodes, and wait until they are connected."""
         self.start()
-        await self.met()
+        await self.wait_connected()
 
-    async def completed(self, name: str, *, within: float) -> None:
+    async def wait_replicated(self, name: str, *, within: float) -> None:
         """Wait until a node reports no under-replicated data. Raises `TimeoutError` after `within` seconds."""
 
         async def watch(client: SimulatedClient) -> None:
@@ -334,7 +334,7 @@ class Circle:
         commands = self._commands[name]
         host = self._world.host(f"{name}-command-{len(commands) + 1}")
         commands.append(host)
-        self._world.network.set_link(name, host.name, _BESIDE)
+        self._world.network.set_link(name, host.name, _CONTROL_LINK)
         member = self.members[name]
 
         async def main(host: Host) -> None:
@@ -390,7 +390,9 @@ class Circle:
         await self.command(name, main, failed=outcomes.append).ended()
         return outcomes[0] if outcomes else None
 
-    async def put(self, name: str, contents: Mapping[str, bytes], options: PutOptions = _PLAIN) -> dict[str, Stored]:
+    async def put(
+        self, name: str, contents: Mapping[str, bytes], options: PutOptions = _DEFAULT_OPTIONS
+    ) -> dict[str, Stored]:
         """Store contents from a member's computer, and return the results by path."""
         stored = await self.run(name, lambda client: client.put(contents, options))
         return {one.path: one for one in stored}

@@ -15,9 +15,9 @@ from typing import Final
 from capsa.errors import RefusedError, UnreachableError, UsageError
 from capsa.net.base import Receiver, ReceiverFactory
 from capsa.testing.world.connections import End
-from capsa.testing.world.sources import dice
+from capsa.testing.world.sources import seeded_rng
 from capsa.testing.world.trace import Trace
-from capsa.testing.world.wires import Line, Link, Tap, Wire
+from capsa.testing.world.wires import Link, Tap, Uplink, Wire
 
 DIAL_SECONDS: Final = 10.0
 """A dial without an answer fails after so long."""
@@ -59,9 +59,9 @@ class SimNetwork:
 
     def narrow(self, source: str, targets: Iterable[str], bandwidth_bytes_per_s: float) -> None:
         """Limit the combined upload bandwidth from one host to the given hosts."""
-        line = Line(bandwidth_bytes_per_s)
+        uplink = Uplink(bandwidth_bytes_per_s)
         for target in targets:
-            self._wire(source, target).line = line
+            self._wire(source, target).uplink = uplink
 
     def partition(self, one: Iterable[str], other: Iterable[str]) -> None:
         """Cut all wires between two groups of hosts, until `heal`; cuts add up."""
@@ -158,10 +158,10 @@ class SimNetwork:
     def _wire(self, source: str, target: str) -> Wire:
         if (source, target) not in self._wires:
             one, other = sorted((source, target))  # both directions are equally long
-            latency = dice(self._seed, f"latency {one} {other}").uniform(*_LATENCY_SECONDS)
+            latency = seeded_rng(self._seed, f"latency {one} {other}").uniform(*_LATENCY_SECONDS)
             link = _LOOPBACK if source == target else Link(latency)
-            chance = dice(self._seed, f"wire {source} {target}")
-            self._wires[source, target] = Wire(source, target, link, chance, self._on_sent)
+            rng = seeded_rng(self._seed, f"wire {source} {target}")
+            self._wires[source, target] = Wire(source, target, link, rng, self._on_sent)
         return self._wires[source, target]
 
     def _on_sent(self, source: str, target: str, data: bytes) -> None:

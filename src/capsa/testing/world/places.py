@@ -17,7 +17,7 @@ from capsa.testing.world.bucket import SimBucket
 class SimDrive(SimBucket):
     """A disk or a share. Unlike a bucket it has no etags, and a file can be replaced.
 
-    It is full at its `quota`, and hangs by its `trouble`. To roll it back, assign the `objects` of a `copy`.
+    `quota` limits its size, and `choose_fault` injects faults. To roll it back, assign the `objects` of a `copy`.
     """
 
     def __init__(self) -> None:

@@ -36,7 +36,7 @@ class SeededEntropy:
         return taken
 
 
-def dice(seed: int, stream: str) -> random.Random:
+def seeded_rng(seed: int, stream: str) -> random.Random:
     """Return a deterministic random number generator for a seed. Each stream name gives an independent sequence."""
     return random.Random(SeededEntropy(seed, stream).take(32))
 
@@ -81,14 +81,14 @@ class InlineWorkers:
     def __init__(
         self,
         host: str,
-        chance: random.Random,
+        rng: random.Random,
         trace: Trace,
         *,
         after_job: Callable[[], None] | None = None,
         lag: Callable[[Lane], float] = lambda _: 0.0,
     ) -> None:
         self._host = host
-        self._chance = chance
+        self._rng = rng
         self._trace = trace
         self._after_job = after_job
         self._lag = lag
@@ -102,7 +102,7 @@ class InlineWorkers:
         loop = asyncio.get_running_loop()
         done: asyncio.Future[R] = loop.create_future()
         begin = max(loop.time(), self._free_at.get(lane, 0.0))
-        end = begin + self._chance.uniform(_JOB_SECONDS_MIN, _JOB_SECONDS_MAX) + self._lag(lane)
+        end = begin + self._rng.uniform(_JOB_SECONDS_MIN, _JOB_SECONDS_MAX) + self._lag(lane)
         self._free_at[lane] = end
         self._waiting[done] = loop.call_at(end, self._perform, lane, partial(fn, *args, **kwargs), done)
         return await done

@@ -27,8 +27,8 @@ from capsa.core.ids import Buffer
 from capsa.runtime import Entropy
 from capsa.stores.disk import Disk, DiskFile
 from capsa.testing.world.changes import SECTOR_SIZE
+from capsa.testing.world.disk_state import JOURNAL_SUFFIX
 from capsa.testing.world.faults import Faults
-from capsa.testing.world.platter import JOURNAL_SUFFIX
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -131,7 +131,7 @@ class SimVfs(apsw.VFS):
         self._find_disk = weakref.ref(disk)  # the disk owns this: thousands of them must go without the collector
         self._entropy = entropy
         self._open: Counter[str] = Counter()
-        self._lasting: set[str] = set()
+        self._durable: set[str] = set()
         self._name = f"capsa-simulated-{id(self):x}"
         super().__init__(self._name, base="")
 
@@ -144,7 +144,7 @@ class SimVfs(apsw.VFS):
     def connect(self, name: str, *, durable: bool) -> apsw.Connection:
         """Return a connection to a database on the disk."""
         if durable:
-            self._lasting.add(name)
+            self._durable.add(name)
         connection = SimConnection(name, vfs=self._name)
         connection.checkpointed = partial(self._checkpointed, name, still_open=True)
         connection.pragma("temp_store", "memory")
@@ -203,7 +203,7 @@ class SimVfs(apsw.VFS):
             self._committed(path)
 
     def _committed(self, path: str) -> None:
-        if path not in self._lasting:
+        if path not in self._durable:
             self._disk.committed(path)
 
     def _closed(self, path: str) -> None:
@@ -212,7 +212,7 @@ class SimVfs(apsw.VFS):
             self._checkpointed(path, still_open=False)
 
     def _checkpointed(self, path: str, *, still_open: bool) -> None:
-        if path not in self._lasting and (disk := self._find_disk()) is not None:
+        if path not in self._durable and (disk := self._find_disk()) is not None:
             disk.checkpointed(path)
             if still_open:
                 disk.committed(path)  # from here on transactions may be lost again

@@ -34,7 +34,7 @@ class Link:
     """The probability that a segment breaks its connection."""
 
 
-class Line:
+class Uplink:
     """A host's limited upload bandwidth, which its connections to several other hosts share."""
 
     def __init__(self, bandwidth_bytes_per_s: float) -> None:
@@ -65,36 +65,36 @@ Item = bytes | Mark
 class Wire:
     """The way from one host to another: its link, its random source, and whether it is cut."""
 
-    def __init__(self, source: str, target: str, link: Link, chance: random.Random, tap: Tap) -> None:
+    def __init__(self, source: str, target: str, link: Link, rng: random.Random, tap: Tap) -> None:
         self.source = source
         self.target = target
         self.link = link
-        self.line: Line | None = None
+        self.uplink: Uplink | None = None
         self.cut = False
         self.tap = tap
-        self._chance = chance
+        self._rng = rng
         self._free_at = 0.0
 
     def arrival(self, size: int) -> float:
         """Return when `size` bytes sent now arrive; they occupy the wire according to its bandwidth."""
         now = asyncio.get_running_loop().time()
-        self._free_at = max(self._free_at, now if self.line is None else self.line.passed(size, now))
+        self._free_at = max(self._free_at, now if self.uplink is None else self.uplink.passed(size, now))
         if self.link.bandwidth_bytes_per_s is not None:
             self._free_at += size / self.link.bandwidth_bytes_per_s
-        return self._free_at + self.link.latency_s * (1 + self._chance.random() * self.link.jitter)
+        return self._free_at + self.link.latency_s * (1 + self._rng.random() * self.link.jitter)
 
     def segment_size(self, size: int) -> int:
         """Choose how many of `size` bytes are sent in the next network segment."""
         size = min(size, SEGMENT_BYTES_MAX)
-        return self._chance.randint(1, size) if self._chance.random() < _SHORT_SEGMENTS else size
+        return self._rng.randint(1, size) if self._rng.random() < _SHORT_SEGMENTS else size
 
     def breaks(self) -> bool:
         """Whether a segment breaks its connection."""
-        return self.link.reset_chance > 0 and self._chance.random() < self.link.reset_chance
+        return self.link.reset_chance > 0 and self._rng.random() < self.link.reset_chance
 
     def patience(self) -> float:
         """Return after how many seconds unanswered bytes end a connection."""
-        return self._chance.uniform(*_PATIENCE_SECONDS)
+        return self._rng.uniform(*_PATIENCE_SECONDS)
 
 
 class Pipe:

@@ -14,7 +14,7 @@ from capsa.runtime import Lane
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.loop import WorldError, expect_end, run
 from capsa.testing.world.network import SimNetwork, SimTransport
-from capsa.testing.world.sources import InlineWorkers, SeededEntropy, VirtualClock, dice
+from capsa.testing.world.sources import InlineWorkers, SeededEntropy, VirtualClock, seeded_rng
 from capsa.testing.world.trace import Trace
 
 T = TypeVar("T")
@@ -56,14 +56,14 @@ class Host:
         self._starts += 1
         process, seed = f"{self.name} {self._starts}", self._world.seed
         self.entropy = SeededEntropy(seed, f"entropy {process}")
-        chance = dice(seed, f"workers {process}")
+        rng = seeded_rng(seed, f"workers {process}")
         self.workers = InlineWorkers(
-            self.name, chance, self._world.trace, after_job=self._notice_power_failure, lag=self._lag
+            self.name, rng, self._world.trace, after_job=self._notice_power_failure, lag=self._lag
         )
         self.transport = self._world.network.transport(self.name)
         self._off = False
         self._world.trace.note("start", self.name)
-        self._process = self._world.own(self._live(self._main), process)
+        self._process = self._world.own(self._run_process(self._main), process)
 
     async def stop(self) -> None:
         """Cancel the host's process, if one is running, and wait until it has shut down."""
@@ -116,7 +116,7 @@ class Host:
         if self.disk.is_off:
             self.power_off()
 
-    async def _live(self, main: HostMain) -> None:
+    async def _run_process(self, main: HostMain) -> None:
         try:
             await main(self)
         except Exception as error:
@@ -134,7 +134,7 @@ class World:
         self.seed = seed
         self.trace = Trace()
         self.network = SimNetwork(seed, self.trace)
-        self.chance = dice(seed, "scenario")
+        self.rng = seeded_rng(seed, "scenario")
         """The random source for scenarios."""
         self._owner = owner
         self._hosts: dict[str, Host] = {}

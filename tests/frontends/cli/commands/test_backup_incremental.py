@@ -225,25 +225,23 @@ def test_a_folder_that_is_refused_gets_no_snapshot(ann):
     assert not ann.snapshots()
 
 
-def change_something(folder, chance):
-    path = folder.joinpath(*chance.choices(["a", "a-b", "sub", "é"], k=chance.randint(1, 3)))
+def change_something(folder, rng):
+    path = folder.joinpath(*rng.choices(["a", "a-b", "sub", "é"], k=rng.randint(1, 3)))
     for above in reversed(path.relative_to(folder).parents):
         if (place := folder / above).is_symlink() or place.is_file():
             place.unlink()
         place.mkdir(exist_ok=True)
-    what = chance.choice(["write", "write", "folder", "link", "delete", "touch", "chmod", "move"])
+    what = rng.choice(["write", "write", "folder", "link", "delete", "touch", "chmod", "move"])
     if what in ("touch", "chmod", "move"):
         if path.exists() and not path.is_symlink():
             if what == "move":
-                path.rename(folder / f"moved-{chance.random()}")
+                path.rename(folder / f"moved-{rng.random()}")
             else:
-                os.utime(path, (5, chance.randrange(10**9))) if what == "touch" else path.chmod(
-                    chance.choice([0o700, 0o755])
-                )
+                os.utime(path, (5, rng.randrange(10**9))) if what == "touch" else path.chmod(rng.choice([0o700, 0o755]))
         return
     shutil.rmtree(path) if path.is_dir() and not path.is_symlink() else path.unlink(missing_ok=True)
     if what == "write":
-        path.write_text(str(chance.randrange(3)))
+        path.write_text(str(rng.randrange(3)))
     elif what == "folder":
         path.mkdir()
     elif what == "link":
@@ -252,11 +250,11 @@ def change_something(folder, chance):
 
 @pytest.mark.parametrize("seed", few(range(8)))
 def test_a_comparison_of_every_file_finds_nothing_that_an_incremental_backup_missed(ann, compared, seed):
-    chance = random.Random(seed)
+    rng = random.Random(seed)
     shutil.rmtree(ann.docs / "build")
     for _ in range(5):
-        for _ in range(chance.randint(1, 6)):
-            change_something(ann.docs, chance)
+        for _ in range(rng.randint(1, 6)):
+            change_something(ann.docs, rng)
         compared.clear()
         incremental = ann.backup("--acknowledge")
         assert "docs/b" not in compared

@@ -6,13 +6,13 @@ clocks are a day off, the network is partitioned, nodes move or vanish, and old 
 
 These modules check the invariants:
 
-- `judge`, at every node, every two seconds: a revoked owner or device has no session with a node that knows of the
+- `oracle`, at every node, every two seconds: a revoked owner or device has no session with a node that knows of the
   revocation. A used invite admits no other owner. No older record replaces a newer record. An old secret opens no full
   session with a node that has a newer secret.
 - `revoking`, at each revocation: it removes no other member, and an unauthorised revocation has no effect.
 - `commands`, when a computer leaves: it does not have the last copy of any block.
-- `ending`, within three minutes of healing: all members find each other, have the newest secret, and agree on the
+- `final_checks`, within three minutes of healing: all members find each other, have the newest secret, and agree on the
   leader and the members that `Roster` derives from all their statements.
-- `ending`, `judge`, `files`, at the end: revoked nodes try to reconnect, and get no new block or secret. Their copies
-  are replaced, an absence that never ends leaves two other copies, and all members' files can be read.
+- `final_checks`, `oracle`, `files`, at the end: revoked nodes try to reconnect, and get no new block or secret. Their
+  copies are replaced, an absence that never ends leaves two other copies, and all members' files can be read.
 """

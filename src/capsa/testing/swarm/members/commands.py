@@ -13,9 +13,9 @@ from capsa.api.copies.departure import leave, undo_leaving
 from capsa.api.home.connection import CommandContext
 from capsa.api.members.network import announce_absence
 from capsa.api.members.rotation import newest_secret, rotate
-from capsa.testing.swarm.members.cast import Cast, NewSecret
+from capsa.testing.swarm.members.cluster import Cluster, NewSecret
 from capsa.testing.swarm.members.files import Files
-from capsa.testing.swarm.members.plans import Act
+from capsa.testing.swarm.members.plans import Action
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.world.homes import connect
 from capsa.testing.world.members import SimulatedClient
@@ -30,66 +30,66 @@ _FOR_EVER: Final = 0.25
 class Commands:
     """Changes the network's secret, announces absences, and lets computers leave."""
 
-    def __init__(self, cast: Cast, files: Files) -> None:
-        self._cast = cast
+    def __init__(self, cluster: Cluster, files: Files) -> None:
+        self._cluster = cluster
         self._files = files
 
-    async def rotate(self, act: Act, chance: random.Random) -> bool:
+    async def rotate(self, action: Action, rng: random.Random) -> bool:
         """Give the network a new secret."""
-        cast, home = self._cast, act.home
-        peers = cast.window.peers(home)
-        if not cast.runs(home) or peers is None:
+        cluster, home = self._cluster, action.home
+        peers = cluster.registry.peers(home)
+        if not cluster.runs(home) or peers is None:
             return False
         roster = peers.members.roster
-        devices = map(cast.device, cast.homes)
+        devices = map(cluster.device, cluster.homes)
         revoked = frozenset(node for node in devices if roster.was_admitted(node) and roster.owner_of(node) is None)
 
         async def work(connection: CommandContext) -> None:
             await rotate(connection)
-            if cast.device(home) not in revoked:  # else the secret is its own, not the network's
-                cast.secrets.append(NewSecret(await newest_secret(connection), revoked, home))
+            if cluster.device(home) not in revoked:  # else the secret is its own, not the network's
+                cluster.secrets.append(NewSecret(await newest_secret(connection), revoked, home))
 
         return await self._run(home, work)
 
-    async def be_away(self, act: Act, chance: random.Random) -> bool:
+    async def be_away(self, action: Action, rng: random.Random) -> bool:
         """Announce an absence, and switch the computer off: for a while, or now and then for ever."""
-        cast, home = self._cast, act.home
+        cluster, home = self._cluster, action.home
 
         async def work(connection: CommandContext) -> None:
             await announce_absence(connection, _ABSENCE)
 
-        async with cast.locks[home]:
-            if not cast.runs(home) or not await self._run(home, work):
+        async with cluster.locks[home]:
+            if not cluster.runs(home) or not await self._run(home, work):
                 return False
-            if chance.random() < _FOR_EVER and not cast.gone and cast.can_lose([home]):
-                cast.gone.add(home)
-            await cast.circle.cut_power(home)
-            if home not in cast.gone:
-                await asyncio.sleep(chance.uniform(10, 60))
-                cast.circle.start(home)
+            if rng.random() < _FOR_EVER and not cluster.gone and cluster.can_lose([home]):
+                cluster.gone.add(home)
+            await cluster.grid.cut_power(home)
+            if home not in cluster.gone:
+                await asyncio.sleep(rng.uniform(10, 60))
+                cluster.grid.start(home)
         return True
 
-    async def leave(self, act: Act, chance: random.Random) -> bool:
+    async def leave(self, action: Action, rng: random.Random) -> bool:
         """Store a file and leave at once; the computer stays in the network if it cannot do so without harm."""
-        cast, home = self._cast, act.home
-        if not cast.runs(home) or cast.leaving or home in cast.revoked:
+        cluster, home = self._cluster, action.home
+        if not cluster.runs(home) or cluster.leaving or home in cluster.revoked:
             return False
         await self._files.put(home, _SIZE)
-        cast.leaving.add(home)
+        cluster.leaving.add(home)
         left = False
 
         async def work(connection: CommandContext) -> None:
             nonlocal left
             async for departure in leave(connection):
                 left = departure.left
-            if left and (lost := cast.only_on(home)):
+            if left and (lost := cluster.only_on(home)):
                 violated(Invariant.NOTHING_DROPPED, f"{home} left with the last copies of {lost} records")
 
         await self._run(home, work)
         if left:
-            cast.revoked.add(home)
-            cast.left.add(home)
-            cast.leaving.discard(home)
+            cluster.revoked.add(home)
+            cluster.left.add(home)
+            cluster.leaving.discard(home)
         return left
 
     async def stay(self) -> None:
@@ -98,21 +98,21 @@ class Commands:
         async def work(connection: CommandContext) -> None:
             await undo_leaving(connection)
 
-        for home in sorted(self._cast.leaving - self._cast.gone):
+        for home in sorted(self._cluster.leaving - self._cluster.gone):
             if not await self._run(home, work):
-                self._cast.revoked.add(home)  # it has left, and the command that told it so was killed
-        self._cast.leaving.clear()
+                self._cluster.revoked.add(home)  # it has left, and the command that told it so was killed
+        self._cluster.leaving.clear()
 
     async def _run(self, home: str, work: Callable[[CommandContext], Awaitable[None]]) -> bool:
         """Run a command on a computer with its owner's keys, and return whether it completed."""
-        cast = self._cast
-        member = cast.circle.members[home]
+        cluster = self._cluster
+        member = cluster.grid.members[home]
         done = False
 
         async def command(client: SimulatedClient) -> None:
             nonlocal done
-            place: Any = SimpleNamespace(network=cast.circle.network, owner=member.keys.owner, node=member.device.node)
-            connection = await connect(client, place, member.keys, cast.host(home).clock)
+            place: Any = SimpleNamespace(network=cluster.grid.network, owner=member.keys.owner, node=member.device.node)
+            connection = await connect(client, place, member.keys, cluster.host(home).clock)
             async with asyncio.timeout(_PATIENCE_SECONDS):
                 await work(connection)
             done = True
@@ -121,5 +121,5 @@ class Commands:
             with suppress(TimeoutError):  # as a user who has waited long enough
                 await command(client)
 
-        await cast.circle.attempt(home, attempt)
+        await cluster.grid.attempt(home, attempt)
         return done

@@ -12,7 +12,7 @@ from capsa.client.scan.jobs import PutOptions
 from capsa.core.ids import OwnerId
 from capsa.errors import CapsaError
 from capsa.testing.swarm.contents import content
-from capsa.testing.swarm.members.cast import Cast
+from capsa.testing.swarm.members.cluster import Cluster
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.world.members import SimulatedClient
 
@@ -31,15 +31,15 @@ class File(Struct, frozen=True):
 class Files:
     """The model of all owners' acknowledged files."""
 
-    def __init__(self, cast: Cast) -> None:
-        self._cast = cast
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
         self._numbers = count(1000)
         self.stored: defaultdict[OwnerId, dict[str, File]] = defaultdict(dict)
 
     async def put(self, home: str, size: int) -> bool:
         """Store a new file from a computer, and return whether the put was acknowledged."""
-        cast, number = self._cast, next(self._numbers)
-        if not cast.runs(home):
+        cluster, number = self._cluster, next(self._numbers)
+        if not cluster.runs(home):
             return False
         path, data, done = f"{home} kanarie {number}", content(number, size), False
 
@@ -48,10 +48,10 @@ class Files:
             [stored] = await client.put({path: data}, _OPTIONS)
             if stored.error is None:
                 done = True
-                sequence = cast.promises.newest_of(cast.device(home))
-                self.stored[cast.owner(home)][path] = File(home, data, sequence)
+                sequence = cluster.promises.newest_of(cluster.device(home))
+                self.stored[cluster.owner(home)][path] = File(home, data, sequence)
 
-        await cast.circle.attempt(home, work)
+        await cluster.grid.attempt(home, work)
         return done
 
     async def check(self, home: str, seen_by_all: dict[str, int]) -> None:
@@ -60,7 +60,7 @@ class Files:
         `seen_by_all` maps each excluded or rolled-back computer to its newest catalog head that all others received.
         Later files of such a computer may be missing.
         """
-        files = self.stored[self._cast.owner(home)]
+        files = self.stored[self._cluster.owner(home)]
 
         async def work(client: SimulatedClient) -> None:
             views = await (await client.files.catalog.contents()).look_up_all(sorted(files))
@@ -73,6 +73,6 @@ class Files:
                 if await client.get(current.cap) != file.data:
                     violated(Invariant.RIGHT_BYTES, f"{path} at {home}")
 
-        outcome = await self._cast.circle.attempt(home, work)
+        outcome = await self._cluster.grid.attempt(home, work)
         if isinstance(outcome, CapsaError):
             violated(Invariant.READS_BACK, f"{home} cannot read what it has: {outcome!r}")

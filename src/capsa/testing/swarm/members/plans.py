@@ -13,18 +13,18 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.testing.world.sources import dice
+from capsa.testing.world.sources import seeded_rng
 
 FOUNDERS: Final = ("ann", "ben", "cat", "dan", "eve", "fay")
 """The names of the possible initial members. The first one founds the network."""
 SECONDS: Final = 100.0
 """The simulated time during which actions start, before the faults are healed."""
 _KINDS_MIN: Final = 4
-_ACTS: Final = (6, 16)
+_ACTIONS: Final = (6, 16)
 _HOMES_MAX: Final = 8
 
 
-class Does(StrEnum):
+class ActionKind(StrEnum):
     """The kinds of actions and faults in the membership workload."""
 
     PUT = "store a file"
@@ -51,7 +51,7 @@ class Does(StrEnum):
     LEAVE = "a computer leaves the network"
 
 
-_COMMANDS: Final = (Does.ROTATE, Does.AWAY, Does.LEAVE)
+_COMMANDS: Final = (ActionKind.ROTATE, ActionKind.AWAY, ActionKind.LEAVE)
 """The kinds of actions that are generated from a separate random stream, after all others."""
 _COMMANDS_MAX: Final = 4
 _WITHOUT_COMMANDS: Final = 5
@@ -59,22 +59,22 @@ _WITHOUT_COMMANDS: Final = 5
 
 Some bugs only show if few nodes have their copies replaced.
 """
-_NEWCOMERS: Final = {Does.INVITE, Does.LEAK, Does.DEVICE, Does.INVITE_AGAIN}
+_NEWCOMERS: Final = {ActionKind.INVITE, ActionKind.LEAK, ActionKind.DEVICE, ActionKind.INVITE_AGAIN}
 
 
-class Act(Struct, frozen=True):
+class Action(Struct, frozen=True):
     """One planned action or fault of the membership workload."""
 
     at: float
     """The start time, in simulated seconds since the run began."""
-    does: Does
+    kind: ActionKind
     home: str
     """The computer that performs the action, or suffers the fault."""
     other: str
     """A second computer that is involved, such as the subject of a revocation."""
     new: str
     """The name of the computer that the action creates; empty if it creates none."""
-    chance: int
+    seed: int
     """The random seed for the action's details."""
 
 
@@ -86,43 +86,43 @@ class MembersPlan(Struct, frozen=True):
     """The number of remote copies of each file."""
     homes: tuple[str, ...]
     """The initial computers. The first one founds the network, and has invited the others."""
-    acts: tuple[Act, ...]
+    actions: tuple[Action, ...]
 
-    def has(self, *kinds: Does) -> bool:
+    def has(self, *kinds: ActionKind) -> bool:
         """Whether the plan includes all of the given kinds of actions."""
-        return set(kinds) <= {act.does for act in self.acts}
+        return set(kinds) <= {action.kind for action in self.actions}
 
 
 def draw_members(seed: int) -> MembersPlan:
     """Generate the membership workload's plan for a seed."""
-    chance = dice(seed, "plan of members")
-    homes = FOUNDERS[: chance.choice((4, 4, 5, 5, 6))]
-    acts = _acts(chance, homes)
-    more = list[Act]()
+    rng = seeded_rng(seed, "plan of members")
+    homes = FOUNDERS[: rng.choice((4, 4, 5, 5, 6))]
+    actions = _actions(rng, homes)
+    more = list[Action]()
     if seed % _WITHOUT_COMMANDS:
-        names = (*homes, *(act.new for act in acts if act.new))
-        more += _commands(dice(seed, "commands of members"), names)
-    return MembersPlan(seed, 2, homes, tuple(sorted((*acts, *more), key=lambda act: act.at)))
+        names = (*homes, *(action.new for action in actions if action.new))
+        more += _commands(seeded_rng(seed, "commands of members"), names)
+    return MembersPlan(seed, 2, homes, tuple(sorted((*actions, *more), key=lambda action: action.at)))
 
 
-def _acts(chance: random.Random, homes: tuple[str, ...]) -> list[Act]:
-    others = [does for does in Does if does not in _COMMANDS]
-    kinds = chance.sample(others, chance.randint(_KINDS_MIN, len(others) // 2))
-    kinds += [Does.INVITE, Does.REVOKE]
-    times = sorted(chance.uniform(0, SECONDS) for _ in range(chance.randint(*_ACTS)))
-    names, acts = list(homes), list[Act]()
+def _actions(rng: random.Random, homes: tuple[str, ...]) -> list[Action]:
+    others = [kind for kind in ActionKind if kind not in _COMMANDS]
+    kinds = rng.sample(others, rng.randint(_KINDS_MIN, len(others) // 2))
+    kinds += [ActionKind.INVITE, ActionKind.REVOKE]
+    times = sorted(rng.uniform(0, SECONDS) for _ in range(rng.randint(*_ACTIONS)))
+    names, actions = list(homes), list[Action]()
     for at in times:
-        does = chance.choice(kinds)
-        if does in _NEWCOMERS and len(names) >= _HOMES_MAX:
-            does = Does.PUT
-        home, other = chance.sample(names, 2)
-        new = f"new{len(names) - len(homes) + 1}" if does in _NEWCOMERS else ""
-        acts.append(Act(at, does, home, other, new, chance.randrange(2**32)))
+        kind = rng.choice(kinds)
+        if kind in _NEWCOMERS and len(names) >= _HOMES_MAX:
+            kind = ActionKind.PUT
+        home, other = rng.sample(names, 2)
+        new = f"new{len(names) - len(homes) + 1}" if kind in _NEWCOMERS else ""
+        actions.append(Action(at, kind, home, other, new, rng.randrange(2**32)))
         names += [new] * bool(new)
-    return acts
+    return actions
 
 
-def _commands(chance: random.Random, names: Sequence[str]) -> Iterator[Act]:
-    for _ in range(chance.randint(0, _COMMANDS_MAX)):
-        home = chance.choice(names)
-        yield Act(chance.uniform(0, SECONDS), chance.choice(_COMMANDS), home, home, "", chance.randrange(2**32))
+def _commands(rng: random.Random, names: Sequence[str]) -> Iterator[Action]:
+    for _ in range(rng.randint(0, _COMMANDS_MAX)):
+        home = rng.choice(names)
+        yield Action(rng.uniform(0, SECONDS), rng.choice(_COMMANDS), home, home, "", rng.randrange(2**32))

@@ -62,7 +62,7 @@ class WatchedNode(Node):
             self.let_in_wrongly.append(session.remote)
 
 
-class Window:
+class NodeRegistry:
     """A registry that gives access to the most recently started `WatchedNode` of each computer."""
 
     def __init__(self) -> None:

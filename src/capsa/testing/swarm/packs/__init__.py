@@ -6,9 +6,9 @@ arbitrary messages, deduplication indexes are deleted, corrupted or outdated, an
 
 These modules check the invariants:
 
-- `book`, after each command: a version, in the catalog or in a snapshot, can be read from the packs that its own claim
+- `model`, after each command: a version, in the catalog or in a snapshot, can be read from the packs that its own claim
   lists. It keeps its id and its place in the history, and has no fewer copies after compaction.
-- `acts`: a file that was removed a moment ago can be restored from the bin.
-- `life`, at the end, with empty bins: each device finds and reads all versions, snapshots and shared caps that no
+- `actions`: a file that was removed a moment ago can be restored from the bin.
+- `simulation`, at the end, with empty bins: each device finds and reads all versions, snapshots and shared caps that no
   command has removed. Nothing else stays claimed.
 """

@@ -5,15 +5,15 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Final
 
-from capsa.testing.swarm.snapshots.plans import DEVICES, OTHERS, Act, Does, SnapshotsPlan
-from capsa.testing.world.sources import dice
+from capsa.testing.swarm.snapshots.plans import DEVICES, OTHERS, Action, ActionKind, SnapshotsPlan
+from capsa.testing.world.sources import seeded_rng
 
 _SECONDS: Final = 30.0
 _STEPS_MAX: Final = 200
 """The latest message at which a command is killed: about the length of a compaction followed by a snapshot."""
 
 
-class Deed(StrEnum):
+class PackActionKind(StrEnum):
     """The kinds of actions in the packs workload, apart from machine and network faults."""
 
     PUT = "store files"
@@ -29,21 +29,37 @@ class Deed(StrEnum):
     INDEX = "the index of pieces is deleted or garbled"
 
 
-TROUBLES: Final = (Does.AWAY, Does.POWER, Does.HALVES, Does.HEAL, Does.FULL, Does.LOST)
+FAULTS: Final = (
+    ActionKind.AWAY,
+    ActionKind.POWER,
+    ActionKind.HALVES,
+    ActionKind.HEAL,
+    ActionKind.FULL,
+    ActionKind.LOST,
+)
 
 
 def draw_packs(seed: int) -> SnapshotsPlan:
     """Generate the packs workload's plan for a seed. The first device acts most, often during a compaction."""
-    chance = dice(seed, "plan of packs")
-    devices, others = DEVICES[: chance.choice((1, 2, 2, 3))], OTHERS[:2]
-    troubles = chance.sample(TROUBLES, chance.randint(0, 3))
-    deeds = [Deed.PUT, Deed.REMOVE, Deed.COMPACT, Deed.SNAPSHOT, *chance.sample(tuple(Deed), 5)]
-    acts = [Act(at, does, devices[0], chance.randrange(2**32)) for at, does in enumerate((Deed.PUT, Deed.REMOVE))]
-    for _ in range(chance.randint(8, 16)):
-        does: StrEnum = chance.choice(troubles if troubles and chance.random() < 0.2 else deeds)
-        homes = (*devices, *others) if isinstance(does, Does) else (devices[0], *devices)
-        steps = chance.randint(2, chance.choice((_STEPS_MAX // 3, _STEPS_MAX))) if chance.random() < 0.3 else 0
-        is_beside = acts[-1].does is Deed.COMPACT and chance.random() < 0.6
-        at = acts[-1].at + chance.uniform(-0.02, 0.1) if is_beside else chance.uniform(2, _SECONDS)
-        acts.append(Act(at, does, chance.choice(homes), chance.randrange(2**32), steps))
-    return SnapshotsPlan(seed, devices, others, tuple(sorted(acts, key=lambda act: act.at)))
+    rng = seeded_rng(seed, "plan of packs")
+    devices, others = DEVICES[: rng.choice((1, 2, 2, 3))], OTHERS[:2]
+    faults = rng.sample(FAULTS, rng.randint(0, 3))
+    operations = [
+        PackActionKind.PUT,
+        PackActionKind.REMOVE,
+        PackActionKind.COMPACT,
+        PackActionKind.SNAPSHOT,
+        *rng.sample(tuple(PackActionKind), 5),
+    ]
+    actions = [
+        Action(at, kind, devices[0], rng.randrange(2**32))
+        for at, kind in enumerate((PackActionKind.PUT, PackActionKind.REMOVE))
+    ]
+    for _ in range(rng.randint(8, 16)):
+        kind: StrEnum = rng.choice(faults if faults and rng.random() < 0.2 else operations)
+        homes = (*devices, *others) if isinstance(kind, ActionKind) else (devices[0], *devices)
+        steps = rng.randint(2, rng.choice((_STEPS_MAX // 3, _STEPS_MAX))) if rng.random() < 0.3 else 0
+        is_beside = actions[-1].kind is PackActionKind.COMPACT and rng.random() < 0.6
+        at = actions[-1].at + rng.uniform(-0.02, 0.1) if is_beside else rng.uniform(2, _SECONDS)
+        actions.append(Action(at, kind, rng.choice(homes), rng.randrange(2**32), steps))
+    return SnapshotsPlan(seed, devices, others, tuple(sorted(actions, key=lambda action: action.at)))

@@ -2,7 +2,7 @@
 
 Meanwhile nodes lose their power or their network, stay away until their copies are replaced, and have wrong clocks.
 
-What must hold, all checked in `life`:
+What must hold, all checked in `simulation`:
 
 - Nodes that reach each other agree: on the versions and their copies, and on what `status`, `verify` and `wait` report.
 - Each file wants the same number of copies, whichever nodes answer.

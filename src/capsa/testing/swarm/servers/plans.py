@@ -8,12 +8,12 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.testing.world.sources import dice
+from capsa.testing.world.sources import seeded_rng
 
 _PATHS: Final = ("a", "a", "b")
 
 
-class Does(StrEnum):
+class ActionKind(StrEnum):
     """The kinds of actions and faults in the servers workload."""
 
     PUT = "store a version"
@@ -25,10 +25,10 @@ class Does(StrEnum):
     COMPARE = "compare all nodes"
 
 
-class Act(Struct, frozen=True):
+class Action(Struct, frozen=True):
     """One planned action or fault on a node, which starts when the previous action has ended."""
 
-    does: Does
+    kind: ActionKind
     home: str
     path: str
 
@@ -40,23 +40,25 @@ class ServersPlan(Struct, frozen=True):
     homes: tuple[str, ...]
     copies: int
     """The number of remote copies of each file."""
-    acts: tuple[Act, ...]
+    actions: tuple[Action, ...]
     repairs_soon: bool
     """Whether absent nodes count as lost before the nodes are compared, or never."""
 
 
 def draw_servers(seed: int) -> ServersPlan:
     """Generate the servers workload's plan for a seed."""
-    chance = dice(seed, "plan of servers")
-    homes = ("n1", "n2", "n3", "n4")[: chance.choice((3, 3, 4))]
-    weights = {**dict.fromkeys(Does, 1), Does.PUT: 7, Does.POWER: 4, Does.NETWORK: 3}
-    drawn = chance.choices(list(weights), list(weights.values()), k=chance.randint(3, 7))
-    acts = tuple(Act(does, chance.choice(homes), chance.choice(_PATHS)) for does in (Does.PUT, *drawn, Does.COMPARE))
-    return ServersPlan(seed, homes, chance.randrange(1, len(homes)), acts, repairs_soon=chance.random() < 0.3)
+    rng = seeded_rng(seed, "plan of servers")
+    homes = ("n1", "n2", "n3", "n4")[: rng.choice((3, 3, 4))]
+    weights = {**dict.fromkeys(ActionKind, 1), ActionKind.PUT: 7, ActionKind.POWER: 4, ActionKind.NETWORK: 3}
+    drawn = rng.choices(list(weights), list(weights.values()), k=rng.randint(3, 7))
+    actions = tuple(
+        Action(kind, rng.choice(homes), rng.choice(_PATHS)) for kind in (ActionKind.PUT, *drawn, ActionKind.COMPARE)
+    )
+    return ServersPlan(seed, homes, rng.randrange(1, len(homes)), actions, repairs_soon=rng.random() < 0.3)
 
 
 def describe_servers(plan: ServersPlan) -> Iterator[str]:
     """Yield a line that describes the cluster, and a line for each action."""
     yield f"{', '.join(plan.homes)}; {plan.copies} copies besides the writer's{'; repairs soon' * plan.repairs_soon}"
-    for act in plan.acts:
-        yield f"{act.home} {act.does}{f' ({act.path})' * (act.does in (Does.PUT, Does.REMOVE))}"
+    for action in plan.actions:
+        yield f"{action.home} {action.kind}{f' ({action.path})' * (action.kind in (ActionKind.PUT, ActionKind.REMOVE))}"

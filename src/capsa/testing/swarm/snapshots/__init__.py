@@ -6,8 +6,8 @@ directories are rolled back, disks fill up, and clocks are a week off.
 
 These modules check the invariants:
 
-- `book`, every second: the claims of a complete snapshot are not released before it is forgotten.
-- `book`, after each snapshot: it contains the files that its device had stored, and earlier snapshots are unchanged.
-- `life`, at the end: each device finds and reads every snapshot that was not forgotten. Nothing stays claimed for
+- `model`, every second: the claims of a complete snapshot are not released before it is forgotten.
+- `model`, after each snapshot: it contains the files that its device had stored, and earlier snapshots are unchanged.
+- `simulation`, at the end: each device finds and reads every snapshot that was not forgotten. Nothing stays claimed for
   forgotten snapshots, or for snapshots whose commands were killed.
 """

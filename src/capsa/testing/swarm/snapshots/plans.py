@@ -13,7 +13,7 @@ from zlib import crc32
 
 from msgspec import Struct
 
-from capsa.testing.world.sources import dice
+from capsa.testing.world.sources import seeded_rng
 
 DEVICES: Final = ("ann", "ann2", "ann3")
 """The names of the computers of the owner who makes snapshots."""
@@ -22,7 +22,7 @@ SECONDS: Final = 120.0
 """The simulated time during which actions start, before the faults are healed."""
 PREFIXES: Final = ("", "", "a", "b")
 _KINDS_MIN: Final = 3
-_ACTS: Final = (8, 24)
+_ACTIONS: Final = (8, 24)
 _KILLED_ONE_IN: Final = 4
 _STEPS_MAX: Final = 80
 """The latest message at which a command is killed. A snapshot of a few files takes about fifty messages."""
@@ -39,7 +39,7 @@ PATHS: Final = tuple(
 )
 
 
-class Does(StrEnum):
+class ActionKind(StrEnum):
     """The kinds of actions and faults in the snapshots workload."""
 
     PUT = "store files"
@@ -60,17 +60,17 @@ class Does(StrEnum):
     RESTORE = "restore a home from its backup"
 
 
-TROUBLES: Final = tuple(does for does in Does if does not in tuple(Does)[:6])
+FAULTS: Final = tuple(kind for kind in ActionKind if kind not in tuple(ActionKind)[:6])
 
 
-class Act(Struct, frozen=True):
+class Action(Struct, frozen=True):
     """One planned action or fault of the snapshots or packs workload."""
 
     at: float
     """The start time, in simulated seconds since the run began."""
-    does: StrEnum
+    kind: StrEnum
     home: str
-    chance: int
+    seed: int
     """The random seed for the action's details."""
     steps: int = 0
     """The number of messages to or from its node at which the command is killed; 0 to let it finish."""
@@ -84,25 +84,30 @@ class SnapshotsPlan(Struct, frozen=True):
     """The computers of the owner under test."""
     others: tuple[str, ...]
     """The computers of other members, which hold copies."""
-    acts: tuple[Act, ...]
+    actions: tuple[Action, ...]
 
     def has(self, *kinds: StrEnum) -> bool:
         """Whether the plan includes all of the given kinds of actions."""
-        return set(kinds) <= {act.does for act in self.acts}
+        return set(kinds) <= {action.kind for action in self.actions}
 
 
 def draw_snapshots(seed: int) -> SnapshotsPlan:
     """Generate the snapshots workload's plan for a seed."""
-    chance = dice(seed, "plan of snapshots")
-    devices = DEVICES[: chance.choice((1, 2, 2, 2, 3))]
+    rng = seeded_rng(seed, "plan of snapshots")
+    devices = DEVICES[: rng.choice((1, 2, 2, 2, 3))]
     others = OTHERS[: 3 if len(devices) == 1 else 2]
-    troubles = chance.sample(TROUBLES, chance.randint(0, 4))
-    deeds = [Does.PUT, Does.SNAPSHOT, Does.SNAPSHOT, *chance.sample(tuple(Does)[:6], _KINDS_MIN)]
-    acts = []
-    for _ in range(chance.randint(*_ACTS)):
-        does = chance.choice(troubles if troubles and chance.random() < 0.25 else deeds)
-        anywhere = does in (Does.POWER, Does.FULL, Does.LOST, Does.CLOCK) and chance.random() < 0.5
-        home = chance.choice(others if anywhere else devices)
-        steps = 2 * chance.randint(1, _STEPS_MAX // 2) if chance.randrange(_KILLED_ONE_IN) == 0 else 0
-        acts.append(Act(chance.uniform(0, SECONDS), does, home, chance.randrange(2**32), steps))
-    return SnapshotsPlan(seed, devices, others, tuple(sorted(acts, key=lambda act: act.at)))
+    faults = rng.sample(FAULTS, rng.randint(0, 4))
+    operations = [
+        ActionKind.PUT,
+        ActionKind.SNAPSHOT,
+        ActionKind.SNAPSHOT,
+        *rng.sample(tuple(ActionKind)[:6], _KINDS_MIN),
+    ]
+    actions = []
+    for _ in range(rng.randint(*_ACTIONS)):
+        kind = rng.choice(faults if faults and rng.random() < 0.25 else operations)
+        anywhere = kind in (ActionKind.POWER, ActionKind.FULL, ActionKind.LOST, ActionKind.CLOCK) and rng.random() < 0.5
+        home = rng.choice(others if anywhere else devices)
+        steps = 2 * rng.randint(1, _STEPS_MAX // 2) if rng.randrange(_KILLED_ONE_IN) == 0 else 0
+        actions.append(Action(rng.uniform(0, SECONDS), kind, home, rng.randrange(2**32), steps))
+    return SnapshotsPlan(seed, devices, others, tuple(sorted(actions, key=lambda action: action.at)))

@@ -4,19 +4,19 @@ The owner has one or two disks, a bucket or a remote. Disks are rotated, shared 
 damaged. A remote shows changes late, briefly denies having files, and keeps truncated uploads. Computers are lost, and
 new computers recover from a target, with or without replacing the lost computer.
 
-Begin with `plans`. `life` executes a plan, using `owner` for commands and `troubles` for faults of the `media`. The
+Begin with `plans`. `simulation` executes a plan, using `owner` for commands and `faults` for faults of the `media`. The
 checks rely only on the output of commands, and on trial recoveries from copies of the media (`recoveries`):
 
 - `statements`, after each action: a new computer can recover from a target all files that a status, `verify`, a drill
   or a backup reported to be there, except for damage that no read has encountered. The named members together must
   provide the files, too.
-- `ending`: there are no false alarms. Once the faults have ended and the advice was followed, every target has
+- `final_checks`: there are no false alarms. Once the faults have ended and the advice was followed, every target has
   everything, and all commands say so.
-- `troubles`: damage costs a recovery only the damaged blocks, and nothing if parity can correct it. Adding a clone does
+- `faults`: damage costs a recovery only the damaged blocks, and nothing if parity can correct it. Adding a clone does
   not displace the original.
 - `owner`: a snapshot that is not reported as damaged can be restored while its targets are present, and no update
   mistakes a remote's delay for a loss.
-- `ending`: the space of removed files is freed without a daemon.
+- `final_checks`: the space of removed files is freed without a daemon.
 
 This package uses the computers, the folders and the plans of `capsa.testing.swarm.years`.
 """

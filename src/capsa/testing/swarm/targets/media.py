@@ -13,19 +13,19 @@ from capsa.core.bucket.writers import WRITERS
 from capsa.core.targets.layout import FOLDER, RESERVE, is_target_id
 from capsa.stores.bucket.base import ObjectInfo, UnreadableError
 from capsa.testing.swarm.targets.plans import BUCKET, REMOTE
-from capsa.testing.swarm.years.cast import Cast
-from capsa.testing.swarm.years.plans import Seen
-from capsa.testing.world.bucket import SimRemote, SimService, Trouble
+from capsa.testing.swarm.years.cluster import Cluster
+from capsa.testing.swarm.years.plans import RareEvent
+from capsa.testing.world.bucket import RequestFault, SimRemote, SimService
 from capsa.testing.world.machines import REMOTE_PATIENCE_SECONDS
 from capsa.testing.world.places import SimDrive
-from capsa.testing.world.sources import dice
+from capsa.testing.world.sources import seeded_rng
 
 _SHARED_MOUNT: Final = "/media/disk"
 _LAG_SECONDS: Final = (2.0, 10.0, 40.0)
 """The choices for a remote's maximum visibility delay. Runs with daemons use the shortest, to save CPU time."""
 
 
-class Harm(StrEnum):
+class DamageKind(StrEnum):
     """The kinds of damage to a file."""
 
     ROT = "a bit flips"
@@ -37,7 +37,7 @@ class Harm(StrEnum):
 class Damage:
     """Damage to one file. It lasts until the file is replaced or deleted."""
 
-    harm: Harm
+    harm: DamageKind
     name: str
     place: range
     """The bytes that are affected."""
@@ -108,21 +108,21 @@ class Medium:
 class _Attachment(SimDrive):
     """One computer's connection to a medium, which applies the medium's damage and outages to each request."""
 
-    def __init__(self, cast: Cast, medium: Medium, home: str) -> None:
+    def __init__(self, cluster: Cluster, medium: Medium, home: str) -> None:
         super().__init__()
         self.medium = medium
         self.objects = medium.objects
-        self.trouble = self._begin_request
-        self._reached = cast.reached
+        self.choose_fault = self._begin_request
+        self._coverage = cluster.coverage
         self._home = home
 
-    def _begin_request(self, method: str, name: str) -> Trouble | None:
+    def _begin_request(self, method: str, name: str) -> RequestFault | None:
         if method == "put":
             self.medium.writes_left -= 1
             if self.medium.writes_left < 0:
                 self.medium.is_down, self.medium.writes_left = True, math.inf
         if self.medium.is_down:
-            return Trouble.BUSY
+            return RequestFault.BUSY
         self.medium.unaware.discard(self._home)
         return None
 
@@ -140,15 +140,15 @@ class _Attachment(SimDrive):
         for one in self.medium.damage + self.medium.wear:
             if one.name == name and start < one.place.stop and one.place.start < stop:
                 self._meet(one)
-                if one.harm is Harm.LOSS:
+                if one.harm is DamageKind.LOSS:
                     return None
-                if one.harm is Harm.BAD_SECTOR:
+                if one.harm is DamageKind.BAD_SECTOR:
                     raise UnreadableError
                 data[one.place.start - start] ^= 1
         return bytes(data), found[1]
 
     async def page(self, folder: str, after: str) -> list[ObjectInfo]:
-        lost = [one for one in self.medium.damage if one.harm is Harm.LOSS]
+        lost = [one for one in self.medium.damage if one.harm is DamageKind.LOSS]
         self.unlisted = {one.name for one in lost}
         page = await super().page(folder, after)
         for one in lost:
@@ -163,24 +163,24 @@ class _Attachment(SimDrive):
     def _meet(self, damage: Damage) -> None:
         if self._home not in damage.met_by:
             damage.met_by.add(self._home)
-            self._reached.note(Seen.DAMAGE_MET)
+            self._coverage.note(RareEvent.DAMAGE_MET)
 
     def _heal(self, name: str) -> None:
         self.medium.damage = [one for one in self.medium.damage if one.name != name]
         self.medium.wear = [one for one in self.medium.wear if one.name != name]
 
 
-class Shelf:
+class MediaSet:
     """All media of the owner. A disk is plugged into one computer at a time, and all computers reach a bucket."""
 
-    def __init__(self, cast: Cast) -> None:
-        self._cast = cast
-        self.media = {name: Medium(name) for name in cast.plan.media}
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+        self.media = {name: Medium(name) for name in cluster.plan.media}
         """The media that are in use, by their names."""
         if remote := self.media.get(REMOTE):
-            cast.patience_s = REMOTE_PATIENCE_SECONDS
-            remote.service = SimService(chance := dice(cast.plan.seed, "remote of years"))
-            remote.service.misbehave(_LAG_SECONDS[0] if cast.plan.friends else chance.choice(_LAG_SECONDS))
+            cluster.patience_s = REMOTE_PATIENCE_SECONDS
+            remote.service = SimService(rng := seeded_rng(cluster.plan.seed, "remote of years"))
+            remote.service.misbehave(_LAG_SECONDS[0] if cluster.plan.friends else rng.choice(_LAG_SECONDS))
         self.clones: dict[str, Medium] = {}
         """For each cloned disk, by name, whichever of the original and the clone is not in use."""
         self.will_be_pulled = set[str]()
@@ -195,7 +195,7 @@ class Shelf:
 
     def plug(self, medium: Medium, home: str, *, at_shared_mount: bool = False, mount: str = "") -> str:
         """Make a medium available to a computer, and return its place there."""
-        places, attachment = self._cast.circle.places(home), _Attachment(self._cast, medium, home)
+        places, attachment = self._cluster.grid.places(home), _Attachment(self._cluster, medium, home)
         if medium.is_bucket:
             bucket = SimRemote(medium.service, attachment) if medium.name == REMOTE else attachment
             places.buckets.setdefault(medium.location, bucket)
@@ -206,14 +206,14 @@ class Shelf:
 
     def pull(self, medium: Medium) -> None:
         """Unplug a disk, wherever it is."""
-        for places in map(self._cast.circle.places, self._cast.computers):
+        for places in map(self._cluster.grid.places, self._cluster.computers):
             for drive in [*places.mounted.values()]:
                 if isinstance(drive, _Attachment) and drive.medium is medium:
                     places.pull(drive)
 
     def pull_all(self, home: str) -> bool:
         """Unplug all disks of a computer; return whether it had any."""
-        places = self._cast.circle.places(home)
+        places = self._cluster.grid.places(home)
         had_any, places.mounted = bool(places.mounted), {}
         places.on_request = lambda method, name: None
         self.will_be_pulled.discard(home)
@@ -221,6 +221,6 @@ class Shelf:
 
     def is_available(self, medium: Medium, home: str) -> bool:
         """Whether a computer's requests to a medium are answered."""
-        drives = self._cast.circle.places(home).mounted.values()
+        drives = self._cluster.grid.places(home).mounted.values()
         is_plugged_in = any(isinstance(one, _Attachment) and one.medium is medium for one in drives)
         return not medium.is_down and (medium.is_bucket or (is_plugged_in and home not in self.will_be_pulled))

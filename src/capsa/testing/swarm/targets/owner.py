@@ -34,14 +34,14 @@ from capsa.core.ids import format_id
 from capsa.core.snapshots.rules import KeepRules
 from capsa.core.targets.layout import DESCRIPTOR
 from capsa.errors import CapsaError
-from capsa.testing.swarm.targets.media import Medium, Shelf
+from capsa.testing.swarm.targets.media import MediaSet, Medium
 from capsa.testing.swarm.targets.plans import REMOTE
 from capsa.testing.swarm.targets.recoveries import recover_from
-from capsa.testing.swarm.targets.statements import Sight, Statements
+from capsa.testing.swarm.targets.statements import Observation, Statements
 from capsa.testing.swarm.violations import Invariant, violated
-from capsa.testing.swarm.years.cast import HEARD_SECONDS, Cast, Command, desk_of
+from capsa.testing.swarm.years.cluster import GOSSIP_SECONDS, Cluster, Command, slot_of
 from capsa.testing.swarm.years.folders import Folder
-from capsa.testing.swarm.years.plans import Does, Feature, Seen
+from capsa.testing.swarm.years.plans import ActionKind, Feature, RareEvent
 
 BIN_DAYS: Final = 1
 _LOSS_WARNING: Final = re.compile("emptied|had lost")
@@ -57,8 +57,8 @@ def is_all_verified(report: CopyReport) -> bool:
 class Owner:
     """Adds targets, backs up, verifies, recovers and restores."""
 
-    def __init__(self, cast: Cast, shelf: Shelf, statements: Statements) -> None:
-        self._cast = cast
+    def __init__(self, cluster: Cluster, shelf: MediaSet, statements: Statements) -> None:
+        self._cluster = cluster
         self._shelf = shelf
         self._statements = statements
         self._folders: dict[str, Folder] = {}
@@ -68,19 +68,19 @@ class Owner:
     def folder(self, home: str) -> Folder:
         """Return a computer's source folder. A replacement computer uses the same stored path as its predecessor."""
         if home not in self._folders:
-            path = f"kanarie {desk_of(home)}"
-            self._folders[home] = Folder(self._cast.scratch / home / path, path, self._cast.plan.features)
+            path = f"kanarie {slot_of(home)}"
+            self._folders[home] = Folder(self._cluster.scratch / home / path, path, self._cluster.plan.features)
         return self._folders[home]
 
     # --- targets
 
-    async def swap(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+    async def swap(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Unplug all disks, plug in this one, and add it as a target if needed. It often gets the same mount point."""
         self._shelf.pull_all(how.home)
-        place = self._shelf.plug(medium, how.home, at_shared_mount=chance.random() < 0.5)
+        place = self._shelf.plug(medium, how.home, at_shared_mount=rng.random() < 0.5)
         return await self._add_unless_known(how.home, medium, place)
 
-    async def add(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+    async def add(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Plug in a disk beside the others, and run `target add` unless the computer has updated it before."""
         return await self._add_unless_known(how.home, medium, self._shelf.plug(medium, how.home))
 
@@ -92,11 +92,11 @@ class Owner:
     async def add_target(self, home: str, place: str, name: str) -> AddedTarget | CapsaError | None:
         """Run `target add PLACE --name NAME`."""
         work = partial(use_target, place=place, service={}, name=name, bin_days=BIN_DAYS)
-        return await self._cast.command(Command(home), work)
+        return await self._cluster.command(Command(home), work)
 
-    async def sync(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+    async def sync(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Run `target sync`, sometimes with `--check`."""
-        return await self.sync_targets(how, check=chance.random() < 0.3)
+        return await self.sync_targets(how, check=rng.random() < 0.3)
 
     async def sync_targets(self, how: Command, *, check: bool = False) -> bool:
         """Run `target sync`; return whether a target is up to date."""
@@ -105,67 +105,69 @@ class Owner:
         await self._check_updates(*outcome, "target sync")
         return any(one.state == "current" for one in outcome[0])
 
-    async def _check_updates(self, updates: Sequence[TargetUpdate], sight: Sight, command: str) -> None:
+    async def _check_updates(self, updates: Sequence[TargetUpdate], observation: Observation, command: str) -> None:
         """Check the targets that a command has called up to date."""
-        cast = self._cast
+        cluster = self._cluster
         for update in updates:
-            cast.tell(f"  {update.name} is {update.state}. {update.failure}".rstrip())
+            cluster.log(f"  {update.name} is {update.state}. {update.failure}".rstrip())
             if "is full" in update.failure:
-                cast.reached.note(Seen.TARGET_FULL)
+                cluster.coverage.note(RareEvent.TARGET_FULL)
             is_alarmed = update.repaired or any(_LOSS_WARNING.search(warning) for warning in update.warnings)
-            if update.name == REMOTE and is_alarmed and not cast.plan.has(Does.DAMAGE):
+            if update.name == REMOTE and is_alarmed and not cluster.plan.has(ActionKind.DAMAGE):
                 violated(Invariant.NO_FALSE_ALARM, f"'{command}' has taken a delay for a loss: {update.warnings}")
             if update.freed:
-                cast.reached.note(Seen.TARGET_COLLECTED)
+                cluster.coverage.note(RareEvent.TARGET_COLLECTED)
             if update.state == "current":
-                self._updaters[update.id].add(sight.home)
-                if len(self._updaters[update.id].intersection(cast.living)) > 1:
-                    cast.reached.note(Seen.TARGET_SHARED)
+                self._updaters[update.id].add(observation.home)
+                if len(self._updaters[update.id].intersection(cluster.in_use)) > 1:
+                    cluster.coverage.note(RareEvent.TARGET_SHARED)
                 said = f"was told by '{command}' that {update.name} is up to date"
                 is_warned = any("that you recovered from" in warning for warning in update.warnings)
                 only_own = update.lacks_other_computers and is_warned
-                await self._statements.check_everything(sight, update.name, said, only_own=only_own)
+                await self._statements.check_everything(observation, update.name, said, only_own=only_own)
 
     # --- backups
 
-    async def back_up(self, how: Command, medium: Medium, chance: random.Random, *, change: bool = True) -> bool:
+    async def back_up(self, how: Command, medium: Medium, rng: random.Random, *, change: bool = True) -> bool:
         """Change the folder, and back it up."""
         folder = self.folder(how.home)
         if change or not folder.read():
-            folder.change(chance, self._cast.host(how.home).clock.now())
+            folder.change(rng, self._cluster.host(how.home).clock.now())
         return await self.run_backup(how) is not None
 
     async def run_backup(self, how: Command, *, acknowledge: bool = False) -> BackupSummary | None:
         """Run `backup`, and check what its exit code promises."""
-        cast, folder = self._cast, self.folder(how.home)
+        cluster, folder = self._cluster, self.folder(how.home)
         options = BackupArguments(
-            keep=KeepRules(last=2 * (Feature.KEEP_LAST in cast.plan.features)),
-            local_copy="no" if Feature.NO_LOCAL_COPY in cast.plan.features else "yes",
+            keep=KeepRules(last=2 * (Feature.KEEP_LAST in cluster.plan.features)),
+            local_copy="no" if Feature.NO_LOCAL_COPY in cluster.plan.features else "yes",
             adopt=True,
             acknowledge=acknowledge,
         )
         work = partial(backup, folder=folder.path, stored_path=folder.stored_path, options=options)
         if (outcome := await self._statements.run(how, work)) is None:
             return None
-        done, sight = outcome
-        cast.tell(f"  exit status {done.exit_code}, snapshot {done.snapshot and done.snapshot.id[:8]}. {done.failure}")
+        done, observation = outcome
+        cluster.log(
+            f"  exit status {done.exit_code}, snapshot {done.snapshot and done.snapshot.id[:8]}. {done.failure}"
+        )
         if done.exit_code in _STORED and done.snapshot is not None:
             files = {(path, blake3(data).digest()) for path, data in folder.read().items()}
             self._statements.backed_up[done.snapshot.id] = files
-        await self._check_updates(done.targets, sight, "backup")
-        has_members = len(cast.members) > 1 and bool(cast.plan.friends)
+        await self._check_updates(done.targets, observation, "backup")
+        has_members = len(cluster.members) > 1 and bool(cluster.plan.friends)
         if not done.exit_code and not has_members and not any(one.state == "current" for one in done.targets):
-            await self._check_is_on_a_target(done, sight)
+            await self._check_is_on_a_target(done, observation)
         if done.exit_code in _STORED and done.snapshot is not None and any(one.damage for one in self._shelf):
-            await self._restore_snapshots(sight, [done.snapshot], only_if_due=True)
+            await self._restore_snapshots(observation, [done.snapshot], only_if_due=True)
         return done
 
-    async def _check_is_on_a_target(self, done: BackupSummary, sight: Sight) -> None:
+    async def _check_is_on_a_target(self, done: BackupSummary, observation: Observation) -> None:
         """Check a successful backup that names no target. A disk may have been pulled just after it got the state."""
-        if done.snapshot is None or not await self._statements.is_on_any_target(sight, done.snapshot.id):
-            violated(Invariant.GREEN_IS_TRUE, f"the backup of {sight.home} exits with 0, but no target has it")
+        if done.snapshot is None or not await self._statements.is_on_any_target(observation, done.snapshot.id):
+            violated(Invariant.GREEN_IS_TRUE, f"the backup of {observation.home} exits with 0, but no target has it")
 
-    async def forget(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+    async def forget(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Forget all snapshots but the last one."""
 
         async def work(connection: CommandContext) -> bool:
@@ -178,20 +180,22 @@ class Owner:
 
     # --- reading
 
-    async def verify(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+    async def verify(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Run `verify`, with or without `--deep`."""
-        return await self.run_verify(how, deep=chance.random() < 0.5) is not None
+        return await self.run_verify(how, deep=rng.random() < 0.5) is not None
 
     async def run_verify(self, how: Command, *, deep: bool) -> CopyReport | None:
         """Run `verify`, and check the targets that it calls up to date."""
         if (outcome := await self._statements.run(how, partial(verify_and_count, deep=deep))) is None:
             return None
-        report, sight = outcome
-        self._cast.tell(f"  verify{' --deep' * deep}: {'all copies exist' if is_all_verified(report) else report.lost}")
-        await self._check_updates(report.targets, sight, "verify")
+        report, observation = outcome
+        self._cluster.log(
+            f"  verify{' --deep' * deep}: {'all copies exist' if is_all_verified(report) else report.lost}"
+        )
+        await self._check_updates(report.targets, observation, "verify")
         return report
 
-    async def drill(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+    async def drill(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Run a drill."""
         done = await self.run_drill(how)
         return done is not None and done.outcome is Outcome.PASSED
@@ -200,84 +204,88 @@ class Owner:
         """Run a drill, and check the targets from which it says that everything came back."""
         if (outcome := await self._statements.run(how, drill)) is None:
             return None
-        done, sight = outcome
-        self._cast.tell(f"  drill: {done.outcome}, from {done.targets}")
+        done, observation = outcome
+        self._cluster.log(f"  drill: {done.outcome}, from {done.targets}")
         for name in done.targets:
-            await self._statements.check(sight, name, f"passed a drill from {name}", sight.files)
+            await self._statements.check(observation, name, f"passed a drill from {name}", observation.files)
         return done
 
-    async def restore_all(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+    async def restore_all(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Restore every snapshot that is not reported as damaged."""
         if (outcome := await self._statements.run(how, list_snapshots)) is None:
             return False
         return await self._restore_snapshots(outcome[1], [one for one in outcome[0] if not one.damaged])
 
     async def _restore_snapshots(
-        self, sight: Sight, snapshots: Sequence[Snapshot], *, only_if_due: bool = False
+        self, observation: Observation, snapshots: Sequence[Snapshot], *, only_if_due: bool = False
     ) -> bool:
         """Restore snapshots into an empty folder. That must succeed while the computer knows the state of all media."""
-        cast, home, folder = self._cast, sight.home, self._cast.scratch / "restored"
-        media = [medium for one in sight.targets.values() for medium in self._shelf.with_target(one.id)]
+        cluster, home, folder = self._cluster, observation.home, self._cluster.scratch / "restored"
+        media = [medium for one in observation.targets.values() for medium in self._shelf.with_target(one.id)]
         is_due = all(self._shelf.is_available(one, home) and not one.hides_damage_from(home) for one in media)
         if only_if_due and not is_due:
             return False
         for snapshot in snapshots:
             folder.mkdir()
             work = partial(restore_folder, what=snapshot.prefix, target=folder, options=RestoreArguments(at=snapshot))
-            done = await cast.command(Command(home), work)
+            done = await cluster.command(Command(home), work)
             paths = [path for path in folder.rglob("*") if path.is_file()]
             found = {(path.relative_to(folder).as_posix(), blake3(path.read_bytes()).digest()) for path in paths}
             shutil.rmtree(folder)
             if done is None or isinstance(done, CapsaError) or done.failed:
-                cast.tell(f"  {home} cannot restore snapshot {snapshot.id[:8]}: {getattr(done, 'failure', '')}")
+                cluster.log(f"  {home} cannot restore snapshot {snapshot.id[:8]}: {getattr(done, 'failure', '')}")
                 if is_due and not snapshot.unchecked:
                     violated(Invariant.SNAPSHOTS_RESTORE, f"{home} cannot restore snapshot {snapshot.id[:8]}")
             elif wrong := self._statements.backed_up.get(snapshot.id, set()) - found:
                 violated(Invariant.SNAPSHOTS_RESTORE, f"{home} restored {snapshot.id[:8]} without {min(wrong)[0]}")
             else:
-                cast.reached.note(Seen.RESTORED)
+                cluster.coverage.note(RareEvent.RESTORED)
         return bool(snapshots)
 
     # --- after the loss of a computer
 
-    async def recover(self, desk: str, medium: Medium) -> bool:
+    async def recover(self, slot: str, medium: Medium) -> bool:
         """Run `recover --from` on the computer in a slot of the plan, or on a new computer if the slot is empty."""
-        cast = self._cast
-        if (home := cast.at(desk)) is None:
-            cast.recovering.add(home := cast.add_computer(desk))
-            if cast.plan.friends:
-                cast.start(home)
+        cluster = self._cluster
+        if (home := cluster.at(slot)) is None:
+            cluster.recovering.add(home := cluster.add_computer(slot))
+            if cluster.plan.friends:
+                cluster.start(home)
             else:
-                cast.do_without_daemon(home)
+                cluster.do_without_daemon(home)
         for bucket in (one for one in self._shelf if one.is_bucket):
             self._shelf.plug(bucket, home)
-        done = await cast.command(Command(home), partial(recover_from, cast, home, self._shelf.plug(medium, home)))
+        done = await cluster.command(
+            Command(home), partial(recover_from, cluster, home, self._shelf.plug(medium, home))
+        )
         if isinstance(done, RecoveredHome):
-            cast.tell(f"  {home} has {done.files} files, {'all' if done.complete else 'not all'}. {done.warnings}")
-            cast.recovering.discard(home)
-            await asyncio.sleep(HEARD_SECONDS)
-        elif home in cast.recovering:
-            cast.lost.add(home)
-            await cast.cut_power(home)
+            cluster.log(f"  {home} has {done.files} files, {'all' if done.complete else 'not all'}. {done.warnings}")
+            cluster.recovering.discard(home)
+            await asyncio.sleep(GOSSIP_SECONDS)
+        elif home in cluster.recovering:
+            cluster.lost.add(home)
+            await cluster.cut_power(home)
         return isinstance(done, RecoveredHome)
 
-    async def replace(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+    async def replace(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Declare a computer the replacement of its lost predecessor; return whether that succeeded."""
-        cast = self._cast
+        cluster = self._cluster
         lost = [
-            one for one in cast.computers if one in cast.lost - cast.recovering and desk_of(one) == desk_of(how.home)
+            one
+            for one in cluster.computers
+            if one in cluster.lost - cluster.recovering and slot_of(one) == slot_of(how.home)
         ]
         if not lost:
             return False
-        done = await cast.command(how, partial(replace_computer, name=format_id(cast.node(lost[-1]))))
+        done = await cluster.command(how, partial(replace_computer, name=format_id(cluster.node(lost[-1]))))
         if done is None or isinstance(done, CapsaError):
             return False
-        cast.revoked.add(lost[-1])
+        cluster.revoked.add(lost[-1])
         return True
 
-    async def restore(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+    async def restore(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Restore a computer's source folder to its usual location; return whether that succeeded."""
         folder = self.folder(how.home)
         work = partial(restore_folder, what=folder.stored_path, target=folder.path.parent, options=RestoreArguments())
-        done = await self._cast.command(how, work)
+        done = await self._cluster.command(how, work)
         return not (done is None or isinstance(done, CapsaError) or done.failed)

@@ -12,8 +12,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from capsa.testing.swarm.years.plans import DESKS, FRIENDS, Act, Does, Feature, YearsPlan, has_remote
-from capsa.testing.world.sources import dice
+from capsa.testing.swarm.years.plans import FRIENDS, SLOTS, Action, ActionKind, Feature, YearsPlan, has_remote
+from capsa.testing.world.sources import seeded_rng
 
 BUCKET: Final = "cloud"
 """The name of the medium that is a bucket."""
@@ -48,15 +48,32 @@ _WITH_WEAR: Final = frozenset({1, 6, 13, 14, 17, 18})
 """The remainders of the seeds, divided by `_WEAR_CYCLE`, whose disks get damage that parity can correct."""
 _FOLLOWING_SHARE: Final = 0.25
 _CLEARANCE_SHARE: Final = 0.3
-_KILLED: Final = (Does.BACKUP, Does.BACKUP_AGAIN, Does.SYNC, Does.VERIFY, Does.FORGET)
+_KILLED: Final = (ActionKind.BACKUP, ActionKind.BACKUP_AGAIN, ActionKind.SYNC, ActionKind.VERIFY, ActionKind.FORGET)
 _KILLED_SHARE: Final = 0.05
 _STEPS_MAX: Final = 80
-_READS: Final = (Does.RESTORE_ALL, Does.RESTORE_ALL, Does.VERIFY, Does.DRILL, Does.BACKUP_AGAIN, Does.SYNC)
+_READS: Final = (
+    ActionKind.RESTORE_ALL,
+    ActionKind.RESTORE_ALL,
+    ActionKind.VERIFY,
+    ActionKind.DRILL,
+    ActionKind.BACKUP_AGAIN,
+    ActionKind.SYNC,
+)
 """The commands that may meet damage."""
-_OPTIONAL: Final = frozenset({*_READS, Does.BACKUP, Does.FORGET, Does.DAYS, Does.SWAP, Does.RESTORE, Does.ENLARGE})
+_OPTIONAL: Final = frozenset(
+    {
+        *_READS,
+        ActionKind.BACKUP,
+        ActionKind.FORGET,
+        ActionKind.DAYS,
+        ActionKind.SWAP,
+        ActionKind.RESTORE,
+        ActionKind.ENLARGE,
+    }
+)
 """The kinds of actions that are sometimes omitted from an episode."""
 
-_Step = tuple[Does, str, str]
+_Step = tuple[ActionKind, str, str]
 """A planned step: the kind of action, the computer's slot, and the name of the medium."""
 
 
@@ -68,36 +85,42 @@ def is_about_targets(seed: int) -> bool:
 
 def draw_with_targets(seed: int) -> YearsPlan:
     """Generate a plan with backup targets for a seed."""
-    chance = dice(seed, "targets of years")
+    rng = seeded_rng(seed, "targets of years")
     friends = () if seed % _CYCLE in _ALONE else FRIENDS[:1]
-    desks, media = DESKS[: chance.choice((1, 1, 2))], chance.choice(_MEDIA)
+    slots, media = SLOTS[: rng.choice((1, 1, 2))], rng.choice(_MEDIA)
     if has_remote(seed):
         media = (REMOTE, *media[1:])
-    features = [feature for feature, share in _FEATURE_SHARES.items() if chance.random() < share]
-    if friends and len(desks) > 1:  # the only copy could be on the other computer, which calls for `copies 2`
+    features = [feature for feature, share in _FEATURE_SHARES.items() if rng.random() < share]
+    if friends and len(slots) > 1:  # the only copy could be on the other computer, which calls for `copies 2`
         features = [one for one in features if one is not Feature.NO_LOCAL_COPY]
-    plan = YearsPlan(seed, 1, desks, friends, one_folder=False, acts=(), features=tuple(features), media=media)
-    steps = [*_beginning(chance, plan)]
-    for _ in range(chance.choice((1, 1, 2))):
-        episode = _episode(chance, plan)
-        is_done_already = episode[1] == steps[-1] and episode[0][0] in {Does.ADD, Does.SWAP} and len(steps) == 2
+    plan = YearsPlan(seed, 1, slots, friends, one_folder=False, actions=(), features=tuple(features), media=media)
+    steps = [*_beginning(rng, plan)]
+    for _ in range(rng.choice((1, 1, 2))):
+        episode = _episode(rng, plan)
+        is_done_already = (
+            episode[1] == steps[-1] and episode[0][0] in {ActionKind.ADD, ActionKind.SWAP} and len(steps) == 2
+        )
         steps += episode[2:] if is_done_already else episode
-    if not friends and len(desks) > 1 and dice(seed, "shared target").random() < _FOLLOWING_SHARE:
+    if not friends and len(slots) > 1 and seeded_rng(seed, "shared target").random() < _FOLLOWING_SHARE:
         steps += _following(plan)
-    plan = replace(plan, acts=tuple(_act(chance, *step) for step in steps))
+    plan = replace(plan, actions=tuple(_action(rng, *step) for step in steps))
     # On a full disk, parity gives way to backups, so it promises nothing there.
-    return _with_wear(plan) if seed % _WEAR_CYCLE in _WITH_WEAR and not plan.has(Does.FILL) else plan
+    return _with_wear(plan) if seed % _WEAR_CYCLE in _WITH_WEAR and not plan.has(ActionKind.FILL) else plan
 
 
 def _with_wear(plan: YearsPlan) -> YearsPlan:
     """Add correctable disk damage after some updates. A separate random stream keeps the other actions unchanged."""
-    chance, acts = dice(plan.seed, "wear of disks"), list[Act]()
-    for act in plan.acts:
-        acts.append(act)
-        if act.does in (Does.BACKUP, Does.SYNC) and act.medium not in (BUCKET, REMOTE) and chance.random() < 0.5:
-            kinds = (Does.WEAR, chance.choice(_READS))[: chance.choice((1, 2))]
-            acts += [_act(chance, does, act.place, act.medium) for does in kinds]
-    return replace(plan, acts=tuple(acts))
+    rng, actions = seeded_rng(plan.seed, "wear of disks"), list[Action]()
+    for action in plan.actions:
+        actions.append(action)
+        if (
+            action.kind in (ActionKind.BACKUP, ActionKind.SYNC)
+            and action.medium not in (BUCKET, REMOTE)
+            and rng.random() < 0.5
+        ):
+            kinds = (ActionKind.WEAR, rng.choice(_READS))[: rng.choice((1, 2))]
+            actions += [_action(rng, kind, action.place, action.medium) for kind in kinds]
+    return replace(plan, actions=tuple(actions))
 
 
 def ends_with_clearance(plan: YearsPlan) -> bool:
@@ -105,64 +128,113 @@ def ends_with_clearance(plan: YearsPlan) -> bool:
 
     That needs a single computer without a daemon, since a computer frees no space in the folders of others on a target.
     """
-    is_single = bool(plan.media) and not plan.friends and not plan.has(Does.RECOVER)
-    return is_single and dice(plan.seed, "clearance of targets").random() < _CLEARANCE_SHARE
+    is_single = bool(plan.media) and not plan.friends and not plan.has(ActionKind.RECOVER)
+    return is_single and seeded_rng(plan.seed, "clearance of targets").random() < _CLEARANCE_SHARE
 
 
-def _act(chance: random.Random, does: Does, desk: str, medium: str) -> Act:
-    steps = chance.randint(1, _STEPS_MAX) if does in _KILLED and chance.random() < _KILLED_SHARE else 0
-    return Act(0.0, does, desk, chance.randrange(2**32), steps, routine=True, medium=medium)
+def _action(rng: random.Random, kind: ActionKind, slot: str, medium: str) -> Action:
+    steps = rng.randint(1, _STEPS_MAX) if kind in _KILLED and rng.random() < _KILLED_SHARE else 0
+    return Action(0.0, kind, slot, rng.randrange(2**32), steps, routine=True, medium=medium)
 
 
-def _beginning(chance: random.Random, plan: YearsPlan) -> Iterator[_Step]:
+def _beginning(rng: random.Random, plan: YearsPlan) -> Iterator[_Step]:
     """Yield the steps of each computer's first backup. Without members, a second computer recovers from the target."""
-    first, medium = plan.desks[0], plan.media[0]
-    start = (Does.ADD, Does.BACKUP) if chance.random() < 0.7 else (Does.BACKUP, Does.ADD, Does.SYNC)
+    first, medium = plan.slots[0], plan.media[0]
+    start = (
+        (ActionKind.ADD, ActionKind.BACKUP)
+        if rng.random() < 0.7
+        else (ActionKind.BACKUP, ActionKind.ADD, ActionKind.SYNC)
+    )
     yield from _at(first, medium, start)
-    for desk in plan.desks[1:]:
-        yield from _at(desk, medium, (Does.BACKUP,) if plan.friends else (Does.RECOVER, Does.BACKUP))
+    for slot in plan.slots[1:]:
+        yield from _at(slot, medium, (ActionKind.BACKUP,) if plan.friends else (ActionKind.RECOVER, ActionKind.BACKUP))
 
 
-def _episode(chance: random.Random, plan: YearsPlan) -> list[_Step]:
+def _episode(rng: random.Random, plan: YearsPlan) -> list[_Step]:
     """Return a random scenario: a short sequence of related steps, such as damaging a disk and reading from it."""
-    desk, read = chance.choice(plan.desks), chance.choice(_READS)
-    one, other = chance.sample(plan.media, 2) if len(plan.media) > 1 else plan.media * 2
-    replacing = (Does.REPLACE,) if chance.random() < 0.5 else ()
-    turn = _at(desk, other, (Does.SWAP, chance.choice((Does.BACKUP, Does.BACKUP, Does.SYNC))))
-    loss = _at(desk, one, (Does.SWAP, Does.BACKUP, Does.LOSE, Does.RECOVER, *replacing, Does.RESTORE))
-    damage = _at(desk, one, (Does.ADD, Does.BACKUP, Does.DAMAGE, read, Does.BACKUP_AGAIN))
+    slot, read = rng.choice(plan.slots), rng.choice(_READS)
+    one, other = rng.sample(plan.media, 2) if len(plan.media) > 1 else plan.media * 2
+    replacing = (ActionKind.REPLACE,) if rng.random() < 0.5 else ()
+    turn = _at(slot, other, (ActionKind.SWAP, rng.choice((ActionKind.BACKUP, ActionKind.BACKUP, ActionKind.SYNC))))
+    loss = _at(
+        slot,
+        one,
+        (ActionKind.SWAP, ActionKind.BACKUP, ActionKind.LOSE, ActionKind.RECOVER, *replacing, ActionKind.RESTORE),
+    )
+    damage = _at(slot, one, (ActionKind.ADD, ActionKind.BACKUP, ActionKind.DAMAGE, read, ActionKind.BACKUP_AGAIN))
     episodes = [
-        [*turn, *_at(desk, one, (Does.SWAP, Does.BACKUP, read))],
-        [*loss, *_at(desk, other, (Does.ADD, Does.SYNC, Does.BACKUP, read))],
-        [*turn, *loss, *_at(desk, other, (chance.choice((Does.RECOVER, Does.SWAP)), Does.BACKUP))],
+        [*turn, *_at(slot, one, (ActionKind.SWAP, ActionKind.BACKUP, read))],
+        [*loss, *_at(slot, other, (ActionKind.ADD, ActionKind.SYNC, ActionKind.BACKUP, read))],
+        [*turn, *loss, *_at(slot, other, (rng.choice((ActionKind.RECOVER, ActionKind.SWAP)), ActionKind.BACKUP))],
         *[damage] * 4,
-        _at(desk, one, (Does.ADD, Does.STRAY, Does.BACKUP, read)),
-        _at(desk, one, (Does.ADD, Does.FILL, Does.BACKUP, Does.FORGET, Does.SYNC, Does.DAYS, Does.ENLARGE)),
-        _at(desk, one, (Does.ADD, Does.BACKUP, Does.FORGET, Does.SYNC, Does.DAYS, Does.SYNC, Does.DAYS, Does.SYNC)),
+        _at(slot, one, (ActionKind.ADD, ActionKind.STRAY, ActionKind.BACKUP, read)),
+        _at(
+            slot,
+            one,
+            (
+                ActionKind.ADD,
+                ActionKind.FILL,
+                ActionKind.BACKUP,
+                ActionKind.FORGET,
+                ActionKind.SYNC,
+                ActionKind.DAYS,
+                ActionKind.ENLARGE,
+            ),
+        ),
+        _at(
+            slot,
+            one,
+            (
+                ActionKind.ADD,
+                ActionKind.BACKUP,
+                ActionKind.FORGET,
+                ActionKind.SYNC,
+                ActionKind.DAYS,
+                ActionKind.SYNC,
+                ActionKind.DAYS,
+                ActionKind.SYNC,
+            ),
+        ),
     ]
     if one == BUCKET:
-        episodes += [_at(desk, one, (Does.ADD, Does.SYNC, Does.EMPTY, read, Does.BACKUP))] * 4
-        episodes += [_at(desk, one, (Does.ADD, Does.OUTAGE, Does.BACKUP, read, Does.OUTAGE))] * 2
+        episodes += [_at(slot, one, (ActionKind.ADD, ActionKind.SYNC, ActionKind.EMPTY, read, ActionKind.BACKUP))] * 4
+        episodes += [
+            _at(slot, one, (ActionKind.ADD, ActionKind.OUTAGE, ActionKind.BACKUP, read, ActionKind.OUTAGE))
+        ] * 2
     elif one == REMOTE:
-        episodes += [_at(desk, one, (Does.ADD, Does.BACKUP, Does.DENY, read, Does.BACKUP))] * 3
-        episodes += [_at(desk, one, (Does.ADD, Does.UNPLUG, Does.BACKUP, Does.OUTAGE, read, Does.BACKUP))] * 4
+        episodes += [_at(slot, one, (ActionKind.ADD, ActionKind.BACKUP, ActionKind.DENY, read, ActionKind.BACKUP))] * 3
+        episodes += [
+            _at(
+                slot,
+                one,
+                (ActionKind.ADD, ActionKind.UNPLUG, ActionKind.BACKUP, ActionKind.OUTAGE, read, ActionKind.BACKUP),
+            )
+        ] * 4
     else:
-        episodes.append(_at(desk, one, (Does.PULL, Does.BACKUP, read, Does.DAYS, Does.SWAP)))
-        episodes.append(_at(desk, one, (Does.SWAP, Does.UNPLUG, Does.BACKUP, read, Does.SWAP)))
-        episodes.append(_at(desk, one, (Does.SWAP, Does.CLONE, Does.BACKUP, Does.USE_CLONE, Does.BACKUP)))
-    if plan.friends and len(plan.desks) == 1:
-        episodes += [[*_at(desk, one, (Does.ADD, Does.BACKUP, Does.VANISH, read))]] * 3
-    first, *rest = chance.choice(episodes)
-    return [first, *(step for step in rest if step[0] not in _OPTIONAL or chance.random() < 0.9)]
+        episodes.append(_at(slot, one, (ActionKind.PULL, ActionKind.BACKUP, read, ActionKind.DAYS, ActionKind.SWAP)))
+        episodes.append(_at(slot, one, (ActionKind.SWAP, ActionKind.UNPLUG, ActionKind.BACKUP, read, ActionKind.SWAP)))
+        episodes.append(
+            _at(
+                slot,
+                one,
+                (ActionKind.SWAP, ActionKind.CLONE, ActionKind.BACKUP, ActionKind.USE_CLONE, ActionKind.BACKUP),
+            )
+        )
+    if plan.friends and len(plan.slots) == 1:
+        episodes += [[*_at(slot, one, (ActionKind.ADD, ActionKind.BACKUP, ActionKind.VANISH, read))]] * 3
+    first, *rest = rng.choice(episodes)
+    return [first, *(step for step in rest if step[0] not in _OPTIONAL or rng.random() < 0.9)]
 
 
 def _following(plan: YearsPlan) -> Iterator[_Step]:
     """Yield steps in which one computer frees space on a shared target, and a second computer then verifies it."""
-    (first, second), medium = plan.desks, plan.media[0]
-    yield from _at(first, medium, (Does.ADD, Does.BACKUP, Does.FORGET, *(Does.DAYS, Does.SYNC) * 3))
-    yield from _at(second, medium, (Does.ADD, Does.VERIFY))
-    yield from _at(first, medium, (Does.ADD, Does.BACKUP))
+    (first, second), medium = plan.slots, plan.media[0]
+    yield from _at(
+        first, medium, (ActionKind.ADD, ActionKind.BACKUP, ActionKind.FORGET, *(ActionKind.DAYS, ActionKind.SYNC) * 3)
+    )
+    yield from _at(second, medium, (ActionKind.ADD, ActionKind.VERIFY))
+    yield from _at(first, medium, (ActionKind.ADD, ActionKind.BACKUP))
 
 
-def _at(desk: str, medium: str, kinds: Sequence[Does]) -> list[_Step]:
-    return [(does, desk, medium) for does in kinds]
+def _at(slot: str, medium: str, kinds: Sequence[ActionKind]) -> list[_Step]:
+    return [(kind, slot, medium) for kind in kinds]

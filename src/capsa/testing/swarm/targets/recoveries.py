@@ -21,12 +21,12 @@ from capsa.api.snapshots.point_in_time import catalog_at
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.caps import Cap
 from capsa.errors import CapsaError
-from capsa.testing.swarm.targets.media import Medium, Shelf
+from capsa.testing.swarm.targets.media import MediaSet, Medium
 from capsa.testing.swarm.violations import Invariant, violated
-from capsa.testing.swarm.years.cast import Cast, Command
-from capsa.testing.swarm.years.plans import Seen
+from capsa.testing.swarm.years.cluster import Cluster, Command
+from capsa.testing.swarm.years.plans import RareEvent
 
-_TRIAL_DESK: Final = "trial"
+_TRIAL_SLOT: Final = "trial"
 _CONTENT_SIZE_MIN: Final = 15_000
 
 File: TypeAlias = tuple[str, bytes]
@@ -65,7 +65,7 @@ async def can_read(connection: CommandContext, version: VersionEntry) -> bool:
     return True
 
 
-async def recover_from(cast: Cast, home: str, place: str, connection: CommandContext) -> RecoveredHome:
+async def recover_from(cluster: Cluster, home: str, place: str, connection: CommandContext) -> RecoveredHome:
     """Do as `recover --from PLACE`, in a data directory that the simulation has laid out already."""
 
     @asynccontextmanager
@@ -73,7 +73,7 @@ async def recover_from(cast: Cast, home: str, place: str, connection: CommandCon
         yield connection
 
     simulated = {
-        "SystemPlaces": lambda: cast.circle.places(home),
+        "SystemPlaces": lambda: cluster.grid.places(home),
         "SystemClock": lambda: connection.clock,
         "SystemEntropy": lambda: connection.entropy,
     }
@@ -82,7 +82,7 @@ async def recover_from(cast: Cast, home: str, place: str, connection: CommandCon
         mock.patch.multiple("capsa.api.targets.other_stores", **simulated),  # type: ignore[call-overload]
         mock.patch("capsa.api.home.create.connect_home", connect_home),
     ):
-        entropy = cast.circle.seeds[cast.keys.owner]
+        entropy = cluster.grid.seeds[cluster.keys.owner]
         source, card = await find_source(place, {}, entropy, None)
         async with recovering(connection.home.root, entropy, card, name=home, passphrase=None, source=source) as made:
             return made[1]
@@ -91,8 +91,8 @@ async def recover_from(cast: Cast, home: str, place: str, connection: CommandCon
 class Recoveries:
     """Recovers from copies of media, on computers that have no network and are thrown away afterwards."""
 
-    def __init__(self, cast: Cast, shelf: Shelf) -> None:
-        self._cast = cast
+    def __init__(self, cluster: Cluster, shelf: MediaSet) -> None:
+        self._cluster = cluster
         self._shelf = shelf
         self._known: dict[Hashable, Recovery] = {}
         self.computers = set[str]()
@@ -106,27 +106,27 @@ class Recoveries:
 
     async def content_blocks(self, medium: Medium) -> set[bytes]:
         """Return the large blocks of the files that a medium would give a new computer if it had no damage."""
-        cast, versions = self._cast, (await self.of(medium.copy())).files.values()
-        cast.platters.in_objects(medium.objects)  # the oracle opens only the blocks that were seen on a disk
-        blocks = (block for one in versions for block in cast.oracle.blocks_of(one))
-        return {one for one in blocks if len(cast.platters.payloads[one]) >= _CONTENT_SIZE_MIN}
+        cluster, versions = self._cluster, (await self.of(medium.copy())).files.values()
+        cluster.disk_records.in_objects(medium.objects)  # the oracle opens only the blocks that were seen on a disk
+        blocks = (block for one in versions for block in cluster.oracle.blocks_of(one))
+        return {one for one in blocks if len(cluster.disk_records.payloads[one]) >= _CONTENT_SIZE_MIN}
 
     async def _try(self, copy: Medium) -> Recovery:
-        cast = self._cast
-        home = cast.add_computer(_TRIAL_DESK)
+        cluster = self._cluster
+        home = cluster.add_computer(_TRIAL_SLOT)
         self.computers.add(home)
-        cast.lost.add(home)
-        cast.do_without_daemon(home)
-        if cast.plan.friends:
-            cast.set_offline(home, offline=True)
-        outcome = await cast.command(Command(home), partial(self._read_all, home, self._shelf.plug(copy, home)))
+        cluster.lost.add(home)
+        cluster.do_without_daemon(home)
+        if cluster.plan.friends:
+            cluster.set_offline(home, offline=True)
+        outcome = await cluster.command(Command(home), partial(self._read_all, home, self._shelf.plug(copy, home)))
         if isinstance(outcome, Recovery):
-            cast.reached.note(Seen.TARGET_RECOVERED)
+            cluster.coverage.note(RareEvent.TARGET_RECOVERED)
             return outcome
         return Recovery(outcome.message if outcome else "the command did not end")
 
     async def _read_all(self, home: str, place: str, connection: CommandContext) -> Recovery:
-        found = Recovery(is_complete=(await recover_from(self._cast, home, place, connection)).complete)
+        found = Recovery(is_complete=(await recover_from(self._cluster, home, place, connection)).complete)
         readable = dict[Cap, bool]()
 
         async def is_readable(version: VersionEntry) -> bool:

@@ -39,10 +39,10 @@ from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import CapsaError
 from capsa.testing.swarm.ledger import Put
 from capsa.testing.swarm.violations import Invariant, violated
-from capsa.testing.swarm.years.book import Book
-from capsa.testing.swarm.years.cast import Cast, Command, desk_of, now
+from capsa.testing.swarm.years.cluster import Cluster, Command, now, slot_of
 from capsa.testing.swarm.years.folders import Folder
-from capsa.testing.swarm.years.plans import Does, Feature, Seen
+from capsa.testing.swarm.years.model import Model
+from capsa.testing.swarm.years.plans import ActionKind, Feature, RareEvent
 from capsa.testing.swarm.years.retention import Retention
 
 _Store = Callable[[CommandContext, Folder, Mapping[str, Put]], Awaitable[bool]]
@@ -52,11 +52,11 @@ _Store = Callable[[CommandContext, Folder, Mapping[str, Put]], Awaitable[bool]]
 class Backups:
     """The actions that change, back up and restore the owner's folders. Each returns whether it completed."""
 
-    def __init__(self, cast: Cast, book: Book) -> None:
-        self._cast = cast
-        self._book = book
-        self._retention = Retention(cast, book)
-        features = cast.plan.features
+    def __init__(self, cluster: Cluster, model: Model) -> None:
+        self._cluster = cluster
+        self._model = model
+        self._retention = Retention(cluster, model)
+        features = cluster.plan.features
         self._rules = KeepRules(last=2 * (Feature.KEEP_LAST in features), daily=2 * (Feature.KEEP_DAILY in features))
         self._has_local_copy = Feature.NO_LOCAL_COPY not in features
         self.results: dict[str, BackupSummary | CapsaError] = {}
@@ -72,34 +72,34 @@ class Backups:
     def folder(self, home: str) -> Folder:
         """Return a computer's source folder. A replacement computer uses the same stored path as its predecessor."""
         if home not in self._folders:
-            path = "kanarie" if self._cast.plan.one_folder else f"kanarie {desk_of(home)}"
-            self._folders[home] = Folder(self._cast.scratch / home / path, path, self._cast.plan.features)
+            path = "kanarie" if self._cluster.plan.one_folder else f"kanarie {slot_of(home)}"
+            self._folders[home] = Folder(self._cluster.scratch / home / path, path, self._cluster.plan.features)
         return self._folders[home]
 
-    async def mirror(self, how: Command, chance: random.Random) -> bool:
+    async def mirror(self, how: Command, rng: random.Random) -> bool:
         """Change the folder, and store it as `put -r --mirror` does."""
 
         async def store(connection: CommandContext, folder: Folder, puts: Mapping[str, Put]) -> bool:
-            options = PutFolderArguments(mirror=True, snapshot=chance.random() < 0.5)
+            options = PutFolderArguments(mirror=True, snapshot=rng.random() < 0.5)
             async for one in put_folder(connection, folder.path, None, options, exclude=(), progress=ignore_progress):
                 if isinstance(one, StoredFile):
-                    self._book.acknowledge(puts[one.key], one)
+                    self._model.acknowledge(puts[one.key], one)
                 elif isinstance(one, FailedFile):
                     violated(Invariant.CAN_PUT, f"{how.home} cannot store {one.key}: {one.error!r}")
                 elif isinstance(one, RemovedFile) and one.key not in folder.deleted:
                     violated(Invariant.MIRRORED, f"{how.home} removed {one.key}, which was not deleted there")
             return True
 
-        return await self._store(how, chance, store)
+        return await self._store(how, rng, store)
 
-    async def by_hand(self, how: Command, chance: random.Random, *, change: bool = True) -> bool:
+    async def manual_backup(self, how: Command, rng: random.Random, *, change: bool = True) -> bool:
         """Change the folder, and back it up as `backup` does."""
-        cast, home = self._cast, how.home
+        cluster, home = self._cluster, how.home
         options = BackupArguments(keep=self._rules, local_copy="yes" if self._has_local_copy else "no", adopt=True)
 
         async def store(connection: CommandContext, folder: Folder, puts: Mapping[str, Put]) -> bool:
             if not self._has_local_copy:
-                self._book.drop_local_copies(home, puts)
+                self._model.drop_local_copies(home, puts)
             try:
                 async with self._with_rules(connection, home):
                     done = self.results[home] = await backup(connection, folder.path, folder.stored_path, options)
@@ -110,26 +110,26 @@ class Backups:
                 return False
             self._note_backup(home, puts, done.snapshot)
             if done.exit_code:
-                cast.reached.note(Seen.SHORT_BACKUP)
+                cluster.coverage.note(RareEvent.SHORT_BACKUP)
             if done.remote:
-                cast.reached.note(Seen.NO_LOCAL_COPY)
+                cluster.coverage.note(RareEvent.NO_LOCAL_COPY)
             # A schedule that was resumed without stored settings does not mirror.
             return not done.left_undone and all(job.mirror for job in read_settings(connection.home.root).keep or ())
 
         self.results.pop(home, None)
-        await self._store(how, chance, store, change=change)
+        await self._store(how, rng, store, change=change)
         self._date_settings(home)
         return isinstance(self.results.get(home), BackupSummary)
 
-    async def apply_rules(self, how: Command, chance: random.Random) -> bool:
+    async def apply_rules(self, how: Command, rng: random.Random) -> bool:
         """Run `forget --keep-last` for the folder; return whether that forgot a snapshot."""
-        path, rules = self.folder(how.home).stored_path, KeepRules(last=chance.choice((1, 1, 1, 2)))
+        path, rules = self.folder(how.home).stored_path, KeepRules(last=rng.choice((1, 1, 1, 2)))
 
         async def work(connection: CommandContext) -> bool:
             async with self._retention.applying(connection, how.home, path):
                 return bool((await forget_snapshots(connection, SnapshotChoice(folder=(path,)), rules)).forgotten)
 
-        return await self._cast.command(how, work) is True
+        return await self._cluster.command(how, work) is True
 
     def _with_rules(self, connection: CommandContext, home: str) -> AbstractAsyncContextManager[None]:
         return (
@@ -138,27 +138,27 @@ class Backups:
 
     def _note_backup(self, home: str, puts: Mapping[str, Put], snapshot: Snapshot | None) -> None:
         """Note that a backup has stored all files, and what its snapshot must restore."""
-        cast, book = self._cast, self._book
+        cluster, model = self._cluster, self._model
         self.in_use.add(home)
         if snapshot is not None:
-            cast.tell(
+            cluster.log(
                 f"  {home} made snapshot {snapshot.id[:8]}: {snapshot.files} files, {snapshot.lacking} lack copies"
             )
         for path, put in puts.items():  # a run does not tell which files it found unchanged
-            book.acknowledge_unchanged(path, put)
+            model.acknowledge_unchanged(path, put)
         # A snapshot shows the current versions, and in these plans another command may replace them meanwhile.
-        is_contested = cast.is_concurrent and (cast.plan.one_folder or cast.plan.has(Does.STEAL))
+        is_contested = cluster.is_concurrent and (cluster.plan.one_folder or cluster.plan.has(ActionKind.STEAL))
         if snapshot is not None and not snapshot.partial and not is_contested:
-            book.backed_up[snapshot.id] = {path: put.content for path, put in puts.items()}
-            book.carried[snapshot.id] = snapshot.unread if self._is_restoring(home) else ()
-            if not book.forks:
-                book.last_run[home] = snapshot.id
-        if Feature.OLD_FILES in cast.plan.features:
-            cast.reached.note(Seen.OLD_FILES)
-        if desk_of(home) != cast.plan.desks[0]:
-            cast.reached.note(Seen.SECOND_COMPUTER)
+            model.backed_up[snapshot.id] = {path: put.content for path, put in puts.items()}
+            model.carried[snapshot.id] = snapshot.unread if self._is_restoring(home) else ()
+            if not model.forks:
+                model.last_run[home] = snapshot.id
+        if Feature.OLD_FILES in cluster.plan.features:
+            cluster.coverage.note(RareEvent.OLD_FILES)
+        if slot_of(home) != cluster.plan.slots[0]:
+            cluster.coverage.note(RareEvent.SECOND_COMPUTER)
 
-    async def night(self, how: Command, chance: random.Random) -> bool:
+    async def scheduled_backup(self, how: Command, rng: random.Random) -> bool:
         """Change the folder, and have it backed up as the node's scheduler does."""
 
         async def store(connection: CommandContext, folder: Folder, puts: Mapping[str, Put]) -> bool:
@@ -166,13 +166,13 @@ class Backups:
             if not read_settings(root).keep:
                 top = folder.stored_path
                 keep = f'[[keep]]\nfolder = "~/{how.home}/{top}"\nkey = "{top}"\nmirror = true\n'
-                keep += "movable = true\n" * (Feature.PACKED_FILES in self._cast.plan.features)
+                keep += "movable = true\n" * (Feature.PACKED_FILES in self._cluster.plan.features)
                 keep += "" if self._has_local_copy else 'local_copy = "no"\n'
                 (root / SETTINGS_FILE).write_text(keep)
                 self._date_settings(how.home)
             [job] = read_settings(root).keep or ()
             if job.local_copy == "no":
-                self._book.drop_local_copies(how.home, puts)
+                self._model.drop_local_copies(how.home, puts)
             history = history_of(job, read_records(root).folders, began)
             write_records(root, KeptRecords({job.key: replace(history, changed=True)}))
             order = RunOrder(str(root), job, history, 0.0, snapshot=True, forget=self._rules)
@@ -189,125 +189,127 @@ class Backups:
                 self._note_backup(how.home, puts, new[0] if run.snapshot and len(new) == 1 else None)
             return job.mirror is not None and not (run.problem or run.failed or run.kept_back)
 
-        is_done = await self._store(how, chance, store)
+        is_done = await self._store(how, rng, store)
         if how.steps and how.kill is None:  # the node stores the schedule by itself, whatever becomes of a run
-            await self._cast.command(Command(how.home), store_settings)
+            await self._cluster.command(Command(how.home), store_settings)
         return is_done
 
     async def _runs(self, connection: CommandContext, home: str) -> dict[str, Snapshot]:
         """Return the snapshots of a computer's folder by their ids: a scheduled backup does not name its own."""
-        if not self._cast.is_concurrent:
+        if not self._cluster.is_concurrent:
             with suppress(CapsaError):
                 return {one.id: one for one in await list_snapshots(connection) if one.folder.startswith(f"~/{home}/")}
         return {}
 
-    async def garble(self, how: Command, chance: random.Random) -> None:
+    async def garble(self, how: Command, rng: random.Random) -> None:
         """Overwrite the folder's files with random bytes, as ransomware would, and back them up."""
 
         async def store(connection: CommandContext, folder: Folder, puts: Mapping[str, Put]) -> bool:
-            folder.garble(chance, connection.clock.now())
+            folder.garble(rng, connection.clock.now())
             for path, data in folder.read().items():
-                self._book.begin_put(how.home, path, data)
+                self._model.begin_put(how.home, path, data)
             await run_with_hooks(
                 connection, BackupRequest(BackupSettings(str(folder.path), folder.stored_path), acknowledged=True)
             )
             return False
 
-        await self._store(how, chance, store)
+        await self._store(how, rng, store)
 
     def _date_settings(self, home: str) -> None:
         """Set the settings file's modification time to the simulated time, from which a first backup counts as due."""
-        time = self._cast.host(home).clock.now()
+        time = self._cluster.host(home).clock.now()
         with suppress(FileNotFoundError):
-            os.utime(self._cast.folder_of(home).root / SETTINGS_FILE, (time, time))
+            os.utime(self._cluster.folder_of(home).root / SETTINGS_FILE, (time, time))
 
     def is_scheduled(self, home: str) -> bool:
         """Whether a computer has a scheduled backup."""
-        return bool(read_settings(self._cast.folder_of(home).root).keep)
+        return bool(read_settings(self._cluster.folder_of(home).root).keep)
 
     def _is_restoring(self, home: str) -> bool:
         """Whether a computer's restore was interrupted, and its status says that it is not finished."""
-        return self._restores[home] > 0 and bool(check_restores(self._cast.folder_of(home).root))
+        return self._restores[home] > 0 and bool(check_restores(self._cluster.folder_of(home).root))
 
-    async def finish_restore(self, home: str, chance: random.Random) -> None:
+    async def finish_restore(self, home: str, rng: random.Random) -> None:
         """Follow the advice on an unfinished restore: repeat it, and dismiss it if that does not end it."""
         if self._is_restoring(home):
-            await self.restore(Command(home), chance)
+            await self.restore(Command(home), rng)
         if self._is_restoring(home):
-            await self._cast.command(
+            await self._cluster.command(
                 Command(home), lambda connection: dismiss_restore(connection, self.folder(home).stored_path)
             )
 
     def has_inherited(self, home: str) -> bool:
         """Whether a computer replaces a lost computer whose folder had the same stored path."""
-        cast, path = self._cast, self.folder(home).stored_path
+        cluster, path = self._cluster, self.folder(home).stored_path
         return any(
-            one.stored_path == path and cast.node(name) in cast.predecessors(home)
+            one.stored_path == path and cluster.node(name) in cluster.predecessors(home)
             for name, one in self._folders.items()
         )
 
     def kept_back(self, home: str) -> str:
         """Return why a computer's last backup could not finish its mirror; empty if it did."""
-        return "".join(one.kept_back for one in read_records(self._cast.folder_of(home).root).folders.values())
+        return "".join(one.kept_back for one in read_records(self._cluster.folder_of(home).root).folders.values())
 
     def orphaned(self) -> list[str]:
         """Return the folders whose scheduled backup ran on a lost computer, and that no other computer backs up."""
-        cast = self._cast
+        cluster = self._cluster
         scheduled = [home for home in self._folders if self.is_scheduled(home)]
-        made = {(one.device, one.prefix) for one in cast.look(cast.members).snapshots()}
+        made = {(one.device, one.prefix) for one in cluster.data_view(cluster.members).snapshots()}
         paths = {
             self.folder(home).stored_path
             for home in scheduled
-            if (cast.node(home), self.folder(home).stored_path) in made
+            if (cluster.node(home), self.folder(home).stored_path) in made
         }
-        return sorted(paths.difference(self.folder(home).stored_path for home in scheduled if home in cast.living))
+        return sorted(paths.difference(self.folder(home).stored_path for home in scheduled if home in cluster.in_use))
 
-    async def _store(self, how: Command, chance: random.Random, store: _Store, *, change: bool = True) -> bool:
-        cast, book, folder = self._cast, self._book, self.folder(how.home)
+    async def _store(self, how: Command, rng: random.Random, store: _Store, *, change: bool = True) -> bool:
+        cluster, model, folder = self._cluster, self._model, self.folder(how.home)
 
         async def work(connection: CommandContext) -> bool:
             begun = now()
-            book.last_run.pop(how.home, None)
+            model.last_run.pop(how.home, None)
             if change:
-                folder.change(chance, connection.clock.now())
-            files, devices = folder.read(), {cast.node(how.home), *cast.predecessors(how.home)}
-            puts = {path: book.begin_put(how.home, path, data) for path, data in files.items()}
+                folder.change(rng, connection.clock.now())
+            files, devices = folder.read(), {cluster.node(how.home), *cluster.predecessors(how.home)}
+            puts = {path: model.begin_put(how.home, path, data) for path, data in files.items()}
             had = {path: folder.had.pop(path) for path in (*files, *folder.deleted) if path in folder.had}
             # The mirror may decide to keep a file just before another computer's version of it is removed.
             shared = self._find_shared(how.home, folder.deleted & had.keys(), devices)
             had = {path: data for path, data in had.items() if path not in shared}
-            with book.removing(how.home, sorted(folder.deleted), of={how.home, *cast.revoked}):
+            with model.removing(how.home, sorted(folder.deleted), of={how.home, *cluster.revoked}):
                 if not await store(connection, folder, puts) or self._is_restoring(how.home):  # then deletions wait
                     return False
-            if not book.is_rewritten(since=folder.stored_at):  # a version from the bin stays until a run has found it
+            if not model.is_rewritten(since=folder.stored_at):  # a version from the bin stays until a run has found it
                 self._check_gone(how.home, {path: had[path] for path in folder.deleted & had.keys()}, devices)
             folder.had, folder.stored_at = folder.had | files, begun
             return True
 
         async with self._turns[how.home]:
-            return await cast.command(how, work) is True
+            return await cluster.command(how, work) is True
 
     def _find_shared(self, home: str, paths: Set[str], devices: Set[NodeId]) -> set[str]:
         """Return those of the paths at which a computer lists a version from a device outside `devices`."""
         if not paths:
             return set()
-        cast = self._cast
-        look = cast.oracle.look(map(cast.knowledge, cast.members), cast.knowledge(home).heads)
-        return {path for path in paths if any(one.dot.device not in devices for one in look.view(path).versions)}
+        cluster = self._cluster
+        data_view = cluster.oracle.data_view(map(cluster.data_of, cluster.members), cluster.data_of(home).heads)
+        return {path for path in paths if any(one.dot.device not in devices for one in data_view.view(path).versions)}
 
     def _check_gone(self, home: str, deleted: Mapping[str, bytes], devices: Set[NodeId]) -> None:
         """Check that a mirror has removed the files that were deleted, unless another computer has a say in them."""
-        cast, book = self._cast, self._book
-        look = cast.oracle.look(map(cast.knowledge, cast.members), cast.knowledge(home).heads)
+        cluster, model = self._cluster, self._model
+        data_view = cluster.oracle.data_view(map(cluster.data_of, cluster.members), cluster.data_of(home).heads)
         for path, content in sorted(deleted.items()):
-            view = look.view(path)
+            view = data_view.view(path)
             if view.current is None:
-                if any(version.dot.device != cast.node(home) for version in view.removed):
-                    cast.reached.note(Seen.INHERITED_FILE_REMOVED)
-            elif book.contents[view.current.digest] == content and {one.dot.device for one in view.versions} <= devices:
+                if any(version.dot.device != cluster.node(home) for version in view.removed):
+                    cluster.coverage.note(RareEvent.INHERITED_FILE_REMOVED)
+            elif (
+                model.contents[view.current.digest] == content and {one.dot.device for one in view.versions} <= devices
+            ):
                 violated(Invariant.MIRRORED, f"{path} was deleted at {home}, and stays")
 
-    async def restore(self, how: Command, chance: random.Random) -> bool:
+    async def restore(self, how: Command, rng: random.Random) -> bool:
         """Restore the folder and resume its backup, if that is paused; else fetch it, as `get -r` does."""
         folder = self.folder(how.home)
 
@@ -323,20 +325,20 @@ class Backups:
             folder.stored_at = 0.0
             if paused:
                 await resume_backup(connection, folder.stored_path, folder.path)
-                self._cast.reached.note(Seen.RESUMED)
+                self._cluster.coverage.note(RareEvent.RESUMED)
             return True
 
         async with self._turns[how.home]:
-            done = await self._cast.command(how, work) is True
+            done = await self._cluster.command(how, work) is True
             for path, data in folder.read().items():
-                self._book.ledger.check_read(path, data, 0.0, how.home)
+                self._model.ledger.check_read(path, data, 0.0, how.home)
                 folder.deleted.discard(path)
             self._date_settings(how.home)
             return done
 
     async def renew(self, home: str, path: str) -> None:
         """Fetch a folder to another place, and store it again."""
-        folder = Folder(self._cast.scratch / home / "again" / path, path)
+        folder = Folder(self._cluster.scratch / home / "again" / path, path)
 
         async def work(connection: CommandContext) -> None:
             await ask_health(connection)  # that is how the owner learns of it
@@ -345,9 +347,9 @@ class Backups:
             async for _ in put_folder(connection, folder.path, None, options, exclude=(), progress=ignore_progress):
                 pass
 
-        await self._cast.command(Command(home), work)
+        await self._cluster.command(Command(home), work)
 
-    async def settle(self, home: str, chance: random.Random) -> None:
+    async def settle(self, home: str, rng: random.Random) -> None:
         """Resume or dismiss the backups of lost computers, and let the computer's own run once more."""
 
         async def find(connection: CommandContext) -> set[str]:
@@ -357,12 +359,12 @@ class Backups:
             for path in sorted(await find(connection)):
                 await dismiss_backup(connection, path)
 
-        if found := await self._cast.command(Command(home), find):
+        if found := await self._cluster.command(Command(home), find):
             if isinstance(found, set) and self.folder(home).stored_path in found:
-                await self.restore(Command(home), chance)
-            await self._cast.command(Command(home), dismiss)
+                await self.restore(Command(home), rng)
+            await self._cluster.command(Command(home), dismiss)
         if self.is_scheduled(home):
-            await self.night(Command(home), chance)
+            await self.scheduled_backup(Command(home), rng)
 
 
 async def _fetch(connection: CommandContext, folder: Folder) -> None:

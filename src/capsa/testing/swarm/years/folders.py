@@ -16,7 +16,7 @@ from capsa.client.scan.attributes import AttributeReader
 from capsa.client.scan.sources import Fingerprint
 from capsa.core.files.attributes import Account, Attributes
 from capsa.testing.swarm.contents import content
-from capsa.testing.swarm.years.cast import LARGE
+from capsa.testing.swarm.years.cluster import LARGE
 from capsa.testing.swarm.years.files import draw_content
 from capsa.testing.swarm.years.plans import Feature
 from capsa.testing.world.sources import START
@@ -42,7 +42,7 @@ class Folder:
 
     @property
     def stored_paths(self) -> list[str]:
-        """Return the keys of all files that may be in it."""
+        """The stored paths of all files that this folder can contain."""
         return [f"{self.stored_path}/{name}" for name in _NAMES]
 
     def read(self) -> dict[str, bytes]:
@@ -50,34 +50,34 @@ class Folder:
         paths = (self.path / name for name in _NAMES)
         return {f"{self.stored_path}/{path.name}": path.read_bytes() for path in paths if path.exists()}
 
-    def change(self, chance: random.Random, now: float) -> None:
+    def change(self, rng: random.Random, now: float) -> None:
         """Delete some files and write others, at a Unix time."""
         is_packed = Feature.PACKED_FILES in self._features
         is_first = is_packed and not self.path.exists()
         modified = now - _AGE_SECONDS * (Feature.OLD_FILES in self._features)
         self.path.mkdir(parents=True, exist_ok=True)
-        deleted_share = chance.choice((0.2, 0.4, 0.6)) if is_packed else 0.3
+        deleted_share = rng.choice((0.2, 0.4, 0.6)) if is_packed else 0.3
         names = _NAMES
         if Feature.SPARSE_PACKS in self._features and not is_first:
             names, deleted_share = _NAMES[1:], 0.9
         for name in names:
-            if (self.path / name).exists() and chance.random() < deleted_share:
+            if (self.path / name).exists() and rng.random() < deleted_share:
                 (self.path / name).unlink()
                 self.deleted.add(f"{self.stored_path}/{name}")
-        for name in chance.sample(names, len(_NAMES) if is_first else chance.randint(1, 2)):
-            (self.path / name).write_bytes(_draw_packed(chance) if is_packed else draw_content(chance))
+        for name in rng.sample(names, len(_NAMES) if is_first else rng.randint(1, 2)):
+            (self.path / name).write_bytes(_draw_packed(rng) if is_packed else draw_content(rng))
             os.utime(self.path / name, (modified, modified))
             self.deleted.discard(f"{self.stored_path}/{name}")
 
-    def garble(self, chance: random.Random, now: float) -> None:
+    def garble(self, rng: random.Random, now: float) -> None:
         """Overwrite all files with random bytes, and set their modification time to `now`."""
         for path in sorted(self.path.iterdir()):
-            path.write_bytes(chance.randbytes(path.stat().st_size + 1))
+            path.write_bytes(rng.randbytes(path.stat().st_size + 1))
             os.utime(path, (now, now))
 
 
-def _draw_packed(chance: random.Random) -> bytes:
-    return content(chance.randrange(16), chance.choice((700, 18_000, 18_000, 30_000, LARGE)))
+def _draw_packed(rng: random.Random) -> bytes:
+    return content(rng.randrange(16), rng.choice((700, 18_000, 18_000, 30_000, LARGE)))
 
 
 @contextmanager

@@ -26,7 +26,7 @@ T = TypeVar("T")
 _PATHS_MAX: Final = 10_000
 
 
-class Knowledge(Struct, frozen=True):
+class NodeData(Struct, frozen=True):
     """What one computer has: blocks that its node would serve, and heads of the owner's catalogs."""
 
     blocks: frozenset[bytes] = frozenset()
@@ -53,11 +53,11 @@ class Oracle:
         self._pages: dict[bytes, Page] = {}
         self._roots: dict[Cap, Root] = {}
 
-    def look(self, computers: Iterable[Knowledge], heads: Iterable[Head] | None = None) -> Look:
+    def data_view(self, computers: Iterable[NodeData], heads: Iterable[Head] | None = None) -> DataView:
         """Return a view of the files that the computers have together. `heads` overrides their own catalog heads."""
         computers = [*computers]
         blocks = frozenset[bytes]().union(*(one.blocks for one in computers))
-        return Look(self, blocks, [head for one in computers for head in one.heads] if heads is None else [*heads])
+        return DataView(self, blocks, [head for one in computers for head in one.heads] if heads is None else [*heads])
 
     def page(self, ref: PageRef) -> Page:
         """Return a page of a catalog or a listing."""
@@ -78,7 +78,7 @@ class Oracle:
         return [version.root, *(chunk.id for chunk in root.entries)]
 
 
-class Look:
+class DataView:
     """A view of the catalog, files and snapshots that can be read from a given set of blocks and catalog heads."""
 
     def __init__(self, oracle: Oracle, blocks: Set[bytes], heads: Iterable[Head]) -> None:

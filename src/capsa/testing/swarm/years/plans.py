@@ -18,15 +18,15 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.testing.world.sources import dice
+from capsa.testing.world.sources import seeded_rng
 
-DESKS: Final = ("home", "work")
+SLOTS: Final = ("home", "work")
 """The slots for the owner's computers. The slot `home` holds the computer `home1`, and after its loss `home2`."""
 FRIENDS: Final = ("ben", "cat", "dan", "eve", "fay", "gus", "hal", "ida", "joe")
 SECONDS: Final = 70.0
 """The simulated time during which concurrent actions start. Losses of computers and recoveries may come later."""
-_DEEDS: Final = (2, 5)
-_TROUBLES_MAX: Final = 3
+_OPERATIONS: Final = (2, 5)
+_FAULTS_MAX: Final = 3
 _SEEDS_PER_THEFT: Final = 6
 _SEEDS_PER_TARGET: Final = 4
 _REMOTE_CYCLE: Final = 17
@@ -39,7 +39,7 @@ _RECOVERY_SECONDS: Final = 6.0
 """The time that a plan allows for a command that queries all members, and so waits for the lost computer."""
 
 
-class Does(StrEnum):
+class ActionKind(StrEnum):
     """The kinds of actions and faults in the years workload."""
 
     PUT = "store files"
@@ -113,7 +113,7 @@ class Does(StrEnum):
     MONTHS = "all computers sleep for months"
 
 
-class Seen(StrEnum):
+class RareEvent(StrEnum):
     """The rare events that a long campaign of the years workload must reach."""
 
     SHORT_PUT = "a put ended short of copies"
@@ -170,12 +170,12 @@ class Feature(StrEnum):
     REMOTE = "that target is an eventually consistent remote"
 
 
-MUST_HAPPEN: Final = (*Does, *Seen)
-EVERY_DAY: Final = tuple(Does)[: tuple(Does).index(Does.LOSE)]
-_OTHER_DEEDS: Final = EVERY_DAY[EVERY_DAY.index(Does.REMOVE) : EVERY_DAY.index(Does.BACKUP)]
-_UPKEEP: Final = (Does.BACKUP, Does.APPLY_RULES, Does.COMPACT, Does.REPAIR)
-_OF_FRIENDS: Final = (Does.FULL, Does.WIPE, Does.VANISH, Does.LEAVE, Does.EVICT)
-_TROUBLES: Final = tuple(Does)[tuple(Does).index(Does.OFF) :]
+MUST_HAPPEN: Final = (*ActionKind, *RareEvent)
+EVERY_DAY: Final = tuple(ActionKind)[: tuple(ActionKind).index(ActionKind.LOSE)]
+_OTHER_OPERATIONS: Final = EVERY_DAY[EVERY_DAY.index(ActionKind.REMOVE) : EVERY_DAY.index(ActionKind.BACKUP)]
+_UPKEEP: Final = (ActionKind.BACKUP, ActionKind.APPLY_RULES, ActionKind.COMPACT, ActionKind.REPAIR)
+_OF_FRIENDS: Final = (ActionKind.FULL, ActionKind.WIPE, ActionKind.VANISH, ActionKind.LEAVE, ActionKind.EVICT)
+_FAULTS: Final = tuple(ActionKind)[tuple(ActionKind).index(ActionKind.OFF) :]
 
 _FEATURE_SHARES: Final = {
     Feature.KEEP_LAST: 0.25,
@@ -187,48 +187,63 @@ _FEATURE_SHARES: Final = {
 }
 _NO_ALLOWANCE_SHARE: Final = 0.25
 _EPISODES: Final = (
-    (Does.NO_SPACE, Does.BACKUP, Does.BACKUP, Does.DAYS, Does.SPACE),
-    (Does.BACKUP, Does.NO_SPACE, Does.BACKUP, Does.APPLY_RULES, Does.COMPACT),
-    (Does.BACKUP, Does.ROT, Does.RESTORE_ALL, Does.BACKUP_AGAIN),
-    (Does.ROT, Does.BACKUP, Does.REPAIR),
-    (Does.TAKE_IMAGE, Does.BACKUP, Does.ISOLATE, Does.OLD_IMAGE, Does.BACKUP, Does.REUNITE, Does.APPLY_RULES),
-    (Does.TAKE_IMAGE, Does.BACKUP, Does.DAYS, Does.OLD_IMAGE, Does.REPAIR),
-    (Does.TURN, Does.BACKUP, Does.TURN, Does.BACKUP, Does.REPAIR, Does.REUNITE),
-    (Does.WRONG_CLOCK, Does.BACKUP, Does.RIGHT_CLOCKS, Does.APPLY_RULES),
-    (Does.BACKUP, Does.BACKUP, Does.APPLY_RULES, Does.COMPACT, Does.DAYS),
-    (Does.FORGET, Does.BACKUP, Does.APPLY_RULES, Does.COMPACT, Does.RESTORE_ALL),
-    (Does.COPIES, Does.BACKUP_AGAIN),
-    (Does.S3, Does.SNAPSHOT, Does.S3),
-    (Does.PUT, Does.OFFLOAD, Does.WIPE, Does.BACKUP_AGAIN),
+    (ActionKind.NO_SPACE, ActionKind.BACKUP, ActionKind.BACKUP, ActionKind.DAYS, ActionKind.SPACE),
+    (ActionKind.BACKUP, ActionKind.NO_SPACE, ActionKind.BACKUP, ActionKind.APPLY_RULES, ActionKind.COMPACT),
+    (ActionKind.BACKUP, ActionKind.ROT, ActionKind.RESTORE_ALL, ActionKind.BACKUP_AGAIN),
+    (ActionKind.ROT, ActionKind.BACKUP, ActionKind.REPAIR),
+    (
+        ActionKind.TAKE_IMAGE,
+        ActionKind.BACKUP,
+        ActionKind.ISOLATE,
+        ActionKind.OLD_IMAGE,
+        ActionKind.BACKUP,
+        ActionKind.REUNITE,
+        ActionKind.APPLY_RULES,
+    ),
+    (ActionKind.TAKE_IMAGE, ActionKind.BACKUP, ActionKind.DAYS, ActionKind.OLD_IMAGE, ActionKind.REPAIR),
+    (ActionKind.TURN, ActionKind.BACKUP, ActionKind.TURN, ActionKind.BACKUP, ActionKind.REPAIR, ActionKind.REUNITE),
+    (ActionKind.WRONG_CLOCK, ActionKind.BACKUP, ActionKind.RIGHT_CLOCKS, ActionKind.APPLY_RULES),
+    (ActionKind.BACKUP, ActionKind.BACKUP, ActionKind.APPLY_RULES, ActionKind.COMPACT, ActionKind.DAYS),
+    (ActionKind.FORGET, ActionKind.BACKUP, ActionKind.APPLY_RULES, ActionKind.COMPACT, ActionKind.RESTORE_ALL),
+    (ActionKind.COPIES, ActionKind.BACKUP_AGAIN),
+    (ActionKind.S3, ActionKind.SNAPSHOT, ActionKind.S3),
+    (ActionKind.PUT, ActionKind.OFFLOAD, ActionKind.WIPE, ActionKind.BACKUP_AGAIN),
 )
 """Short scenarios, each a sequence of related actions. A plan interleaves a few of them, and omits some actions."""
 _TARGET_EPISODES: Final = (
-    (Does.PLUG, Does.SYNC),
-    (Does.PLUG,),
-    (Does.SYNC,),
-    (Does.UNPLUG,),
-    (Does.PLUG, Does.UNPLUG, Does.SYNC),
+    (ActionKind.PLUG, ActionKind.SYNC),
+    (ActionKind.PLUG,),
+    (ActionKind.SYNC,),
+    (ActionKind.UNPLUG,),
+    (ActionKind.PLUG, ActionKind.UNPLUG, ActionKind.SYNC),
     (),
     (),
 )
 """Sequences of actions with the backup drive. A random sequence is inserted after each ordinary action."""
-_COLLECTION: Final = (Does.PLUG, Does.APPLY_RULES, *(Does.DAYS, Does.SYNC) * 3)
+_COLLECTION: Final = (ActionKind.PLUG, ActionKind.APPLY_RULES, *(ActionKind.DAYS, ActionKind.SYNC) * 3)
 """A sequence of actions that lets a target's bin expire, so that its garbage is collected."""
 _LOSSES: Final = (
-    (Does.BACKUP_AGAIN, Does.RESTORE_ELSEWHERE, Does.REPLACE, Does.RESTORE),
-    (Does.LOSE, Does.REUNITE, Does.RECOVER, Does.REPLACE, Does.RESTORE, Does.BACKUP),
+    (ActionKind.BACKUP_AGAIN, ActionKind.RESTORE_ELSEWHERE, ActionKind.REPLACE, ActionKind.RESTORE),
+    (
+        ActionKind.LOSE,
+        ActionKind.REUNITE,
+        ActionKind.RECOVER,
+        ActionKind.REPLACE,
+        ActionKind.RESTORE,
+        ActionKind.BACKUP,
+    ),
 )
 
 
-class Act(Struct, frozen=True):
+class Action(Struct, frozen=True):
     """One planned action or fault of the years workload."""
 
     at: float
     """The start time of a concurrent action, in seconds after the sequential phase has ended."""
-    does: Does
+    kind: ActionKind
     place: str
     """Where the action happens: the slot of one of the owner's computers, or a friend's name."""
-    chance: int
+    seed: int
     """The random seed for the action's details."""
     steps: int = 0
     """The number of messages to or from its node at which the command is killed; 0 to let it finish."""
@@ -246,11 +261,11 @@ class YearsPlan(Struct, frozen=True):
     seed: int
     copies: int
     """The number of remote copies of each file."""
-    desks: tuple[str, ...]
+    slots: tuple[str, ...]
     friends: tuple[str, ...]
     one_folder: bool
     """Whether all of the owner's computers back up their folders under the same stored path."""
-    acts: tuple[Act, ...]
+    actions: tuple[Action, ...]
     features: tuple[Feature, ...] = ()
     media: tuple[str, ...] = ()
     """The names of the owner's disks and buckets. A plan that has any is run by `capsa.testing.swarm.targets`."""
@@ -258,11 +273,11 @@ class YearsPlan(Struct, frozen=True):
     @property
     def is_concurrent(self) -> bool:
         """Whether concurrent actions follow the sequential phase."""
-        return not all(act.routine for act in self.acts)
+        return not all(action.routine for action in self.actions)
 
-    def has(self, *kinds: Does) -> bool:
+    def has(self, *kinds: ActionKind) -> bool:
         """Whether the plan includes all of the given kinds of actions."""
-        return set(kinds) <= {act.does for act in self.acts}
+        return set(kinds) <= {action.kind for action in self.actions}
 
 
 def draw_years(seed: int) -> YearsPlan:
@@ -278,139 +293,153 @@ def has_remote(seed: int) -> bool:
 
 def _with_target(plan: YearsPlan) -> YearsPlan:
     """Add actions with a backup drive to a plan. A separate random stream keeps the other actions unchanged."""
-    chance, acts = dice(plan.seed, "target of years"), list[Act]()
-    for number, act in enumerate(plan.acts):
-        acts.append(act)
-        desk = act.place if act.place in plan.desks else chance.choice(plan.desks)
-        kinds = chance.choice(_TARGET_EPISODES) if number else _TARGET_EPISODES[0]
-        for later, does in enumerate(kinds, 1):
-            at = 0.0 if act.routine else act.at + later
-            acts.append(replace(_act(chance, at, does, desk), routine=act.routine))
-    if not plan.is_concurrent and chance.random() < 0.5:
-        desk = chance.choice(plan.desks)
-        acts += [Act(0.0, does, desk, chance.randrange(2**32), routine=True) for does in _COLLECTION]
-    acts.sort(key=lambda act: (not act.routine, act.at))
+    rng, actions = seeded_rng(plan.seed, "target of years"), list[Action]()
+    for number, action in enumerate(plan.actions):
+        actions.append(action)
+        slot = action.place if action.place in plan.slots else rng.choice(plan.slots)
+        kinds = rng.choice(_TARGET_EPISODES) if number else _TARGET_EPISODES[0]
+        for later, kind in enumerate(kinds, 1):
+            at = 0.0 if action.routine else action.at + later
+            actions.append(replace(_action(rng, at, kind, slot), routine=action.routine))
+    if not plan.is_concurrent and rng.random() < 0.5:
+        slot = rng.choice(plan.slots)
+        actions += [Action(0.0, kind, slot, rng.randrange(2**32), routine=True) for kind in _COLLECTION]
+    actions.sort(key=lambda action: (not action.routine, action.at))
     features = (Feature.TARGET, Feature.REMOTE) if has_remote(plan.seed) else (Feature.TARGET,)
-    return replace(plan, acts=tuple(acts), features=(*plan.features, *features))
+    return replace(plan, actions=tuple(actions), features=(*plan.features, *features))
 
 
 def draw_without_target(seed: int) -> YearsPlan:
     """Generate a seed's plan, without any actions that use a backup target."""
-    chance, plan = dice(seed, "routine of years"), draw_concurrent(seed)
-    features = tuple(feature for feature, share in _FEATURE_SHARES.items() if chance.random() < share)
-    if dice(seed, "allowance of years").random() < _NO_ALLOWANCE_SHARE:
+    rng, plan = seeded_rng(seed, "routine of years"), draw_concurrent(seed)
+    features = tuple(feature for feature, share in _FEATURE_SHARES.items() if rng.random() < share)
+    if seeded_rng(seed, "allowance of years").random() < _NO_ALLOWANCE_SHARE:
         features += (Feature.NO_ALLOWANCE,)
-    if chance.random() < _CONCURRENT_SHARE:
+    if rng.random() < _CONCURRENT_SHARE:
         # Recovery from a theft depends on the holders' clocks.
-        episode = chance.choice([one for one in _EPISODES if Does.WRONG_CLOCK not in one or not plan.has(Does.STEAL)])
-        routine = _routine(chance, plan, [episode]) if chance.random() < 0.2 else []
-        kinds = chance.sample(_UPKEEP, chance.randint(0, 2))
-        upkeep = [_act(chance, chance.choice(plan.acts).at, does, chance.choice(plan.desks)) for does in kinds]
-        acts = sorted((*plan.acts, *upkeep), key=lambda act: act.at)
-        return replace(plan, features=features, acts=(*routine, *acts))
-    episodes: list[Sequence[Does]] = [*chance.sample(_EPISODES, chance.choice((1, 2, 2, 3)))]
-    if any(Does.COMPACT in one and Does.NO_SPACE not in one for one in episodes):  # else most packs stay half in use
+        episode = rng.choice(
+            [one for one in _EPISODES if ActionKind.WRONG_CLOCK not in one or not plan.has(ActionKind.STEAL)]
+        )
+        routine = _routine(rng, plan, [episode]) if rng.random() < 0.2 else []
+        kinds = rng.sample(_UPKEEP, rng.randint(0, 2))
+        upkeep = [_action(rng, rng.choice(plan.actions).at, kind, rng.choice(plan.slots)) for kind in kinds]
+        actions = sorted((*plan.actions, *upkeep), key=lambda action: action.at)
+        return replace(plan, features=features, actions=(*routine, *actions))
+    episodes: list[Sequence[ActionKind]] = [*rng.sample(_EPISODES, rng.choice((1, 2, 2, 3)))]
+    if any(
+        ActionKind.COMPACT in one and ActionKind.NO_SPACE not in one for one in episodes
+    ):  # else most packs stay half in use
         features = tuple(dict.fromkeys((*features, Feature.PACKED_FILES, Feature.SPARSE_PACKS)))
-    needs_two = any(Does.TURN in one or Does.COPIES in one for one in episodes)
-    desks, copies = DESKS[: chance.choice((1, 1, 1, 1, 2))], chance.choice((1, 1, 2)) if needs_two else 1
-    plan = replace(plan, copies=copies, desks=desks, friends=FRIENDS[: 1 + needs_two], features=features)
-    if chance.random() < 0.2:
-        episodes.append(chance.choice(_LOSSES))
-    return replace(plan, acts=tuple(_routine(chance, plan, episodes)))
+    needs_two = any(ActionKind.TURN in one or ActionKind.COPIES in one for one in episodes)
+    slots, copies = SLOTS[: rng.choice((1, 1, 1, 1, 2))], rng.choice((1, 1, 2)) if needs_two else 1
+    plan = replace(plan, copies=copies, slots=slots, friends=FRIENDS[: 1 + needs_two], features=features)
+    if rng.random() < 0.2:
+        episodes.append(rng.choice(_LOSSES))
+    return replace(plan, actions=tuple(_routine(rng, plan, episodes)))
 
 
-def _routine(chance: random.Random, plan: YearsPlan, episodes: Sequence[Sequence[Does]]) -> list[Act]:
+def _routine(rng: random.Random, plan: YearsPlan, episodes: Sequence[Sequence[ActionKind]]) -> list[Action]:
     """Return a plan's sequential actions: each computer's first backup, and then the interleaved episodes."""
-    steps = [(-1.0, Does.BACKUP, desk) for desk in plan.desks]
-    begin, scheduled_share, friends = 0.0, chance.choice((0, 0, 0.5, 1)), cycle(plan.friends)
+    steps = [(-1.0, ActionKind.BACKUP, slot) for slot in plan.slots]
+    begin, scheduled_share, friends = 0.0, rng.choice((0, 0, 0.5, 1)), cycle(plan.friends)
     for episode in episodes:
-        desk, is_loss = chance.choice(plan.desks), episode in _LOSSES
+        slot, is_loss = rng.choice(plan.slots), episode in _LOSSES
         if is_loss:
-            begin = max(steps)[0] - chance.uniform(-1, 2)
-        for number, does in enumerate(episode):
-            at_a_friend = does in {Does.TURN, Does.WIPE, Does.REUNITE}
-            at_a_friend |= does is Does.WRONG_CLOCK and chance.random() < 0.3
-            if is_loss or not number or chance.random() < 0.9:
-                steps.append((begin + number, does, next(friends) if at_a_friend else desk))
-        begin += chance.uniform(0, len(episode) + 1)
-    acts = []
+            begin = max(steps)[0] - rng.uniform(-1, 2)
+        for number, kind in enumerate(episode):
+            at_a_friend = kind in {ActionKind.TURN, ActionKind.WIPE, ActionKind.REUNITE}
+            at_a_friend |= kind is ActionKind.WRONG_CLOCK and rng.random() < 0.3
+            if is_loss or not number or rng.random() < 0.9:
+                steps.append((begin + number, kind, next(friends) if at_a_friend else slot))
+        begin += rng.uniform(0, len(episode) + 1)
+    actions = []
     for _, planned, place in sorted(steps):
-        does = Does.NIGHT if planned is Does.BACKUP and chance.random() < scheduled_share else planned
-        killed_at = chance.randint(1, _ROUTINE_STEPS_MAX) if does in EVERY_DAY and chance.random() < 0.06 else 0
-        acts.append(Act(0.0, does, place, chance.randrange(2**32), killed_at, routine=True))
-    return acts
+        kind = ActionKind.NIGHT if planned is ActionKind.BACKUP and rng.random() < scheduled_share else planned
+        killed_at = rng.randint(1, _ROUTINE_STEPS_MAX) if kind in EVERY_DAY and rng.random() < 0.06 else 0
+        actions.append(Action(0.0, kind, place, rng.randrange(2**32), killed_at, routine=True))
+    return actions
 
 
 def draw_concurrent(seed: int) -> YearsPlan:
     """Generate a plan that has only concurrent actions, and no optional features."""
-    chance = dice(seed, "plan of years")
-    copies, desks = chance.choice((1, 1, 1, 2)), DESKS[: chance.choice((1, 1, 2))]
-    friends = FRIENDS[: copies + chance.choice((0, 1, 1))]
-    backup = chance.choice((Does.MIRROR, Does.NIGHT))
-    deeds = [Does.PUT, backup, *chance.sample(_OTHER_DEEDS, 3)]
-    acts = [_act(chance, chance.uniform(0, 5), does, chance.choice(desks)) for does in deeds[:2]]
-    for _ in range(chance.randint(*_DEEDS)):
-        acts.append(_act(chance, chance.uniform(5, SECONDS), chance.choice(deeds), chance.choice(desks)))
-    for does in chance.choices(_TROUBLES, k=chance.randint(0, _TROUBLES_MAX)):
-        places = friends if does in _OF_FRIENDS else (*desks, *friends) if does in {Does.OFF, Does.OFFLINE} else desks
-        acts.append(Act(chance.uniform(0, SECONDS), does, chance.choice(places), chance.randrange(2**32)))
-    at = chance.uniform(5, SECONDS / 2)
-    for _ in range(chance.choice((1, 1, 2))):
-        loss = [*_loss(chance, at, chance.choice(desks), desks, deeds)]
-        acts, at = acts + loss, chance.uniform(loss[1].at, loss[-1].at + 15)
+    rng = seeded_rng(seed, "plan of years")
+    copies, slots = rng.choice((1, 1, 1, 2)), SLOTS[: rng.choice((1, 1, 2))]
+    friends = FRIENDS[: copies + rng.choice((0, 1, 1))]
+    backup = rng.choice((ActionKind.MIRROR, ActionKind.NIGHT))
+    operations = [ActionKind.PUT, backup, *rng.sample(_OTHER_OPERATIONS, 3)]
+    actions = [_action(rng, rng.uniform(0, 5), kind, rng.choice(slots)) for kind in operations[:2]]
+    for _ in range(rng.randint(*_OPERATIONS)):
+        actions.append(_action(rng, rng.uniform(5, SECONDS), rng.choice(operations), rng.choice(slots)))
+    for kind in rng.choices(_FAULTS, k=rng.randint(0, _FAULTS_MAX)):
+        places = (
+            friends
+            if kind in _OF_FRIENDS
+            else (*slots, *friends)
+            if kind in {ActionKind.OFF, ActionKind.OFFLINE}
+            else slots
+        )
+        actions.append(Action(rng.uniform(0, SECONDS), kind, rng.choice(places), rng.randrange(2**32)))
+    at = rng.uniform(5, SECONDS / 2)
+    for _ in range(rng.choice((1, 1, 2))):
+        loss = [*_loss(rng, at, rng.choice(slots), slots, operations)]
+        actions, at = actions + loss, rng.uniform(loss[1].at, loss[-1].at + 15)
     if seed % _SEEDS_PER_THEFT == 1:
-        thief = dice(seed, "plan of a theft")
-        acts += _theft(thief, thief.uniform(15, at + 30), thief.choice(desks), backup)
-    return YearsPlan(seed, copies, desks, friends, chance.random() < 0.3, tuple(sorted(acts, key=lambda act: act.at)))
+        thief = seeded_rng(seed, "plan of a theft")
+        actions += _theft(thief, thief.uniform(15, at + 30), thief.choice(slots), backup)
+    return YearsPlan(
+        seed, copies, slots, friends, rng.random() < 0.3, tuple(sorted(actions, key=lambda action: action.at))
+    )
 
 
-def _act(chance: random.Random, at: float, does: Does, desk: str) -> Act:
-    steps = chance.randint(1, _STEPS_MAX) if chance.random() < 0.1 else 0
-    return Act(at, does, desk, chance.randrange(2**32), steps)
+def _action(rng: random.Random, at: float, kind: ActionKind, slot: str) -> Action:
+    steps = rng.randint(1, _STEPS_MAX) if rng.random() < 0.1 else 0
+    return Action(at, kind, slot, rng.randrange(2**32), steps)
 
 
-def _loss(chance: random.Random, at: float, desk: str, desks: Sequence[str], deeds: Sequence[Does]) -> Iterator[Act]:
+def _loss(
+    rng: random.Random, at: float, slot: str, slots: Sequence[str], operations: Sequence[ActionKind]
+) -> Iterator[Action]:
     """Yield the loss of a computer, and what the owner does about it."""
-    if chance.random() < 0.4:
-        yield Act(at, chance.choice(deeds), desk, chance.randrange(2**32), chance.randint(1, _STEPS_MAX), fatal=True)
+    if rng.random() < 0.4:
+        yield Action(at, rng.choice(operations), slot, rng.randrange(2**32), rng.randint(1, _STEPS_MAX), fatal=True)
     else:
-        yield Act(at, Does.LOSE, desk, chance.randrange(2**32))
-    yield Act(at := at + chance.uniform(1, 10), Does.RECOVER, desk, chance.randrange(2**32))
+        yield Action(at, ActionKind.LOSE, slot, rng.randrange(2**32))
+    yield Action(at := at + rng.uniform(1, 10), ActionKind.RECOVER, slot, rng.randrange(2**32))
     at += _RECOVERY_SECONDS
-    if chance.random() < 0.25:
-        yield Act(at + chance.uniform(-5, 20), Does.FIND, desk, chance.randrange(2**32))
-    ending = chance.choice((Does.REPLACE, Does.REPLACE, Does.REPLACE, Does.REVOKE_LOST))
-    for does in (ending, Does.RESTORE, deeds[1]):
-        at += chance.uniform(1, 5)
-        if chance.random() < 0.85:
-            yield _act(chance, at, does, desk)
-        if does is ending and chance.random() < 0.3:  # the other computer does the same, at the same time
-            yield from (_act(chance, at, does, other) for other in desks if other != desk)
-        at += _RECOVERY_SECONDS * (does is Does.REPLACE)
+    if rng.random() < 0.25:
+        yield Action(at + rng.uniform(-5, 20), ActionKind.FIND, slot, rng.randrange(2**32))
+    ending = rng.choice((ActionKind.REPLACE, ActionKind.REPLACE, ActionKind.REPLACE, ActionKind.REVOKE_LOST))
+    for kind in (ending, ActionKind.RESTORE, operations[1]):
+        at += rng.uniform(1, 5)
+        if rng.random() < 0.85:
+            yield _action(rng, at, kind, slot)
+        if kind is ending and rng.random() < 0.3:  # the other computer does the same, at the same time
+            yield from (_action(rng, at, kind, other) for other in slots if other != slot)
+        at += _RECOVERY_SECONDS * (kind is ActionKind.REPLACE)
 
 
-def _theft(chance: random.Random, at: float, desk: str, backup: Does) -> Iterator[Act]:
+def _theft(rng: random.Random, at: float, slot: str, backup: ActionKind) -> Iterator[Action]:
     """Yield a theft, and what the owner does about it."""
-    yield _act(chance, at - chance.uniform(1, 10), chance.choice((Does.PUT, Does.SNAPSHOT, backup)), desk)
-    yield Act(at, Does.STEAL, desk, chance.randrange(2**32))
-    yield Act(at := at + chance.uniform(15, 45), Does.RECOVER, desk, chance.randrange(2**32))
-    for does, share in ((Does.REPLACE, 0.7), (Does.REWIND, 1), (Does.RESTORE, 0.5), (backup, 0.5)):
-        at += _RECOVERY_SECONDS + chance.uniform(1, 5)
-        if chance.random() < share:
-            yield (act := _act(chance, at, does, desk))
-            if does is Does.REWIND and act.steps:
-                yield Act(at := at + _RECOVERY_SECONDS, does, desk, act.chance)
+    yield _action(rng, at - rng.uniform(1, 10), rng.choice((ActionKind.PUT, ActionKind.SNAPSHOT, backup)), slot)
+    yield Action(at, ActionKind.STEAL, slot, rng.randrange(2**32))
+    yield Action(at := at + rng.uniform(15, 45), ActionKind.RECOVER, slot, rng.randrange(2**32))
+    for kind, share in ((ActionKind.REPLACE, 0.7), (ActionKind.REWIND, 1), (ActionKind.RESTORE, 0.5), (backup, 0.5)):
+        at += _RECOVERY_SECONDS + rng.uniform(1, 5)
+        if rng.random() < share:
+            yield (action := _action(rng, at, kind, slot))
+            if kind is ActionKind.REWIND and action.steps:
+                yield Action(at := at + _RECOVERY_SECONDS, kind, slot, action.seed)
 
 
 def describe_years(plan: YearsPlan) -> Iterator[str]:
     """Yield lines that describe a plan's computers and options, and a line for each action."""
     friends = ", ".join(plan.friends) or "no members and no daemon"
-    yield f"{', '.join(plan.desks)}; {friends}; {plan.copies} copies besides the home's"
+    yield f"{', '.join(plan.slots)}; {friends}; {plan.copies} copies besides the home's"
     if plan.media:
         yield f"targets: {', '.join(plan.media)}"
     if settings := [*plan.features, *["all desks use one folder name"] * plan.one_folder]:
         yield "; ".join(settings)
-    for act in plan.acts:
-        when = "then" if act.routine else f"{act.at:.3f}"
-        end = f", {'lost' if act.fatal else 'killed'} at step {act.steps}" * bool(act.steps)
-        yield f"{when:>8} {act.place:<5} {act.does}{f' ({act.medium})' * bool(act.medium)}{end}"
+    for action in plan.actions:
+        when = "then" if action.routine else f"{action.at:.3f}"
+        end = f", {'lost' if action.fatal else 'killed'} at step {action.steps}" * bool(action.steps)
+        yield f"{when:>8} {action.place:<5} {action.kind}{f' ({action.medium})' * bool(action.medium)}{end}"

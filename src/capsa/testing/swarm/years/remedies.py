@@ -18,10 +18,10 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.core.ids import format_id
 from capsa.testing.swarm.violations import Invariant
-from capsa.testing.swarm.years.cast import Cast, Command
+from capsa.testing.swarm.years.cluster import Cluster, Command
+from capsa.testing.swarm.years.faults import FaultInjector
 from capsa.testing.swarm.years.plans import Feature
 from capsa.testing.swarm.years.restores import Restores
-from capsa.testing.swarm.years.troubles import Troubles
 from capsa.testing.swarm.years.upkeep import Upkeep, wanted_copies
 
 
@@ -29,13 +29,13 @@ class RemedyFollower:
     """Carries out advice at one of the owner's computers."""
 
     def __init__(
-        self, cast: Cast, troubles: Troubles, upkeep: Upkeep, restores: Restores, chance: random.Random
+        self, cluster: Cluster, faults: FaultInjector, upkeep: Upkeep, restores: Restores, rng: random.Random
     ) -> None:
-        self._cast = cast
-        self._troubles = troubles
+        self._cluster = cluster
+        self._faults = faults
         self._upkeep = upkeep
         self._restores = restores
-        self._chance = chance
+        self._rng = rng
 
     async def follow(self, home: str, remedies: Sequence[Remedy], *, may_accept_loss: bool = False) -> None:
         """Follow the remedies of one piece of advice, unless that would only hide a fault of capsa.
@@ -50,17 +50,17 @@ class RemedyFollower:
             case [("restore", _, "--at", snapshot, *_), ("acknowledge", _)]:
                 await self._fetch_late_backup(home, snapshot)
             case [*_, ("acknowledge", "--lost-catalogs")] if may_accept_loss:
-                await self._cast.command(Command(home), partial(acknowledge, topics=[Topic.LOST_CATALOGS]))
+                await self._cluster.command(Command(home), partial(acknowledge, topics=[Topic.LOST_CATALOGS]))
 
     async def _raise_copies(self, home: str, number: int) -> None:
         """Ask for more copies, which is only needed if a backup without a local copy has left a single one."""
-        cast, how = self._cast, Command(home)
-        if Feature.NO_LOCAL_COPY not in cast.plan.features:
+        cluster, how = self._cluster, Command(home)
+        if Feature.NO_LOCAL_COPY not in cluster.plan.features:
             return
-        if len(cast.friends) < number:
-            await self._troubles.invite(how, self._chance)
-        if isinstance(before := await cast.command(how, wanted_copies), int) and before < number:
-            await self._upkeep.change_copies(how, self._chance, number)
+        if len(cluster.friends) < number:
+            await self._faults.invite(how, self._rng)
+        if isinstance(before := await cluster.command(how, wanted_copies), int) and before < number:
+            await self._upkeep.change_copies(how, self._rng, number)
 
     async def _forget_target(self, home: str, target: str) -> None:
         async def forget(connection: CommandContext) -> None:
@@ -69,14 +69,14 @@ class RemedyFollower:
 
             await stop_using_target(connection, target, unlocked)
 
-        await self._cast.command(Command(home), forget)
+        await self._cluster.command(Command(home), forget)
 
     async def _fetch_late_backup(self, home: str, snapshot_id: str) -> None:
         """Restore a lost computer's backup that has turned up after an earlier one was restored, and acknowledge it."""
-        cast = self._cast
-        listed = await cast.command(Command(home), list_snapshots)
-        lost = {format_id(cast.node(one)) for one in cast.revoked}
+        cluster = self._cluster
+        listed = await cluster.command(Command(home), list_snapshots)
+        lost = {format_id(cluster.node(one)) for one in cluster.revoked}
         for snapshot in listed if isinstance(listed, list) else ():
             if snapshot.id.startswith(snapshot_id) and snapshot.device in lost:
                 await self._restores.check(home, snapshot, Invariant.SNAPSHOTS_RESTORE)
-                await cast.command(Command(home), partial(acknowledge, folder=snapshot.prefix))
+                await cluster.command(Command(home), partial(acknowledge, folder=snapshot.prefix))

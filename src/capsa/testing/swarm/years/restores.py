@@ -16,12 +16,12 @@ from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.api.snapshots.point_in_time import catalog_at
 from capsa.core.health.files import Safety
 from capsa.testing.swarm.violations import Invariant, violated
-from capsa.testing.swarm.years.book import Book
-from capsa.testing.swarm.years.cast import Cast, Command, desk_of
+from capsa.testing.swarm.years.cluster import Cluster, Command, slot_of
 from capsa.testing.swarm.years.conditions import Conditions
+from capsa.testing.swarm.years.faults import FaultInjector
 from capsa.testing.swarm.years.health_checks import HealthChecks
-from capsa.testing.swarm.years.plans import Seen
-from capsa.testing.swarm.years.troubles import Troubles
+from capsa.testing.swarm.years.model import Model
+from capsa.testing.swarm.years.plans import RareEvent
 from capsa.testing.swarm.years.upkeep import Upkeep
 
 
@@ -30,59 +30,59 @@ class Restores:
 
     def __init__(
         self,
-        cast: Cast,
-        book: Book,
+        cluster: Cluster,
+        model: Model,
         conditions: Conditions,
         upkeep: Upkeep,
-        troubles: Troubles,
+        faults: FaultInjector,
         health_checks: HealthChecks,
     ) -> None:
-        self._cast = cast
-        self._book = book
+        self._cluster = cluster
+        self._model = model
         self._conditions = conditions
         self._upkeep = upkeep
-        self._troubles = troubles
+        self._faults = faults
         self._health_checks = health_checks
 
-    async def restore_all(self, how: Command, chance: random.Random) -> bool:
+    async def restore_all(self, how: Command, rng: random.Random) -> bool:
         """Check that, with all members online, every snapshot that is not reported as damaged restores exactly."""
-        if not await self._prepare(how, chance):
+        if not await self._prepare(how, rng):
             return False
         snapshots = await self._undamaged(how.home)
         for snapshot in snapshots:
             await self.check(how.home, snapshot, Invariant.SNAPSHOTS_RESTORE, absent=snapshot.unchecked)
         return bool(snapshots)
 
-    async def restore_elsewhere(self, how: Command, chance: random.Random) -> bool:
+    async def restore_elsewhere(self, how: Command, rng: random.Random) -> bool:
         """If a computer's status is green, lose it, and check that a new one restores the snapshots that it listed."""
-        if not await self._prepare(how, chance):
+        if not await self._prepare(how, rng):
             return False
         snapshots, health = await self._undamaged(how.home), await self._health_checks.ask(how.home, locked=False)
         if health is None or health.safety is not Safety.SAFE:
             return False
-        await self._troubles.lose(how, chance)
-        if (new := await self._troubles.recover(desk_of(how.home))) is None:
+        await self._faults.lose(how, rng)
+        if (new := await self._faults.recover(slot_of(how.home))) is None:
             violated(Invariant.GREEN_RESTORES, f"{how.home} said {health.sentence!r}, but no new computer can recover")
         for snapshot in snapshots:
             await self.check(new, snapshot, Invariant.GREEN_RESTORES)
-            self._cast.reached.note(Seen.RESTORED_ELSEWHERE)
+            self._cluster.coverage.note(RareEvent.RESTORED_ELSEWHERE)
         return bool(snapshots)
 
-    async def _prepare(self, how: Command, chance: random.Random) -> bool:
+    async def _prepare(self, how: Command, rng: random.Random) -> bool:
         """Give a computer the chance to know all damage; return False if it still waits for a lost computer."""
-        await self._conditions.reunite(how, chance)
-        if not self._cast.is_complete(how.home):
+        await self._conditions.reunite(how, rng)
+        if not self._cluster.is_complete(how.home):
             return False
         await self._upkeep.notice_losses(how.home)
         return True
 
     async def _undamaged(self, home: str) -> list[Snapshot]:
-        cast = self._cast
-        listed = await cast.command(Command(home), list_snapshots)
+        cluster = self._cluster
+        listed = await cluster.command(Command(home), list_snapshots)
         if not isinstance(listed, list):
             violated(Invariant.SNAPSHOTS_RESTORE, f"{home} cannot list its snapshots: {listed!r}")
         if any(one.damaged for one in listed):
-            cast.reached.note(Seen.DAMAGE_REPORTED)
+            cluster.coverage.note(RareEvent.DAMAGE_REPORTED)
         return [one for one in listed if not one.damaged]
 
     async def check(self, home: str, snapshot: Snapshot, invariant: Invariant, *, absent: tuple[str, ...] = ()) -> None:
@@ -91,7 +91,7 @@ class Restores:
         If no backup reported this snapshot, its files must have been stored once, and be the same in each restore.
         The restore may fail only by naming one of the `absent` targets, which the listing has named before.
         """
-        cast, book, target = self._cast, self._book, self._cast.scratch / "restored"
+        cluster, model, target = self._cluster, self._model, self._cluster.scratch / "restored"
         name = f"snapshot {snapshot.id[:8]} of {snapshot.prefix!r}"
 
         async def work(connection: CommandContext) -> str:
@@ -102,15 +102,15 @@ class Restores:
             return ""
 
         target.mkdir()
-        if (failure := await cast.command(Command(home), work)) != "":
+        if (failure := await cluster.command(Command(home), work)) != "":
             if any(f"it may be on {one}" in str(failure) for one in absent):
                 shutil.rmtree(target)
                 return
             violated(invariant, f"{home} cannot restore {name}: {failure!r}")
         found = {str(path.relative_to(target)): path.read_bytes() for path in target.rglob("*") if path.is_file()}
         shutil.rmtree(target)
-        expected = book.backed_up.setdefault(snapshot.id, found)
-        for stored_path in book.carried.get(snapshot.id, ()):  # each must be there, and the same in every restore
+        expected = model.backed_up.setdefault(snapshot.id, found)
+        for stored_path in model.carried.get(snapshot.id, ()):  # each must be there, and the same in every restore
             expected.setdefault(stored_path, found.get(stored_path, b""))
         for stored_path in sorted(found.keys() | expected.keys()):
             if found.get(stored_path) != expected.get(stored_path):
@@ -118,8 +118,8 @@ class Restores:
                     "is missing" if stored_path not in found else "differs" if stored_path in expected else "is extra"
                 )
                 violated(invariant, f"{home} restored {name}, but {stored_path} {fault}")
-            book.ledger.check_read(stored_path, found[stored_path], 0.0, home)
-        cast.reached.note(Seen.RESTORED)
+            model.ledger.check_read(stored_path, found[stored_path], 0.0, home)
+        cluster.coverage.note(RareEvent.RESTORED)
 
 
 async def _top_folders(connection: CommandContext, snapshot: Snapshot) -> list[str]:

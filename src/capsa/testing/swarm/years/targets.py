@@ -28,14 +28,14 @@ from capsa.core.ids import format_id
 from capsa.core.targets.layout import STATES
 from capsa.stores.targets.directory import OutOfReachError
 from capsa.testing.swarm.violations import Invariant, violated
-from capsa.testing.swarm.years.book import Book
-from capsa.testing.swarm.years.cast import Cast, Command, desk_of
-from capsa.testing.swarm.years.plans import Does, Feature, Seen
+from capsa.testing.swarm.years.cluster import Cluster, Command, slot_of
+from capsa.testing.swarm.years.model import Model
+from capsa.testing.swarm.years.plans import ActionKind, Feature, RareEvent
 from capsa.testing.swarm.years.restores import Restores
 from capsa.testing.world.bucket import SimRemote, SimService
 from capsa.testing.world.machines import REMOTE_PATIENCE_SECONDS
 from capsa.testing.world.places import SimDrive
-from capsa.testing.world.sources import dice
+from capsa.testing.world.sources import seeded_rng
 from capsa.testing.world.targets import add_drive, parity_file_of, recover_from_drive
 
 _MOUNTS: Final = ("/media/usb", "/media/usb1")
@@ -56,30 +56,30 @@ class _Promise(Struct, frozen=True):
 class Targets:
     """Plugs in, unplugs and updates the backup drive. Each action returns whether it took effect."""
 
-    def __init__(self, cast: Cast, book: Book, restores: Restores) -> None:
-        self._cast = cast
-        self._book = book
+    def __init__(self, cluster: Cluster, model: Model, restores: Restores) -> None:
+        self._cluster = cluster
+        self._model = model
         self._restores = restores
-        self._drive = book.drive
-        self._service = SimService(dice(cast.plan.seed, "remote of years"))
+        self._drive = model.drive
+        self._service = SimService(seeded_rng(cluster.plan.seed, "remote of years"))
         self._service.misbehave(_LAG_SECONDS)
-        if Feature.REMOTE in cast.plan.features:
-            cast.patience_s = REMOTE_PATIENCE_SECONDS
+        if Feature.REMOTE in cluster.plan.features:
+            cluster.patience_s = REMOTE_PATIENCE_SECONDS
         self._copied: dict[str, Snapshot] = {}
         """The snapshots that a computer had made when it was told that the drive has everything, by their ids."""
         self._promises = list[_Promise]()
 
-    async def plug(self, how: Command, chance: random.Random) -> bool:
+    async def plug(self, how: Command, rng: random.Random) -> bool:
         """Carry the drive to a computer, and run `target add`."""
         self._pull()
-        mount = self._connect(how.home, chance.choice(_MOUNTS))
-        return isinstance(await self._cast.command(how, partial(add_drive, mount=mount, bin_days=1)), str)
+        mount = self._connect(how.home, rng.choice(_MOUNTS))
+        return isinstance(await self._cluster.command(how, partial(add_drive, mount=mount, bin_days=1)), str)
 
     def _connect(self, home: str, mount: str, copy: SimDrive | None = None) -> str:
         """Let a computer reach the target or a `copy` of it, and return its location."""
-        places, drive = self._cast.circle.places(home), copy or self._drive
+        places, drive = self._cluster.grid.places(home), copy or self._drive
         places.plug(drive, mount)
-        if Feature.REMOTE not in self._cast.plan.features:
+        if Feature.REMOTE not in self._cluster.plan.features:
             return mount
 
         def check_connection(method: str, name: str) -> None:
@@ -87,7 +87,7 @@ class Targets:
             if not places.mounted:
                 raise OutOfReachError
 
-        remote = places.buckets[_REMOTE] = SimRemote(SimService(self._service.chance) if copy else self._service, drive)
+        remote = places.buckets[_REMOTE] = SimRemote(SimService(self._service.rng) if copy else self._service, drive)
         remote.on_request = check_connection
         return _REMOTE
 
@@ -97,9 +97,9 @@ class Targets:
         copy.objects = self._service.shown(self._drive.objects)
         return copy
 
-    async def unplug(self, how: Command, chance: random.Random) -> bool:
+    async def unplug(self, how: Command, rng: random.Random) -> bool:
         """Pull the drive at one of a computer's next requests to it."""
-        places, left = self._cast.circle.places(how.home), chance.randrange(_REQUESTS_MAX)
+        places, left = self._cluster.grid.places(how.home), rng.randrange(_REQUESTS_MAX)
 
         def count(method: str, name: str) -> None:
             nonlocal left
@@ -110,25 +110,25 @@ class Targets:
         return bool(places.mounted)
 
     def _pull(self) -> None:
-        for places in map(self._cast.circle.places, self._cast.computers):
+        for places in map(self._cluster.grid.places, self._cluster.computers):
             places.pull(self._drive)
             places.on_request = lambda method, name: None
 
-    async def sync(self, how: Command, chance: random.Random) -> bool:
+    async def sync(self, how: Command, rng: random.Random) -> bool:
         """Run `target sync`, and note which snapshots the drive has then."""
-        node = format_id(self._cast.node(how.home))
+        node = format_id(self._cluster.node(how.home))
 
         async def work(connection: CommandContext) -> bool:
             own = {one.id: one for one in await list_snapshots(connection) if one.device == node and not one.damaged}
-            done = await sync_targets(connection, check=chance.random() < 0.2)
-            self._cast.tell(f"  {[(one.state, one.failure) for one in done]}")
+            done = await sync_targets(connection, check=rng.random() < 0.2)
+            self._cluster.log(f"  {[(one.state, one.failure) for one in done]}")
             if is_current := [one.state for one in done] == ["current"]:
                 self._copied |= own
             if any(one.freed for one in done):
-                self._cast.reached.note(Seen.TARGET_COLLECTED)
+                self._cluster.coverage.note(RareEvent.TARGET_COLLECTED)
             return is_current
 
-        return await self._cast.command(how, work) is True
+        return await self._cluster.command(how, work) is True
 
     def expect(self, files: list[VersionEntry], snapshots: set[str]) -> None:
         """Keep a copy of the drive. The status has just said that these files and snapshots are on it."""
@@ -140,7 +140,7 @@ class Targets:
 
     async def put_away(self) -> None:
         """Keep a copy of the drive as the faults have left it, and run `target remove` at each computer."""
-        cast, book = self._cast, self._book
+        cluster, model = self._cluster, self._model
 
         async def remove(connection: CommandContext) -> None:
             for line in await ask_targets(connection):
@@ -149,40 +149,40 @@ class Targets:
         self._pull()
         self._service.fault_share = 0.0
         if self._copied:
-            kept = {one.id for one in self._copied.values() if one.prefix not in book.ruled} - book.forgotten
-            self._promises.append(_Promise(self._copy(), set() if cast.plan.has(Does.STEAL) else kept))
-        for home in cast.living:
-            cast.switch_on(home)
+            kept = {one.id for one in self._copied.values() if one.prefix not in model.ruled} - model.forgotten
+            self._promises.append(_Promise(self._copy(), set() if cluster.plan.has(ActionKind.STEAL) else kept))
+        for home in cluster.in_use:
+            cluster.switch_on(home)
             self._connect(home, _MOUNTS[0])
-            await cast.command(Command(home), remove)
+            await cluster.command(Command(home), remove)
             self._pull()
 
-    async def fill(self, chance: random.Random) -> None:
+    async def fill(self, rng: random.Random) -> None:
         """Update the drive at each computer once all is healed: it must then have all files and snapshots."""
-        cast = self._cast
-        for home in cast.living:
-            if not await self.plug(Command(home), chance) or not await self.sync(Command(home), chance):
+        cluster = self._cluster
+        for home in cluster.in_use:
+            if not await self.plug(Command(home), rng) or not await self.sync(Command(home), rng):
                 violated(Invariant.TARGET_RECOVERS, f"{home} cannot update the target")
         self._pull()
-        look = cast.look(cast.members)
-        listed = await cast.command(Command(cast.living[-1]), list_snapshots)
+        data_view = cluster.data_view(cluster.members)
+        listed = await cluster.command(Command(cluster.in_use[-1]), list_snapshots)
         assert isinstance(listed, list)
-        files = {one.key: one.digest for one in look.files}
+        files = {one.key: one.digest for one in data_view.files}
         self._promises.append(_Promise(self._copy(), {one.id for one in listed if not one.damaged}, files))
 
     async def check(self) -> None:
         """Raise a `ViolationError` unless a computer without network recovers what each copy of the drive must have."""
-        chance = dice(self._cast.plan.seed, "wear of disks")
+        rng = seeded_rng(self._cluster.plan.seed, "wear of disks")
         for promise in self._promises:
-            _wear(promise.drive, chance)
-            cast = self._cast
-            home = cast.add_computer(desk_of(cast.homes[0]))
-            cast.tell(f"{home} recovers from the target")
-            cast.set_offline(home, offline=True)
+            _wear(promise.drive, rng)
+            cluster = self._cluster
+            home = cluster.add_computer(slot_of(cluster.homes[0]))
+            cluster.log(f"{home} recovers from the target")
+            cluster.set_offline(home, offline=True)
             mount = self._connect(home, _MOUNTS[0], promise.drive)
-            cast.start(home)
-            done = await cast.command(Command(home), partial(recover_from_drive, mount=mount))
-            listed = await cast.command(Command(home), list_snapshots)
+            cluster.start(home)
+            done = await cluster.command(Command(home), partial(recover_from_drive, mount=mount))
+            listed = await cluster.command(Command(home), list_snapshots)
             if not isinstance(done, TargetWork) or not isinstance(listed, list):
                 violated(Invariant.TARGET_RECOVERS, f"{home} cannot recover: {done!r}, {listed!r}")
             if missing := promise.snapshots - {one.id for one in listed}:
@@ -190,20 +190,20 @@ class Targets:
             for snapshot in (one for one in listed if one.id in promise.snapshots):
                 await self._restores.check(home, snapshot, Invariant.TARGET_RECOVERS)
             if promise.files is not None:
-                found = await cast.command(Command(home), _digests)
+                found = await cluster.command(Command(home), _digests)
                 if promise.may_have_more and isinstance(found, dict):
                     found = {path: digest for path, digest in found.items() if path in promise.files}
                 if found != promise.files:
                     violated(Invariant.TARGET_RECOVERS, f"{home} has {found!r}, not {promise.files!r}")
-            cast.reached.note(Seen.TARGET_RECOVERED)
-            await cast.cut_power(home)
+            cluster.coverage.note(RareEvent.TARGET_RECOVERED)
+            await cluster.cut_power(home)
 
 
-def _wear(drive: SimDrive, chance: random.Random) -> None:
+def _wear(drive: SimDrive, rng: random.Random) -> None:
     """Flip a bit in some of the files that have parity. That must cost a recovery nothing."""
     for name, data in sorted(drive.objects.items()):
-        if name.split("/")[-2] in (OBJECTS, STATES) and parity_file_of(name) in drive.objects and chance.random() < 0.3:
-            at = chance.randrange(len(data))
+        if name.split("/")[-2] in (OBJECTS, STATES) and parity_file_of(name) in drive.objects and rng.random() < 0.3:
+            at = rng.randrange(len(data))
             drive.objects[name] = data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :]
 
 

@@ -11,50 +11,50 @@ from capsa.api.copies.verification import CopyReport, verify_copies
 from capsa.api.home.connection import CommandContext
 from capsa.api.members.choices import set_copies
 from capsa.testing.swarm.violations import Invariant, violated
-from capsa.testing.swarm.years.book import Book
-from capsa.testing.swarm.years.cast import Cast, Command, now
+from capsa.testing.swarm.years.cluster import Cluster, Command, now
+from capsa.testing.swarm.years.model import Model
 
 
 class Upkeep:
     """Verifies, repairs and compacts, and changes the number of copies."""
 
-    def __init__(self, cast: Cast, book: Book) -> None:
-        self._cast = cast
-        self._book = book
+    def __init__(self, cluster: Cluster, model: Model) -> None:
+        self._cluster = cluster
+        self._model = model
 
     async def notice_losses(self, home: str) -> None:
         """Run `verify --deep` if data was lost that a computer had no chance to notice. All members must be online."""
-        cast, book, begun = self._cast, self._book, now()
-        if book.is_verified(home):
+        cluster, model, begun = self._cluster, self._model, now()
+        if model.is_verified(home):
             return
-        report = await cast.command(Command(home), partial(verify_copies, deep=True))
+        report = await cluster.command(Command(home), partial(verify_copies, deep=True))
         if isinstance(report, CopyReport):
-            book.note_verified(home, begun)
-        elif cast.is_complete(home):
+            model.note_verified(home, begun)
+        elif cluster.is_complete(home):
             violated(Invariant.LOSS_TOLD, f"{home} cannot verify: {report!r}")
 
-    async def repair(self, how: Command, chance: random.Random) -> bool:
+    async def repair(self, how: Command, rng: random.Random) -> bool:
         """Run `repair`."""
-        return isinstance(await self._cast.command(how, repair_copies), CopyReport)
+        return isinstance(await self._cluster.command(how, repair_copies), CopyReport)
 
-    async def compact(self, how: Command, chance: random.Random) -> bool:
+    async def compact(self, how: Command, rng: random.Random) -> bool:
         """Run `compact`, with or without `--all`; it takes effect if a pack is rewritten."""
-        done = await self._cast.command(how, partial(compact, puts=chance.random() < 0.5))
+        done = await self._cluster.command(how, partial(compact, puts=rng.random() < 0.5))
         return isinstance(done, Compaction) and done.rewritten > 0
 
-    async def change_copies(self, how: Command, chance: random.Random, number: int | None = None) -> bool:
+    async def change_copies(self, how: Command, rng: random.Random, number: int | None = None) -> bool:
         """Run `copies` with a number; by default with 2 where one copy is wanted, and else with 1."""
-        cast = self._cast
+        cluster = self._cluster
 
         async def work(connection: CommandContext) -> bool:
             before = connection.facts.copies
             after = (await set_copies(connection, number or (2 if before == 1 else 1))).copies
-            cast.copies.add(after)
+            cluster.copies.add(after)
             if after < before:
-                self._book.lower_copies(after + 1)
+                self._model.lower_copies(after + 1)
             return True
 
-        return await cast.command(Command(how.home), work) is True
+        return await cluster.command(Command(how.home), work) is True
 
 
 async def wanted_copies(connection: CommandContext) -> int:

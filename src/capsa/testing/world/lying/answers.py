@@ -89,11 +89,11 @@ class Answers:
         if lie in lies:
             return lies[lie](message)
         if lie is Lie.WRONG_BLOCK:
-            return _instead(message, self._liar.chance.choice(others))
+            return _wrong_answer(message, self._liar.rng.choice(others))
         if lie is Lie.SLOW_DRIP:
             self._liar.kept_waiting.add(session.remote)
             return await honest(session, message, payload)
-        return self._garbage(session) if lie is Lie.GARBAGE else oversized_answer(session, self._liar.chance)
+        return self._garbage(session) if lie is Lie.GARBAGE else oversized_answer(session, self._liar.rng)
 
     def _remember(self, message: Message, payload: memoryview) -> None:
         """Keep a few genuine blocks and claim parts, to give them where others are asked for."""
@@ -121,7 +121,7 @@ class Answers:
         raise NotFoundError("No such claim was ever here.")
 
     def _garbage(self, session: Session) -> Answer:
-        match self._liar.chance.randrange(4):
+        match self._liar.rng.randrange(4):
             case 0:
                 session.channel.send((self._noise(200),))  # no message at all: the other side ends the session
                 return Pong(), ()
@@ -130,10 +130,10 @@ class Answers:
             case 2:
                 raise ValueError("a node with a bug")
             case _:
-                return Got(), (self._noise(self._liar.chance.choice(_GARBAGE_SIZES)),)
+                return Got(), (self._noise(self._liar.rng.choice(_GARBAGE_SIZES)),)
 
     def _noise(self, size: int) -> bytes:
-        return self._liar.chance.randbytes(size)
+        return self._liar.rng.randbytes(size)
 
 
 def _asked(message: Get | GetPart | GetSeveral) -> bytes:
@@ -147,7 +147,7 @@ def _asked(message: Get | GetPart | GetSeveral) -> bytes:
             return message.ids[0] if message.ids else b""
 
 
-def _instead(message: Message, content: bytes) -> Answer:
+def _wrong_answer(message: Message, content: bytes) -> Answer:
     """Return other bytes than those that were asked for, in an answer of the right form."""
     if isinstance(message, GetSeveral):
         return GotSeveral(message.ids[:1], (len(content),)), (content,)

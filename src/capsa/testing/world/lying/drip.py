@@ -95,13 +95,13 @@ class _Dripping:
         self._connection.abort()
 
     def _drop_later(self) -> None:
-        seconds = self._liar.chance.uniform(*_DROP_SECONDS)
+        seconds = self._liar.rng.uniform(*_DROP_SECONDS)
         self._timer = asyncio.get_running_loop().call_later(seconds, self._drop)
 
     def _drop(self) -> None:
         """Send the next few delayed bytes, or all of them if the node no longer misbehaves."""
         self._timer = None
-        size = self._liar.chance.choice(_DROP_BYTES) if Lie.SLOW_DRIP in self._liar.lies else len(self._left)
+        size = self._liar.rng.choice(_DROP_BYTES) if Lie.SLOW_DRIP in self._liar.lies else len(self._left)
         data, self._left = self._left[:size], self._left[size:]
         if not self._connection.write(data):
             return  # `writable` follows

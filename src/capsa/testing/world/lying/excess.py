@@ -35,33 +35,33 @@ _BURST: Final = 16
 _NOISE_SIZE: Final = 2048
 
 
-def _announced(type_: Type, code: int, body: int, payload: int) -> bytes:
+def _zero_filled_message(type_: Type, code: int, body: int, payload: int) -> bytes:
     """Return a message with a zero-filled body and payload of the given sizes (docs/specifications/protocol.md)."""
     head = bytes((type_, 0)) + code.to_bytes(2, "big") + bytes(4) + body.to_bytes(4, "big") + payload.to_bytes(4, "big")
     assert len(head) == ENVELOPE_SIZE
     return head + bytes(body + payload)
 
 
-def oversized_answer(session: Session, chance: random.Random) -> Answer:
+def oversized_answer(session: Session, rng: random.Random) -> Answer:
     """Answer a request with more than anybody may send."""
-    ids = tuple(chance.randbytes(32) for _ in range(LIST_MAX + 1))
-    match chance.randrange(4):
+    ids = tuple(rng.randbytes(32) for _ in range(LIST_MAX + 1))
+    match rng.randrange(4):
         case 0:
             return Parts(ids), ()
         case 1:
             return Found(tuple(range(LIST_MAX + 1))), ()
         case 2:
-            session.channel.send((_announced(Type.REPLY, Got.code, 1, PAYLOAD_SIZE_MAX + 1),))
+            session.channel.send((_zero_filled_message(Type.REPLY, Got.code, 1, PAYLOAD_SIZE_MAX + 1),))
         case _:
-            session.channel.send((_announced(Type.REPLY, Parts.code, BODY_SIZE_MAX + 1, 0),))
+            session.channel.send((_zero_filled_message(Type.REPLY, Parts.code, BODY_SIZE_MAX + 1, 0),))
     return Got(), ()
 
 
-def oversized_request(chance: random.Random) -> Message:
+def oversized_request(rng: random.Random) -> Message:
     """Return a request with more than the limits allow."""
-    match chance.randrange(3):
+    match rng.randrange(3):
         case 0:
-            return Find(tuple(chance.randbytes(32) for _ in range(LIST_MAX + 1)))
+            return Find(tuple(rng.randbytes(32) for _ in range(LIST_MAX + 1)))
         case 1:
             return Sync(statements=(bytes(128 * 1024 + 1),))
         case _:
@@ -71,7 +71,7 @@ def oversized_request(chance: random.Random) -> Message:
 async def flood(session: Session, liar: Liar) -> None:
     """Send a peer a burst of statements, node records or requests, within the protocol's limits."""
     patience = liar.config.timing.ask
-    match liar.chance.randrange(3):
+    match liar.rng.randrange(3):
         case 0:
             await session.call(Sync(statements=_statements(liar)), timeout=patience)
         case 1:
@@ -89,10 +89,10 @@ async def _ask(session: Session, patience: float) -> None:
 
 def _statements(liar: Liar) -> tuple[bytes, ...]:
     """Return statements of an unknown kind, which nodes pass on for a member; also invites, if possible."""
-    config, chance = liar.config, liar.chance
-    made = [sign(config.device, "noise", config.network, chance.randbytes(_NOISE_SIZE)) for _ in range(_BURST)]
+    config, rng = liar.config, liar.rng
+    made = [sign(config.device, "noise", config.network, rng.randbytes(_NOISE_SIZE)) for _ in range(_BURST)]
     if liar.keys is not None:
-        one_times = [chance.randbytes(32) for _ in range(_BURST)]
+        one_times = [rng.randbytes(32) for _ in range(_BURST)]
         made += [invite(liar.keys.signing, config.network, one_time=key, created=int(START)) for key in one_times]
     return tuple(encode_signed(signed) for signed in made)
 

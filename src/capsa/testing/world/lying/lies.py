@@ -44,7 +44,7 @@ class Liar:
     keys: OwnerKeys | None
     """The keys of the node's owner, which are needed to sign forked catalog heads."""
     lies: Container[Lie]
-    chance: random.Random
+    rng: random.Random
     on_lie: Callable[[Lie], None]
     """A callback for each lie that the node sends."""
     kept_waiting: set[str] = field(default_factory=set)
@@ -53,4 +53,4 @@ class Liar:
     def choose(self, *fitting: Lie) -> Lie | None:
         """Return which of these lies to tell now; None for the truth."""
         now = [lie for lie in fitting if lie in self.lies]
-        return self.chance.choice(now) if now else None
+        return self.rng.choice(now) if now else None

@@ -47,14 +47,14 @@ class LyingNode(Node):
         config: NodeConfig,
         *,
         lies: Container[Lie],
-        chance: random.Random,
+        rng: random.Random,
         on_lie: Callable[[Lie], None] = _nothing,
         keys: OwnerKeys | None = None,
         **seams: Any,
     ) -> None:
         """`seams` are the other arguments of `Node`."""
         super().__init__(config, **seams)
-        self._liar = Liar(config, keys, lies, chance, on_lie)
+        self._liar = Liar(config, keys, lies, rng, on_lie)
         self._answers = Answers(self._liar)
         self._heads = Heads(self._liar)
 
@@ -112,7 +112,7 @@ class _LyingSession(Session):
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as group:
-            pestering = group.create_task(self._pester())
+            pestering = group.create_task(self._send_unsolicited())
             try:
                 await super().run()
             finally:
@@ -123,14 +123,14 @@ class _LyingSession(Session):
             self._heads.hear(message)
             if self._liar.choose(Lie.SLOW_DRIP, Lie.OLD_HEAD, Lie.FORKED_HEAD) is Lie.SLOW_DRIP:
                 self._liar.on_lie(Lie.SLOW_DRIP)
-                await asyncio.sleep(self._liar.chance.uniform(*_DEAF_SECONDS))
+                await asyncio.sleep(self._liar.rng.uniform(*_DEAF_SECONDS))
         body, content = await self._answers.answer(self._honest, session, message, payload)
         return self._heads.distort(body) if isinstance(body, Sync) else body, content
 
-    async def _pester(self) -> None:
+    async def _send_unsolicited(self) -> None:
         """Periodically send floods or oversized requests, for as long as the session is open."""
         while True:
-            await asyncio.sleep(self._liar.chance.uniform(*_PEACE_SECONDS))
+            await asyncio.sleep(self._liar.rng.uniform(*_PEACE_SECONDS))
             lie = self._liar.choose(Lie.FLOOD, Lie.OVERSIZED)
             if lie is None:
                 continue
@@ -139,13 +139,11 @@ class _LyingSession(Session):
                 if lie is Lie.FLOOD:
                     await flood(self, self._liar)
                 else:
-                    await super().call(oversized_request(self._liar.chance), timeout=self._liar.config.timing.ask)
+                    await super().call(oversized_request(self._liar.rng), timeout=self._liar.config.timing.ask)
             except CapsaError:
                 pass  # the other side has had enough
 
 
-def lying(
-    member: Member, lies: Container[Lie], chance: random.Random, on_lie: Callable[[Lie], None] = _nothing
-) -> Member:
+def lying(member: Member, lies: Container[Lie], rng: random.Random, on_lie: Callable[[Lie], None] = _nothing) -> Member:
     """Return the same member, whose node tells `lies` from its next start on, as long as there are any."""
-    return replace(member, make_node=partial(LyingNode, lies=lies, chance=chance, on_lie=on_lie, keys=member.keys))
+    return replace(member, make_node=partial(LyingNode, lies=lies, rng=rng, on_lie=on_lie, keys=member.keys))

@@ -20,18 +20,18 @@ from capsa.api.home.folder import DataDirectory
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.members.roster import Roster
 from capsa.errors import CapsaError
-from capsa.testing.swarm.members.watched import Window
-from capsa.testing.swarm.platters import Platters
+from capsa.testing.swarm.coverage import Coverage
+from capsa.testing.swarm.disk_records import DiskRecords
+from capsa.testing.swarm.members.watched import NodeRegistry
 from capsa.testing.swarm.promises import Promises
-from capsa.testing.swarm.sometimes import Reached
-from capsa.testing.swarm.years.oracle import Knowledge, Look, Oracle
-from capsa.testing.swarm.years.plans import FRIENDS, Does, Feature, YearsPlan
+from capsa.testing.swarm.years.oracle import DataView, NodeData, Oracle
+from capsa.testing.swarm.years.plans import FRIENDS, ActionKind, Feature, YearsPlan
 from capsa.testing.world.bucket import SimBucket
 from capsa.testing.world.disk import SimDisk
-from capsa.testing.world.homes import connect, lay_out_home
+from capsa.testing.world.homes import connect, create_data_directory
 from capsa.testing.world.machines import Machines
-from capsa.testing.world.members import TIMING, Circle, Member, SimulatedClient
-from capsa.testing.world.sources import dice
+from capsa.testing.world.members import TIMING, Grid, Member, SimulatedClient
+from capsa.testing.world.sources import seeded_rng
 from capsa.testing.world.world import Host, World
 
 T = TypeVar("T")
@@ -50,11 +50,11 @@ QUICK: Final = replace(
     confirm_returned=10.0,
     mend=20.0,
 )
-HEARD_SECONDS: Final = QUICK.sync + QUICK.tick
+GOSSIP_SECONDS: Final = QUICK.sync + QUICK.tick
 """The time within which running computers connect and exchange their catalog heads."""
 LARGE: Final = 66_000
 """Bytes of a file that has a chunk beside its root page, and can be offloaded."""
-_WAY_BACK_SECONDS: Final = 90.0
+_THEFT_BIN_SECONDS: Final = 90.0
 """How long bins last in a plan with a theft: the owner needs a new computer first."""
 _SEGMENT_SIZE: Final = 128 * 1024
 _PAGE_SIZE: Final = 60_000
@@ -72,17 +72,17 @@ class Command(Struct, frozen=True):
     """Whether the command runs with the owner's keys locked."""
 
 
-class Cast(Machines):
+class Cluster(Machines):
     """All simulated computers of a run, and their state. Settings and source files are in the real folder `scratch`."""
 
-    def __init__(self, world: World, plan: YearsPlan, scratch: Path, reached: Reached) -> None:
-        first = f"{plan.desks[0]}1"
-        super().__init__(world, Circle(world, (first, *plan.friends), copies=plan.copies))
+    def __init__(self, world: World, plan: YearsPlan, scratch: Path, coverage: Coverage) -> None:
+        first = f"{plan.slots[0]}1"
+        super().__init__(world, Grid(world, (first, *plan.friends), copies=plan.copies))
         self.plan = plan
-        self.timing = replace(QUICK, bin=_WAY_BACK_SECONDS) if plan.has(Does.STEAL) else QUICK
+        self.timing = replace(QUICK, bin=_THEFT_BIN_SECONDS) if plan.has(ActionKind.STEAL) else QUICK
         self.scratch = scratch
-        self.reached = reached
-        self.keys = self.circle.members[first].keys
+        self.coverage = coverage
+        self.keys = self.grid.members[first].keys
         self.lost = set[str]()
         """Computers that are gone with their disks, for good or until they are found."""
         self.revoked = set[str]()
@@ -97,37 +97,37 @@ class Cast(Machines):
         self.clock_errors: Mapping[str, float] = {}
         self.rotted: dict[bytes, float] = {}
         """When the copies of a block rotted, by its id."""
-        self.story = list[str]()
+        self.event_log = list[str]()
         """A readable log of the run's events, which is printed with a violation."""
         self.born: dict[str, float] = {}
         self.changed: dict[str, float] = {}
         """When each computer was last started or stopped, or lost or regained its network."""
         self._started: dict[str, float] = {}
-        self.platters = Platters()
-        self.oracle = Oracle(self.keys, self.platters.payloads)
+        self.disk_records = DiskRecords()
+        self.oracle = Oracle(self.keys, self.disk_records.payloads)
         self._wiped = set[str]()
         self._damaged = set[str]()
-        self.promises = Promises(self.circle.network, self.hosts, self._damaged, self.platters, restored=self._wiped)
+        self.promises = Promises(self.grid.network, self.hosts, self._damaged, self.disk_records, restored=self._wiped)
         self.promises.folders_count = Feature.NO_LOCAL_COPY in plan.features
         self.observer = self.promises
-        self._window = Window()
-        self._known: dict[str, Knowledge] = {}
+        self._registry = NodeRegistry()
+        self._known: dict[str, NodeData] = {}
         self._folders: dict[str, DataDirectory] = {}
-        self._numbers = Counter({plan.desks[0]: 1})
+        self._numbers = Counter({plan.slots[0]: 1})
         self._slept = 0.0
         self._busy = Counter[str]()
         self._idle_since: dict[str, float] = {}
         self._without_daemon = set[str]()
-        for member in [*self.circle.members.values()]:
+        for member in [*self.grid.members.values()]:
             self._add(member)
         if not plan.friends:
             self.do_without_daemon(first)
-        for desk in plan.desks[1:] if plan.friends else ():  # without members, a further computer needs a target
-            self.add_computer(desk)
+        for slot in plan.slots[1:] if plan.friends else ():  # without members, a further computer needs a target
+            self.add_computer(slot)
 
-    def tell(self, event: str) -> None:
+    def log(self, event: str) -> None:
         """Append a timestamped line to the run's event log."""
-        self.story.append(f"{now():8.3f} {event}")
+        self.event_log.append(f"{now():8.3f} {event}")
 
     # --- who is who
 
@@ -142,7 +142,7 @@ class Cast(Machines):
         return [home for home in self.homes if home not in self.lost and home not in self.revoked]
 
     @property
-    def living(self) -> list[str]:
+    def in_use(self) -> list[str]:
         """The owner's computers that are in use: not lost, not revoked, and not still recovering."""
         return [home for home in self.members if home not in FRIENDS and home not in self.recovering]
 
@@ -153,11 +153,11 @@ class Cast(Machines):
 
     def at(self, place: str) -> str | None:
         """Return the computer that is in use for a friend's name or one of the owner's slots; None if there is none."""
-        return next((home for home in reversed((*self.living, *self.friends)) if home.startswith(place)), None)
+        return next((home for home in reversed((*self.in_use, *self.friends)) if home.startswith(place)), None)
 
     def node(self, home: str) -> NodeId:
         """Return a computer's node id."""
-        return self.circle.members[home].device.node
+        return self.grid.members[home].device.node
 
     def predecessors(self, home: str) -> frozenset[NodeId]:
         """Return the devices that a computer replaces, as far as it knows."""
@@ -180,37 +180,37 @@ class Cast(Machines):
         return [one for one in self.friends if roster is not None and not roster.was_admitted(self.node(one))]
 
     def _roster(self, home: str) -> Roster | None:
-        peers = self._window.peers(home)
+        peers = self._registry.peers(home)
         return None if peers is None else peers.members.roster
 
-    def add_computer(self, desk: str) -> str:
+    def add_computer(self, slot: str) -> str:
         """Give the owner a new computer; return its name."""
-        self._numbers[desk] += 1
-        return self._add(self.circle.another(f"{desk}{self._numbers[desk]}", of=self.homes[0], via=self.homes[0]))
+        self._numbers[slot] += 1
+        return self._add(self.grid.new_device(f"{slot}{self._numbers[slot]}", of=self.homes[0], via=self.homes[0]))
 
     def add_friend(self) -> str:
         """Have the owner invite the next friend; return the name."""
         name = next(name for name in FRIENDS if name not in self.homes)
-        return self._add(self.circle.newcomer(name, self.circle.invite(), via=self.homes[0]))
+        return self._add(self.grid.newcomer(name, self.grid.invite(), via=self.homes[0]))
 
     def _add(self, member: Member) -> str:
         name = member.name
-        member = self._window.watched(member)
+        member = self._registry.watched(member)
         if name == FRIENDS[0] and Feature.BUCKET in self.plan.features:
-            bucket = self.platters.buckets[name] = SimBucket(latency_s=0.02)
+            bucket = self.disk_records.buckets[name] = SimBucket(latency_s=0.02)
             member = dataclasses.replace(member, make_node=partial(member.make_node, bucket=bucket))
-        self.circle.add(member)
+        self.grid.add(member)
         if name not in FRIENDS and (self.plan.media or Feature.TARGET in self.plan.features):
-            self.circle.places(name)
-        self.circle.change(name, timing=self.timing, segment_size=_SEGMENT_SIZE, preallocation=0, page_size=_PAGE_SIZE)
-        self.circle.change(name, has_page_allowance=Feature.NO_ALLOWANCE not in self.plan.features)
+            self.grid.places(name)
+        self.grid.change(name, timing=self.timing, segment_size=_SEGMENT_SIZE, preallocation=0, page_size=_PAGE_SIZE)
+        self.grid.change(name, has_page_allowance=Feature.NO_ALLOWANCE not in self.plan.features)
         if member.config.bootstrap:  # a card or an invite has more addresses than one
             known = (
-                address for home in self.members if home != name for address in self.circle.members[home].config.listen
+                address for home in self.members if home != name for address in self.grid.members[home].config.listen
             )
-            self.circle.change(name, bootstrap=tuple(known))
-        if name not in FRIENDS and dice(self.plan.seed, f"capacity {name}").random() < 0.5:
-            self.circle.change(name, capacity=0)
+            self.grid.change(name, bootstrap=tuple(known))
+        if name not in FRIENDS and seeded_rng(self.plan.seed, f"capacity {name}").random() < 0.5:
+            self.grid.change(name, capacity=0)
         self.host(name).clock.offset = self._slept
         self.born[name] = now()
         self._rewire()
@@ -221,7 +221,7 @@ class Cast(Machines):
     def do_without_daemon(self, home: str) -> None:
         """Have a computer's node run only during its commands, as for a user who never runs `capsa up`."""
         self._without_daemon.add(home)
-        self.circle.change(home, serving=False, listen=(), bootstrap=(), capacity=0)
+        self.grid.change(home, serving=False, listen=(), bootstrap=(), capacity=0)
 
     def start(self, home: str) -> None:
         self.changed[home] = self._started[home] = now()
@@ -235,9 +235,9 @@ class Cast(Machines):
 
     def power_off(self, home: str) -> list[Host]:
         """End a computer's node and its commands at once; return their hosts."""
-        self.knowledge(home)
+        self.data_of(home)
         self.changed[home], self._started[home] = now(), math.inf
-        return self.circle.power_off(home)
+        return self.grid.power_off(home)
 
     async def cut_power(self, home: str) -> None:
         """Call `power_off`, and wait until the computer can start again."""
@@ -268,21 +268,21 @@ class Cast(Machines):
 
     def rot(self, home: str, block: bytes) -> None:
         """Damage a computer's copy of a block. Until it notices, it may confirm that copy."""
-        self.platters.rot(self.host(home), block)
+        self.disk_records.rot(self.host(home), block)
         self.rotted[block] = now()
         self._damaged.add(home)
-        known = self.knowledge(home)
+        known = self.data_of(home)
         self._known[home] = replace(known, blocks=known.blocks - {block})
 
     def replace_disk(self, home: str, disk: SimDisk) -> None:
         """Give a computer that is off an older disk, whose receipts may be outdated."""
         self.host(home).disk = disk
-        self.forgive(home)
+        self.note_lost_store(home)
         others = {self.node(one) for one in self.homes if one != home}
         self.promises.forked |= {head.device for head in self._known[home].heads} - others
-        self._known[home] = Knowledge()
+        self._known[home] = NodeData()
 
-    def forgive(self, home: str) -> None:
+    def note_lost_store(self, home: str) -> None:
         """Note that a computer lost its store: the copies that it confirmed may be missing."""
         self._wiped.add(home)
         self._damaged.add(home)
@@ -299,39 +299,39 @@ class Cast(Machines):
 
     def all_have_heard(self) -> bool:
         """Whether all members have been online for long enough to exchange their heads."""
-        return all(self.answers(home, since=now() - HEARD_SECONDS) for home in self.members)
+        return all(self.answers(home, since=now() - GOSSIP_SECONDS) for home in self.members)
 
     async def wait_until_heard(self) -> None:
         """Wait until the member that came online last has had the time to exchange heads."""
         last = max((self.changed[home] for home in self.members), default=0.0)
-        await asyncio.sleep(max(0.0, last + HEARD_SECONDS - now()) + 1)
+        await asyncio.sleep(max(0.0, last + GOSSIP_SECONDS - now()) + 1)
 
     # --- what is where
 
     def stored_size(self, home: str) -> int:
         """Return the bytes of all blocks that a computer has."""
-        return sum(len(self.platters.payloads[block]) for block in self.knowledge(home).blocks)
+        return sum(len(self.disk_records.payloads[block]) for block in self.data_of(home).blocks)
 
-    def knowledge(self, home: str) -> Knowledge:
+    def data_of(self, home: str) -> NodeData:
         """Return the blocks and catalog heads that a computer has, or had when it was switched off."""
-        host, peers = self.host(home), self._window.peers(home)
+        host, peers = self.host(home), self._registry.peers(home)
         if host.running and self._started[home] <= now() and peers is not None:
-            records = [*map(BlockId, self.platters.records(host))]
-            blocks = frozenset[bytes](records).difference(self._window.node(home).missing(records))
+            records = [*map(BlockId, self.disk_records.records(host))]
+            blocks = frozenset[bytes](records).difference(self._registry.node(home).missing(records))
             heads = tuple(head for head in peers.members.gossip.heads() if head.owner == self.keys.owner)
-            self._known[home] = Knowledge(blocks, heads, frozenset(self._window.node(home).left_on_targets()))
-        return self._known.get(home, Knowledge())
+            self._known[home] = NodeData(blocks, heads, frozenset(self._registry.node(home).left_on_targets()))
+        return self._known.get(home, NodeData())
 
-    def look(self, homes: Iterable[str]) -> Look:
+    def data_view(self, homes: Iterable[str]) -> DataView:
         """Return a view of the owner's files and snapshots that can be read from the given computers' disks."""
-        return self.oracle.look(map(self.knowledge, homes))
+        return self.oracle.data_view(map(self.data_of, homes))
 
     # --- commands
 
     def folder_of(self, home: str) -> DataDirectory:
         """Return a computer's data directory, and create it on first use."""
         if home not in self._folders:
-            self._folders[home] = lay_out_home(self.circle, home, self.scratch / home / "capsa")
+            self._folders[home] = create_data_directory(self.grid, home, self.scratch / home / "capsa")
         return self._folders[home]
 
     @contextmanager
@@ -348,7 +348,7 @@ class Cast(Machines):
 
     async def command(self, how: Command, work: Callable[[CommandContext], Awaitable[T]]) -> T | CapsaError | None:
         """Run a function of `capsa.api`: return what it returns, its error, or None if it did not come to its end."""
-        keys = None if how.locked else self.circle.members[how.home].keys
+        keys = None if how.locked else self.grid.members[how.home].keys
 
         async def main(client: SimulatedClient) -> T:
             return await work(await connect(client, self.folder_of(how.home), keys, self.host(how.home).clock))
@@ -360,16 +360,16 @@ class Cast(Machines):
             self.start(how.home)
             outcome = await self.run(how.home, main, steps=how.steps, kill=how.kill or kill_with_node)
             if self._started[how.home] < math.inf and self.host(how.home).running:  # it was not killed
-                await self._window.node(how.home).maintain()
+                await self._registry.node(how.home).maintain()
             await self.host(how.home).stop()
         else:
             outcome = await self.run(how.home, main, steps=how.steps, kill=how.kill)
         if isinstance(outcome, CapsaError):
-            self.tell(f"  {how.home} was told: {outcome.message}")
+            self.log(f"  {how.home} was told: {outcome.message}")
         return outcome
 
 
-def desk_of(home: str) -> str:
+def slot_of(home: str) -> str:
     """Return the slot that a computer shares with its replacements: its name without the final number."""
     return home.rstrip("0123456789")
 

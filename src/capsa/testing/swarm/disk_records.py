@@ -40,7 +40,7 @@ class _Segment:
     ids: set[bytes] = field(default_factory=set)
 
 
-class Platters:
+class DiskRecords:
     """Reads which blocks and claim parts are durably stored on simulated disks.
 
     Segments only grow, so each scan continues where the last one ended.
@@ -59,13 +59,13 @@ class Platters:
         disk, known = self._known.get(host.name, (host.disk, {}))
         if disk is not host.disk:  # the power failed, and may have taken ends of segments along
             known = {}
-        files = host.disk.platter.synced
+        files = host.disk.disk_state.synced
         segments: dict[str, _Segment] = {}
         for name, file in files.names.items():
             if name.startswith(_SEGMENTS) and not name.endswith("/"):
                 segment = known.get(name)
                 segments[name] = segment if segment is not None and segment.file == file else _Segment(file)
-                self.payloads |= _read_on(segments[name], files.content(file))
+                self.payloads |= _continue_scan(segments[name], files.content(file))
         self._known[host.name] = host.disk, segments
         return self.in_objects(self._objects_of(host)).union(*(segment.ids for segment in segments.values()))
 
@@ -75,7 +75,7 @@ class Platters:
             if data not in self._objects:
                 content, segment = Content(), _Segment(0)
                 content.mutable().extend(data)
-                self.payloads |= _read_on(segment, content)
+                self.payloads |= _continue_scan(segment, content)
                 self._objects[data] = segment.ids
         return set[bytes]().union(*(self._objects[data] for data in objects.values()))
 
@@ -109,13 +109,13 @@ def cached_records(host: Host) -> set[bytes]:
         if name.startswith(_SEGMENTS):
             content = Content()
             content.mutable().extend(data)
-            _read_on(_Segment(0, ids=ids), content)
+            _continue_scan(_Segment(0, ids=ids), content)
     return ids
 
 
 def record_at(disk: SimDisk, name: str, offset: int) -> FoundRecord | None:
     """Return the record of a segment file that includes a byte, if any does."""
-    files = disk.platter.synced
+    files = disk.disk_state.synced
     content = files.content(files.names[name]) if name in files.names else Content()
     try:
         header = decode_segment_header(content.read(0, SEGMENT_HEADER_SIZE))
@@ -125,7 +125,7 @@ def record_at(disk: SimDisk, name: str, offset: int) -> FoundRecord | None:
     return next((found for found in records if found.offset <= offset < found.end), None)
 
 
-def _read_on(segment: _Segment, content: Content) -> dict[bytes, bytes]:
+def _continue_scan(segment: _Segment, content: Content) -> dict[bytes, bytes]:
     """Continue scanning a segment, record the ids of its new intact records, and return their payloads by id."""
     try:
         header = decode_segment_header(content.read(0, SEGMENT_HEADER_SIZE))

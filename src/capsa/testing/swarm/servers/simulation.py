@@ -18,10 +18,10 @@ from capsa.api.results import File
 from capsa.client.scan.jobs import Job, PutOptions
 from capsa.core.health.files import Safety
 from capsa.errors import IncompleteError, NotFoundError
-from capsa.testing.swarm.accounts import Account, account_for
-from capsa.testing.swarm.servers.cast import TICK_SECONDS, Answers, Servers, ask_everything
-from capsa.testing.swarm.servers.plans import Act, Does, ServersPlan
-from capsa.testing.swarm.sometimes import Reached
+from capsa.testing.swarm.coverage import Coverage
+from capsa.testing.swarm.results import RunResult, run_simulation
+from capsa.testing.swarm.servers.cluster import TICK_SECONDS, Answers, Servers, ask_everything
+from capsa.testing.swarm.servers.plans import Action, ActionKind, ServersPlan
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.folders import scratch_folder
 from capsa.testing.world.members import Content
@@ -31,7 +31,7 @@ _SIZES: Final = (100, 100, 3_000)
 _CLOCK_ERROR_SECONDS: Final = 120.0
 
 
-class ServersLife:
+class ServersSimulation:
     """One simulation run of the servers workload."""
 
     def __init__(self, world: World, plan: ServersPlan, scratch: Path, done: Counter[str]) -> None:
@@ -41,16 +41,16 @@ class ServersLife:
         self._seen = set[bytes]()
         """The ids of the versions that a later writer of their path has seen, or whose conflict was acknowledged."""
 
-    async def live(self) -> None:
+    async def run(self) -> None:
         """Run everything; raise a `ViolationError` if an invariant does not hold."""
         servers = self._servers
         await servers.gather()
         await asyncio.sleep(2 * TICK_SECONDS)  # until each node has recorded when it saw the others
-        for act in self._plan.acts:
-            servers.world.trace.note("act", act.home, act.does)
+        for action in self._plan.actions:
+            servers.world.trace.note("act", action.home, action.kind)
             with suppress(IncompleteError, NotFoundError):  # the key is not there, or a catalog is out of reach
-                await self._do(act)
-                self._done[act.does] += 1
+                await self._do(action)
+                self._done[action.kind] += 1
         servers.split()
         for host in servers.hosts():
             host.clock.offset = 0.0
@@ -63,36 +63,36 @@ class ServersLife:
         if (found := [file.key for file in answers.listed if file.conflict]) != expected:
             violated(Invariant.CONFLICTS_TOLD, f"{found} are in conflict, not {expected}")
 
-    async def _do(self, act: Act) -> None:
-        servers, host = self._servers, self._servers.host(act.home)
-        match act.does:
-            case Does.COMPARE:
+    async def _do(self, action: Action) -> None:
+        servers, host = self._servers, self._servers.host(action.home)
+        match action.kind:
+            case ActionKind.COMPARE:
                 await self._compare()
-            case Does.CLOCK:
+            case ActionKind.CLOCK:
                 host.clock.offset = -_CLOCK_ERROR_SECONDS
-            case Does.NETWORK:
-                servers.split(*sorted(servers.cut_off ^ {act.home}))
+            case ActionKind.NETWORK:
+                servers.split(*sorted(servers.cut_off ^ {action.home}))
                 await servers.settle()
-            case Does.POWER if host.running:
-                await servers.circle.cut_power(act.home)
+            case ActionKind.POWER if host.running:
+                await servers.grid.cut_power(action.home)
             case _:
                 if not host.running:
-                    servers.start(act.home)
+                    servers.start(action.home)
                     await servers.settle()
-                await servers.command(act.home, partial(self._change, act))
+                await servers.command(action.home, partial(self._change, action))
 
-    async def _change(self, act: Act, connection: CommandContext) -> None:
-        contents, chance = await connection.contents(), self._servers.world.chance
-        if act.does is Does.PUT:
-            self._seen.update(one.id for one in (await contents.look_up(act.path)).versions)
-            data = chance.randbytes(chance.choice(_SIZES))
-            job = Job(act.path, partial(Content, data), len(data))
+    async def _change(self, action: Action, connection: CommandContext) -> None:
+        contents, rng = await connection.contents(), self._servers.world.rng
+        if action.kind is ActionKind.PUT:
+            self._seen.update(one.id for one in (await contents.look_up(action.path)).versions)
+            data = rng.randbytes(rng.choice(_SIZES))
+            job = Job(action.path, partial(Content, data), len(data))
             async for stored in connection.files().put([job], PutOptions(new_version=True)):
                 if stored.error is not None:
-                    violated(Invariant.CAN_PUT, f"{act.home}: {stored.error.message}")
-        elif act.does is Does.REMOVE:
-            await remove(connection, act.path, version=None, recursive=False, expected=None)
-        elif act.does is Does.ACKNOWLEDGE:
+                    violated(Invariant.CAN_PUT, f"{action.home}: {stored.error.message}")
+        elif action.kind is ActionKind.REMOVE:
+            await remove(connection, action.path, version=None, recursive=False, expected=None)
+        elif action.kind is ActionKind.ACKNOWLEDGE:
             self._seen.update([one.id async for view in contents.scan() for one in view.versions[1:]])
             await acknowledge_conflicts(connection)
 
@@ -130,11 +130,11 @@ def _differences(one: Answers, other: Answers) -> str:
     )
 
 
-def live_servers(plan: ServersPlan) -> Account:
+def run_servers(plan: ServersPlan) -> RunResult:
     """Simulate a plan of the servers workload, and return the result."""
     with scratch_folder() as scratch:
 
-        async def main(world: World, reached: Reached, done: Counter[str]) -> None:
-            await ServersLife(world, plan, scratch, done).live()
+        async def main(world: World, coverage: Coverage, done: Counter[str]) -> None:
+            await ServersSimulation(world, plan, scratch, done).run()
 
-        return account_for(plan.seed, len(plan.homes), (str(act.does) for act in plan.acts), main)
+        return run_simulation(plan.seed, len(plan.homes), (str(action.kind) for action in plan.actions), main)

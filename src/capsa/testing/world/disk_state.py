@@ -29,7 +29,7 @@ JOURNAL_SUFFIX: Final = "-journal"
 
 
 @dataclass(slots=True)
-class Platter:
+class DiskState:
     """The state of a simulated disk below the page cache: its synced files, and its unsynced changes in order."""
 
     synced: Files = field(default_factory=Files)
@@ -37,13 +37,13 @@ class Platter:
     transactions: dict[str, deque[Content]] = field(default_factory=dict)
     """Databases by name, as they were after each transaction that may still be lost; the newest last."""
 
-    def fork(self) -> Platter:
+    def fork(self) -> DiskState:
         """Return an independent copy of this state."""
         transactions = {
             name: deque((content.fork() for content in contents), TRANSACTIONS_MAX)
             for name, contents in self.transactions.items()
         }
-        return Platter(self.synced.fork(), list(self.pending), transactions)
+        return DiskState(self.synced.fork(), list(self.pending), transactions)
 
     def add(self, change: Pending) -> None:
         """Record an unsynced change."""
@@ -57,9 +57,9 @@ class Platter:
             change.apply(self.synced)
         self.pending = [change for change in self.pending if change.place != place]
         if isinstance(place, str):
-            self._forget_the_nameless()
+            self._drop_unlinked()
 
-    def _forget_the_nameless(self) -> None:
+    def _drop_unlinked(self) -> None:
         """Drop contents and changes of files that no power failure can bring back."""
         named = set(self.synced.names.values())
         for change in self.pending:
@@ -123,24 +123,24 @@ def _names(change: Pending) -> set[str]:
     return {name for one in change.landing if isinstance(one, Entries) for name, _ in one.names}
 
 
-Event = Callable[[Platter], None]
+Event = Callable[[DiskState], None]
 
 
 class History:
     """A recording of a simulated disk's changes and syncs, from which its state at each step can be replayed."""
 
-    def __init__(self, platter: Platter) -> None:
-        self._first = platter.fork()
+    def __init__(self, disk_state: DiskState) -> None:
+        self._first = disk_state.fork()
         self._events: list[tuple[int, Event]] = []
 
     def note(self, step: int, event: Event) -> None:
         """Record a change or sync, with the disk's step number."""
         self._events.append((step, event))
 
-    def moments(self) -> Iterator[tuple[int, Platter]]:
+    def moments(self) -> Iterator[tuple[int, DiskState]]:
         """Yield the step number and the disk's state, initially and after each event. The state object is reused."""
-        platter = self._first.fork()
-        yield 0, platter
+        disk_state = self._first.fork()
+        yield 0, disk_state
         for step, event in self._events:
-            event(platter)
-            yield step, platter
+            event(disk_state)
+            yield step, disk_state

@@ -26,9 +26,9 @@ from capsa.core.health.files import Safety
 from capsa.core.health.totals import total_short
 from capsa.errors import CapsaError
 from capsa.runtime import concurrently
-from capsa.testing.world.homes import connect, lay_out_home
+from capsa.testing.world.homes import connect, create_data_directory
 from capsa.testing.world.machines import Machines
-from capsa.testing.world.members import TIMING, Circle, SimulatedClient
+from capsa.testing.world.members import TIMING, Grid, SimulatedClient
 from capsa.testing.world.wires import Link
 from capsa.testing.world.world import World
 
@@ -96,17 +96,15 @@ class Servers(Machines):
     def __init__(
         self, world: World, homes: Sequence[str], copies: int, scratch: Path, *, repairs_soon: bool = False
     ) -> None:
-        super().__init__(world, Circle(world, homes[:1], copies=copies))
+        super().__init__(world, Grid(world, homes[:1], copies=copies))
         for home in homes[1:]:
-            self.circle.add(self.circle.another(home, of=homes[0], via=homes[0]))
+            self.grid.add(self.grid.new_device(home, of=homes[0], via=homes[0]))
         for home in homes:
-            self.circle.change(
-                home, timing=_HASTY if repairs_soon else _QUICK, segment_size=128 * 1024, preallocation=0
-            )
+            self.grid.change(home, timing=_HASTY if repairs_soon else _QUICK, segment_size=128 * 1024, preallocation=0)
             self.host(home).disk.has_journals = False
         for pair in combinations(homes, 2):
             world.network.set_link(*pair, _LOCAL_NETWORK)
-        self._folders = {home: lay_out_home(self.circle, home, scratch / home) for home in homes}
+        self._folders = {home: create_data_directory(self.grid, home, scratch / home) for home in homes}
         self.cut_off = frozenset[str]()
 
     @property
@@ -144,12 +142,12 @@ class Servers(Machines):
         """Run a function of `capsa.api` at a node, and raise its error."""
 
         async def main(client: SimulatedClient) -> T | CapsaError:
-            keys, clock = self.circle.members[home].keys, self.host(home).clock
+            keys, clock = self.grid.members[home].keys, self.host(home).clock
             try:
                 return await work(await connect(client, self._folders[home], keys, clock))
             except CapsaError as error:
                 return error
 
-        if isinstance(outcome := await self.circle.run(home, main), CapsaError):
+        if isinstance(outcome := await self.grid.run(home, main), CapsaError):
             raise outcome
         return outcome

@@ -38,16 +38,16 @@ from capsa.core.drill import Outcome
 from capsa.core.health.diagnosis.findings import Finding
 from capsa.core.health.files import Safety
 from capsa.errors import CapsaError, NotFoundError
-from capsa.testing.swarm.targets.media import Shelf
+from capsa.testing.swarm.targets.faults import FaultInjector
+from capsa.testing.swarm.targets.media import MediaSet
 from capsa.testing.swarm.targets.owner import BIN_DAYS, Owner, is_all_verified
 from capsa.testing.swarm.targets.plans import ends_with_clearance
 from capsa.testing.swarm.targets.recoveries import Recoveries, can_read, file_of
 from capsa.testing.swarm.targets.remedies import follow_remedies
 from capsa.testing.swarm.targets.statements import Statements
-from capsa.testing.swarm.targets.troubles import Troubles
 from capsa.testing.swarm.violations import Invariant, violated
-from capsa.testing.swarm.years.cast import HEARD_SECONDS, QUICK, Cast, Command
-from capsa.testing.swarm.years.plans import Does, Seen
+from capsa.testing.swarm.years.cluster import GOSSIP_SECONDS, QUICK, Cluster, Command
+from capsa.testing.swarm.years.plans import ActionKind, RareEvent
 from capsa.testing.swarm.years.sentences import named_targets
 
 _ROUNDS_MAX: Final = 3
@@ -56,46 +56,52 @@ _CLEARANCE_RUNS_MAX: Final = 6
 _UNVERIFIED: Final = "fails to verify"
 
 
-class Ending:
+class FinalChecks:
     """Ends all faults, follows the commands' advice, and checks that they then report no problem."""
 
     def __init__(
-        self, cast: Cast, shelf: Shelf, recoveries: Recoveries, statements: Statements, owner: Owner, troubles: Troubles
+        self,
+        cluster: Cluster,
+        shelf: MediaSet,
+        recoveries: Recoveries,
+        statements: Statements,
+        owner: Owner,
+        faults: FaultInjector,
     ) -> None:
-        self._cast = cast
+        self._cluster = cluster
         self._shelf = shelf
         self._recoveries = recoveries
         self._statements = statements
         self._owner = owner
-        self._troubles = troubles
-        self._chance = random.Random(cast.plan.seed)
+        self._faults = faults
+        self._rng = random.Random(cluster.plan.seed)
 
     async def check(self) -> None:
         """Raise a `ViolationError` unless all ends well at the newest computer, if the owner can get one."""
-        cast = self._cast
-        cast.tell("all faults end")
-        self._troubles.end_all()
+        cluster = self._cluster
+        cluster.log("all faults end")
+        self._faults.end_all()
         for medium in self._shelf:
-            if not cast.living:
-                await self._owner.recover(cast.plan.desks[0], medium)
-        if not cast.living:
+            if not cluster.in_use:
+                await self._owner.recover(cluster.plan.slots[0], medium)
+        if not cluster.in_use:
             return
-        home = cast.living[-1]
+        home = cluster.in_use[-1]
         for rounds in count(1):
-            cast.tell(f"{home} follows the advice")
+            cluster.log(f"{home} follows the advice")
             alarm = await self._alarm_after_advice(home)
             if await self._remove_cause_elsewhere(home, alarm):
                 alarm = await self._alarm_after_advice(home)
             if not alarm:
                 break
-            cast.tell(f"  alarm: {alarm}")
-            if not (lack := await self._lack(home)) and not self._troubles.has_harmed:
+            cluster.log(f"  alarm: {alarm}")
+            if not (lack := await self._lack(home)) and not self._faults.has_harmed:
                 violated(Invariant.NO_FALSE_ALARM, f"every target has everything, but {home} {alarm}")
             if rounds == _ROUNDS_MAX:
                 violated(Invariant.BACKUP_HEALS if lack else Invariant.NO_FALSE_ALARM, f"{lack}{home} {alarm}")
             await self._give_up_losses(home)
-        cast.reached.note(Seen.NO_FALSE_ALARM)
-        if ends_with_clearance(cast.plan):
+        cluster.coverage.note(RareEvent.NO_FALSE_ALARM)
+        if ends_with_clearance(cluster.plan):
             await self._check_space_returns(home)
 
     # --- the advice
@@ -106,31 +112,33 @@ class Ending:
 
     async def _follow_advice(self, home: str) -> None:
         """Plug in and add all targets, revoke what is lost, verify, and accept the changes."""
-        cast, owner, how = self._cast, self._owner, Command(home)
+        cluster, owner, how = self._cluster, self._owner, Command(home)
         for medium in self._shelf:
-            await owner.add(how, medium, self._chance)
-        if cast.plan.friends:
-            for lost in sorted(cast.lost - cast.revoked - cast.recovering - self._recoveries.computers):
-                await self._troubles.revoke(home, lost)
-            await asyncio.sleep(HEARD_SECONDS)
-        if self._troubles.has_harmed:
+            await owner.add(how, medium, self._rng)
+        if cluster.plan.friends:
+            for lost in sorted(cluster.lost - cluster.revoked - cluster.recovering - self._recoveries.computers):
+                await self._faults.revoke(home, lost)
+            await asyncio.sleep(GOSSIP_SECONDS)
+        if self._faults.has_harmed:
             await owner.run_verify(how, deep=True)
-        if cast.plan.has(Does.WEAR):
+        if cluster.plan.has(ActionKind.WEAR):
             await self._rewrite_worn_files(how)
-        if cast.plan.has(Does.WEAR) or cast.plan.has(Does.DAMAGE):
-            await cast.command(how, acknowledge_bad_sectors)
-        if isinstance(in_vain := await cast.command(how, follow_remedies), Finding):
+        if cluster.plan.has(ActionKind.WEAR) or cluster.plan.has(ActionKind.DAMAGE):
+            await cluster.command(how, acknowledge_bad_sectors)
+        if isinstance(in_vain := await cluster.command(how, follow_remedies), Finding):
             violated(Invariant.NO_FALSE_ALARM, f"{home} has followed {in_vain.remedy!r}, and says {in_vain.message!r}")
-        await cast.command(how, partial(self._acknowledge, home))
+        await cluster.command(how, partial(self._acknowledge, home))
         if not owner.folder(home).read():
-            owner.folder(home).change(self._chance, cast.host(home).clock.now())
+            owner.folder(home).change(self._rng, cluster.host(home).clock.now())
 
     async def _rewrite_worn_files(self, how: Command) -> None:
         """Run `target sync --check`, which must rewrite all that parity corrects in this computer's own files."""
         await self._owner.sync_targets(how, check=True)
-        prefix = short_id(self._cast.node(how.home))
+        prefix = short_id(self._cluster.node(how.home))
         left = [one.name for medium in self._shelf for one in medium.wear if f"/{prefix}" in one.name]
-        if left and not self._troubles.has_harmed and not self._cast.plan.has(Does.REPLACE):  # that changes the prefix
+        if (
+            left and not self._faults.has_harmed and not self._cluster.plan.has(ActionKind.REPLACE)
+        ):  # that changes the prefix
             violated(Invariant.BACKUP_HEALS, f"a check by {how.home} has left the bad sectors in {left[0]}")
 
     async def _acknowledge(self, home: str, connection: CommandContext) -> None:
@@ -145,13 +153,15 @@ class Ending:
 
     async def _remove_cause_elsewhere(self, home: str, alarm: str) -> bool:
         """Sync or revoke the other computers that have caused a justified alarm; return whether there were any."""
-        cast = self._cast
+        cluster = self._cluster
         if alarm.startswith(_UNVERIFIED):
             return await self._finish_full_updates(home)
         # A computer whose recovery failed may have joined the network before it was abandoned.
-        awaited = [one for one in sorted(cast.lost & cast.recovering) if one in alarm and "not listed them" in alarm]
+        awaited = [
+            one for one in sorted(cluster.lost & cluster.recovering) if one in alarm and "not listed them" in alarm
+        ]
         for abandoned in awaited:
-            await self._troubles.revoke(home, abandoned)
+            await self._faults.revoke(home, abandoned)
         return bool(awaited)
 
     async def _finish_full_updates(self, home: str) -> bool:
@@ -161,8 +171,8 @@ class Ending:
         these snapshots have.
         """
         has_updated = False
-        for other in (one for one in self._cast.living if one != home):
-            lines = await self._cast.command(Command(other), ask_targets)
+        for other in (one for one in self._cluster.in_use if one != home):
+            lines = await self._cluster.command(Command(other), ask_targets)
             if isinstance(lines, Sequence) and any("is full" in line.failure for line in lines):
                 for medium in self._shelf:
                     self._shelf.plug(medium, other)
@@ -172,9 +182,9 @@ class Ending:
 
     async def _give_up_losses(self, home: str) -> None:
         """Repair; then remove the versions and forget the snapshots that cannot be read, if no target has them."""
-        cast, how = self._cast, Command(home)
+        cluster, how = self._cluster, Command(home)
         await self._drop_emptied_targets(home)
-        for other in (one for one in cast.living if cast.plan.friends and one != home):
+        for other in (one for one in cluster.in_use if cluster.plan.friends and one != home):
             await self._repair_at(other)  # among members, each computer repairs only its own store on a target
         await self._repair_at(home)
 
@@ -188,9 +198,9 @@ class Ending:
 
         if (outcome := await self._statements.run(how, find_unreadable)) is None:
             return
-        versions, sight = outcome
-        damaged = [one.id for one in sight.snapshots if one.damaged]
-        for name, copies in sight.copies.items():
+        versions, observation = outcome
+        damaged = [one.id for one in observation.snapshots if one.damaged]
+        for name, copies in observation.copies.items():
             for copy in copies if versions or damaged else ():
                 recovery = await self._recoveries.of(copy)
                 found = ((one, recovery.files[file_of(one)]) for one in versions if file_of(one) in recovery.files)
@@ -207,11 +217,11 @@ class Ending:
             await acknowledge_lost_catalogs(connection)
 
         if versions or damaged:
-            cast.tell(f"  {home} gives up {len(versions)} versions and {len(damaged)} snapshots")
-            cast.reached.note(Seen.LOSS_NAMED)
+            cluster.log(f"  {home} gives up {len(versions)} versions and {len(damaged)} snapshots")
+            cluster.coverage.note(RareEvent.LOSS_NAMED)
         await self._statements.run(how, give_up)
-        if cast.revoked:
-            await cast.command(how, self._release_if_advised)
+        if cluster.revoked:
+            await cluster.command(how, self._release_if_advised)
 
     async def _release_if_advised(self, connection: CommandContext) -> None:
         release = Remedy("repair", ("--release-unneeded",))
@@ -221,7 +231,7 @@ class Ending:
     async def _repair_at(self, home: str) -> None:
         for medium in self._shelf:
             self._shelf.plug(medium, home)
-        await self._cast.command(Command(home), repair_copies)
+        await self._cluster.command(Command(home), repair_copies)
 
     async def _drop_emptied_targets(self, home: str) -> None:
         """Run `target remove --force` for the targets that are on no medium any more."""
@@ -236,7 +246,7 @@ class Ending:
                     with suppress(NotFoundError):
                         await stop_using_target(connection, target, unlocked, force=True)
 
-        await self._cast.command(Command(home), work)
+        await self._cluster.command(Command(home), work)
 
     # --- what the commands say
 
@@ -244,7 +254,7 @@ class Ending:
         """Back up the folder; describe what the backup complains of, if anything."""
         if (done := await self._owner.run_backup(Command(home), acknowledge=True)) is None or done.exit_code:
             return f"ends a backup with status {done and done.exit_code}"
-        if self._cast.plan.friends:
+        if self._cluster.plan.friends:
             await asyncio.sleep(QUICK.replicate)
         return next((f"cannot update {one.name}: {one.failure}" for one in done.targets if one.state != "current"), "")
 
@@ -275,9 +285,9 @@ class Ending:
         for locked in (False, True):
             if (outcome := await self._statements.status(home, locked=locked)) is None:
                 return "gives no status"
-            health, sight = outcome
+            health, observation = outcome
             named = named_targets(health.sentence)
-            is_unnamed = not health.others and any(named.get(name, 0) is not None for name in sight.targets)
+            is_unnamed = not health.others and any(named.get(name, 0) is not None for name in observation.targets)
             if health.safety is not Safety.SAFE or is_unnamed:
                 return f"says with {'locked' if locked else 'unlocked'} keys: {health.sentence} {health.advice}"
         return ""
@@ -292,18 +302,18 @@ class Ending:
                     return f"lists {snapshot!r}"
             return "waits for copies in vain" if await wait_for_copies(connection, (), QUICK.replicate) else ""
 
-        outcome = await self._cast.command(Command(home), work)
+        outcome = await self._cluster.command(Command(home), work)
         return outcome if isinstance(outcome, str) else f"cannot list: {outcome!r}"
 
     async def _lack(self, home: str) -> str:
         """Describe what a target really lacks, if anything: then an alarm is not false, but the advice has failed."""
         if (outcome := await self._statements.run(Command(home), list_snapshots)) is None:
             return "the files cannot be listed, and "
-        snapshots, sight = outcome
-        for name, copies in sight.copies.items():
+        snapshots, observation = outcome
+        for name, copies in observation.copies.items():
             for copy in copies:
                 recovery = await self._recoveries.of(copy)
-                missing = self._statements.missing_files(home, recovery, sight.files)
+                missing = self._statements.missing_files(home, recovery, observation.files)
                 if missing := missing + self._statements.missing_snapshots(home, recovery, [s.id for s in snapshots]):
                     return f"{name} lacks {missing[0]}, and "
         return ""
@@ -312,28 +322,28 @@ class Ending:
 
     async def _check_space_returns(self, home: str) -> None:
         """Delete all files and forget their snapshots. Further backups must free the computer and its targets."""
-        cast, folder, how = self._cast, self._owner.folder(home), Command(home)
-        cast.tell("the owner deletes all files")
+        cluster, folder, how = self._cluster, self._owner.folder(home), Command(home)
+        cluster.log("the owner deletes all files")
         content = set[bytes]()
         for medium in self._shelf:
             content |= await self._recoveries.content_blocks(medium)
         shutil.rmtree(folder.path)
         folder.path.mkdir()
         await self._owner.run_backup(how, acknowledge=True)
-        await self._owner.forget(how, self._shelf.media[cast.plan.media[0]], self._chance)
+        await self._owner.forget(how, self._shelf.media[cluster.plan.media[0]], self._rng)
         options = BackupArguments(acknowledge=True)
 
         async def back_up(connection: CommandContext) -> dict[str, Set[bytes]]:
             await backup(connection, folder.path, folder.stored_path, options)
-            return {home: cast.knowledge(home).blocks}
+            return {home: cluster.data_of(home).blocks}
 
         for _ in range(_CLEARANCE_RUNS_MAX):
-            cast.sleep(2 * BIN_DAYS * DAY)
-            blocks = await cast.command(how, back_up)
+            cluster.sleep(2 * BIN_DAYS * DAY)
+            blocks = await cluster.command(how, back_up)
             if blocks is None or isinstance(blocks, CapsaError):
                 violated(Invariant.SPACE_RETURNS, f"{home} cannot back up: {blocks!r}")
-            blocks |= {one.name: cast.platters.in_objects(one.objects) for one in self._shelf if not one.damage}
+            blocks |= {one.name: cluster.disk_records.in_objects(one.objects) for one in self._shelf if not one.damage}
             if not (full := [name for name, some in blocks.items() if not content.isdisjoint(some)]):
-                cast.reached.note(Seen.EMPTIED)
+                cluster.coverage.note(RareEvent.EMPTIED)
                 return
         violated(Invariant.SPACE_RETURNS, f"after {_CLEARANCE_RUNS_MAX} backups, {full[0]} still has removed files")

@@ -15,7 +15,7 @@ from typing import Final
 from capsa.testing.world.lying.lies import Lie
 
 
-class Sometimes(StrEnum):
+class RareEvent(StrEnum):
     """The rare events that a long series of seeds must reach, to show that the simulation exercises them."""
 
     TORN_TAIL = "a torn tail was cut"
@@ -38,19 +38,19 @@ class Sometimes(StrEnum):
     REPAIRED = "copies of a lost node were made again"
 
 
-_SAID: Final = {
-    "segment %d: an incomplete tail of %d bytes was removed": Sometimes.TORN_TAIL,
-    "node %s sent wrong bytes for a block: session ended": Sometimes.LIAR_CAUGHT,
-    "two copies of a data directory have each changed its catalog: node %s of %s": Sometimes.FORK_SEEN,
-    "scrubbing found %d damaged blocks": Sometimes.ROT_FOUND,
-    "%d damaged blocks on this disk were repaired": Sometimes.MENDED,
-    "garbage collection postponed: %s": Sometimes.CLOCK_DOUBTED,
-    "%d unclaimed blocks were deleted": Sometimes.COLLECTED,
+_LOG_EVENTS: Final = {
+    "segment %d: an incomplete tail of %d bytes was removed": RareEvent.TORN_TAIL,
+    "node %s sent wrong bytes for a block: session ended": RareEvent.LIAR_CAUGHT,
+    "two copies of a data directory have each changed its catalog: node %s of %s": RareEvent.FORK_SEEN,
+    "scrubbing found %d damaged blocks": RareEvent.ROT_FOUND,
+    "%d damaged blocks on this disk were repaired": RareEvent.MENDED,
+    "garbage collection postponed: %s": RareEvent.CLOCK_DOUBTED,
+    "%d unclaimed blocks were deleted": RareEvent.COLLECTED,
 }
 """Messages of capsa's logs, as in the code, and the events that they show."""
 
 
-class Reached:
+class Coverage:
     """Counts the rare events of a run."""
 
     def __init__(self) -> None:
@@ -66,19 +66,19 @@ class Reached:
 
 
 class _Listener(logging.Handler):
-    def __init__(self, reached: Reached) -> None:
+    def __init__(self, coverage: Coverage) -> None:
         super().__init__(logging.INFO)
-        self._reached = reached
+        self._coverage = coverage
 
     def emit(self, record: logging.LogRecord) -> None:
-        if (event := _SAID.get(str(record.msg))) is not None:
-            self._reached.note(event)
+        if (event := _LOG_EVENTS.get(str(record.msg))) is not None:
+            self._coverage.note(event)
 
 
 @contextmanager
-def listening(reached: Reached) -> Iterator[None]:
+def counting_log_events(coverage: Coverage) -> Iterator[None]:
     """Count the rare events that capsa's log messages reveal within this context, and suppress the log's output."""
-    logger, listener = logging.getLogger("capsa"), _Listener(reached)
+    logger, listener = logging.getLogger("capsa"), _Listener(coverage)
     level, propagates = logger.level, logger.propagate
     logger.setLevel(logging.INFO)
     logger.propagate = False

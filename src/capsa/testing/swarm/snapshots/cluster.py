@@ -10,12 +10,12 @@ from typing import Final
 from msgspec.structs import replace
 
 from capsa.client.snapshots.maker import SnapshotService
-from capsa.testing.swarm.platters import Platters
+from capsa.testing.swarm.disk_records import DiskRecords
 from capsa.testing.swarm.promises import Promises
 from capsa.testing.swarm.snapshots.plans import SnapshotsPlan
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.machines import Machines
-from capsa.testing.world.members import SHAPE, TIMING, Circle, SimulatedClient
+from capsa.testing.world.members import SHAPE, TIMING, Grid, SimulatedClient
 from capsa.testing.world.world import World
 
 COPIES: Final = 2
@@ -49,20 +49,20 @@ class MemoryNotes:
         self._kept[name] = data
 
 
-class Cast(Machines):
+class Cluster(Machines):
     """The simulated computers of a run: the devices of the owner who makes snapshots, and other members' nodes."""
 
     def __init__(self, world: World, plan: SnapshotsPlan) -> None:
         first, *more = plan.devices
-        super().__init__(world, Circle(world, (first, *plan.others), copies=COPIES))
+        super().__init__(world, Grid(world, (first, *plan.others), copies=COPIES))
         self.plan = plan
         for name in more:
-            self.circle.add(self.circle.another(name, of=first, via=first))
+            self.grid.add(self.grid.new_device(name, of=first, via=first))
         for name in self.homes:
-            self.circle.change(name, timing=_QUICK)
+            self.grid.change(name, timing=_QUICK)
         self.restored = set[str]()
         """The computers that were rolled back to an earlier state, or have lost their block store."""
-        self.was_apart = False
+        self.was_partitioned = False
         """Whether the owner's devices may have been partitioned, so that the last write need not be the current
         version.
         """
@@ -70,13 +70,15 @@ class Cast(Machines):
         self.notes: defaultdict[str, MemoryNotes] = defaultdict(MemoryNotes)
         self.turns: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         """A lock for each computer, so that only one of its commands at a time makes or forgets snapshots."""
-        self.platters = Platters()
-        self.promises = Promises(self.circle.network, self.hosts, self.restored, self.platters, restored=self.restored)
+        self.disk_records = DiskRecords()
+        self.promises = Promises(
+            self.grid.network, self.hosts, self.restored, self.disk_records, restored=self.restored
+        )
         self.observer = self.promises
 
-    def fall_apart(self, away: Collection[str]) -> None:
+    def partition(self, away: Collection[str]) -> None:
         """Partition the network between the given computers and all others."""
-        self.was_apart |= len(self.plan.devices) > 1
+        self.was_partitioned |= len(self.plan.devices) > 1
         self.world.network.partition(away, [home for home in self.homes if home not in away])
 
     async def heal(self) -> None:
@@ -86,14 +88,14 @@ class Cast(Machines):
             host.clock.offset = 0.0
             if not host.running:
                 self.start(host.name)
-        await self.circle.met()
+        await self.grid.wait_connected()
 
     def can_lose(self, home: str) -> bool:
         """Whether every record on a computer's disk, acknowledged or not, is also on another disk."""
-        others = [self.platters.records(host) for host in self.hosts() if host.name != home]
-        return self.platters.records(self.host(home)) <= set[bytes]().union(*others)
+        others = [self.disk_records.records(host) for host in self.hosts() if host.name != home]
+        return self.disk_records.records(self.host(home)) <= set[bytes]().union(*others)
 
     def snapshots(self, home: str, client: SimulatedClient, gone: Collection[str] = ()) -> SnapshotService:
         """Return a computer's snapshot service, which treats the devices named in `gone` as lost."""
-        nodes = {self.circle.members[name].device.node for name in gone}
+        nodes = {self.grid.members[name].device.node for name in gone}
         return SnapshotService(client.files, self.notes[home], is_gone=nodes.__contains__, shape=SHAPE)

@@ -14,9 +14,9 @@ from capsa.core.catalog.heads import keep
 from capsa.core.snapshots.record import SnapshotRecord
 from capsa.testing.swarm.ledger import Ledger, Put, PutStatus, Removal
 from capsa.testing.swarm.violations import Invariant, violated
-from capsa.testing.swarm.years.cast import Cast, now
-from capsa.testing.swarm.years.oracle import Knowledge, Look, id_of
-from capsa.testing.swarm.years.plans import Feature, Seen
+from capsa.testing.swarm.years.cluster import Cluster, now
+from capsa.testing.swarm.years.oracle import DataView, NodeData, id_of
+from capsa.testing.swarm.years.plans import Feature, RareEvent
 from capsa.testing.world.places import SimDrive
 
 
@@ -36,15 +36,15 @@ class Loss(Struct, frozen=True):
 
     home: str
     at: float
-    had: Knowledge
+    had: NodeData
     """The blocks and catalog heads that the computer had just before the loss."""
 
 
-class Book:
+class Model:
     """A model of the files and snapshots that the owner must still have, given the data losses that were injected."""
 
-    def __init__(self, cast: Cast) -> None:
-        self._cast = cast
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
         self.ledger = Ledger()
         self.contents: dict[bytes, bytes] = {}
         """All bytes that were ever stored, by their digests."""
@@ -72,7 +72,7 @@ class Book:
         It is only tracked if backups keep no local copy, and so rely on receipts.
         """
         self._verified: dict[str, float] = {}
-        self._outdated: dict[str, list[Knowledge]] = {}
+        self._outdated: dict[str, list[NodeData]] = {}
         self._snapshots: dict[str, SnapshotRecord] = {}
         """The snapshots that have been fully readable since the last loss, by their ids."""
         self._rewriting, self._rewritten = 0, 0.0
@@ -88,7 +88,7 @@ class Book:
         """Record that a put succeeded, and whether it was fully replicated."""
         self.ledger.acknowledge(stored.key, put, now(), unchanged=stored.unchanged)
         if not stored.copies.complete:
-            self._cast.reached.note(Seen.SHORT_PUT)
+            self._cluster.coverage.note(RareEvent.SHORT_PUT)
         # The copies of an unchanged file are counted from receipts, which may be older than a loss.
         elif not stored.unchanged:
             self.complete.append(Acknowledged(stored.key, put, stored.copies.durable))
@@ -99,13 +99,13 @@ class Book:
         A lost computer counts as offline until it is revoked. If only such computers have another computer's version
         of the file, that version is not known to be lost, so the backup need not store the file again.
         """
-        cast = self._cast
+        cluster = self._cluster
         self.ledger.acknowledge(path, put, now(), unchanged=True)
-        if not (offline := [home for home in sorted(cast.lost) if not cast.knows_revoked(put.device, home)]):
+        if not (offline := [home for home in sorted(cluster.lost) if not cluster.knows_revoked(put.device, home)]):
             return
-        look, with_offline = cast.look(cast.members), cast.look([*cast.members, *offline])
-        equal = [one for one in look.view(path).versions if self.contents[one.digest] == put.content]
-        is_elsewhere = all(one.dot.device != cast.node(put.device) and not look.has(one) for one in equal)
+        data_view, with_offline = cluster.data_view(cluster.members), cluster.data_view([*cluster.members, *offline])
+        equal = [one for one in data_view.view(path).versions if self.contents[one.digest] == put.content]
+        is_elsewhere = all(one.dot.device != cluster.node(put.device) and not data_view.has(one) for one in equal)
         if is_elsewhere and any(map(with_offline.has, equal)):
             put.status = PutStatus.OPEN
 
@@ -158,7 +158,7 @@ class Book:
 
     # --- old disk images, and rot
 
-    def begin_fork(self, home: str, believed: list[Knowledge]) -> None:
+    def begin_fork(self, home: str, believed: list[NodeData]) -> None:
         """Record that a computer was rolled back.
 
         `believed` is the data that the others had when its image was made.
@@ -172,9 +172,9 @@ class Book:
 
     def end_forks(self, home: str) -> None:
         """Record that a computer wrote while knowing all catalog heads, which merges its fork and lost computers'."""
-        for one in [one for one in self.forks if one == home or one not in self._cast.living]:
+        for one in [one for one in self.forks if one == home or one not in self._cluster.in_use]:
             since, self._rewritten = self.forks.pop(one), now()
-            self._cast.reached.note(Seen.FORK_JOINED)
+            self._cluster.coverage.note(RareEvent.FORK_JOINED)
             self._excuse_removed()
             for path in self.ledger.paths:  # the image took files for unchanged that were removed since it was made
                 earlier = {put.content for put in self.ledger.puts(path) if put.begun < since}
@@ -184,11 +184,11 @@ class Book:
 
     def has_lost_catalog(self, home: str) -> bool:
         """Whether the newest catalog of a rolled-back computer is lost, because its other holders lost it too."""
-        cast = self._cast
-        heads = [head for head in cast.knowledge(home).heads if head.device == cast.node(home)]
+        cluster = self._cluster
+        heads = [head for head in cluster.data_of(home).heads if head.device == cluster.node(home)]
         if home not in self.forks or not heads or all(loss.home == home for loss in self.losses):
             return False
-        return not cast.look(cast.members).has_catalog(max(heads, key=lambda head: head.sequence))
+        return not cluster.data_view(cluster.members).has_catalog(max(heads, key=lambda head: head.sequence))
 
     def note_verified(self, home: str, begun: float) -> None:
         """Note that a computer has run `verify --deep` with all members online."""
@@ -199,17 +199,17 @@ class Book:
         """Whether a computer has run `verify --deep` since the last loss, if there was any."""
         return all(loss.at <= self._verified.get(home, 0.0) for loss in self.losses)
 
-    def unverified(self, home: str) -> list[Knowledge]:
+    def unverified(self, home: str) -> list[NodeData]:
         """Return what a computer may believe to exist until it verifies: rotten blocks, and what its image knew."""
-        rotten = frozenset(block for block, at in self._cast.rotted.items() if at > self._verified.get(home, 0.0))
-        return [Knowledge(rotten), *self._outdated.get(home, ())]
+        rotten = frozenset(block for block, at in self._cluster.rotted.items() if at > self._verified.get(home, 0.0))
+        return [NodeData(rotten), *self._outdated.get(home, ())]
 
-    def _excuse_unnoticed(self, look: Look, path: str) -> None:
+    def _excuse_unnoticed(self, data_view: DataView, path: str) -> None:
         """Stop requiring a path's versions that were deduplicated against a block whose loss was not yet noticed."""
-        cast, view = self._cast, look.view(path)
-        lost = cast.rotted | self._destroyed
+        cluster, view = self._cluster, data_view.view(path)
+        lost = cluster.rotted | self._destroyed
         for version in (*view.versions, *view.removed) if lost else ():
-            if version.root in cast.platters.payloads and lost.keys() & cast.oracle.blocks_of(version):
+            if version.root in cluster.disk_records.payloads and lost.keys() & cluster.oracle.blocks_of(version):
                 for put in self.ledger.puts(path):
                     is_aware = max(lost.values()) < self._verified.get(put.device, 0.0) < put.begun
                     if put.content == self.contents.get(version.digest) and not is_aware:
@@ -219,49 +219,51 @@ class Book:
 
     def check(self) -> None:
         """Check that the disks that exist have all that is to be there, and nothing that was removed."""
-        cast = self._cast
+        cluster = self._cluster
         if self.forks:
             return
         if self._rewriting:
             self._excuse_rewritten()
-        disks = [cast.knowledge(home) for home in cast.homes if home not in cast.lost]
+        disks = [cluster.data_of(home) for home in cluster.homes if home not in cluster.lost]
         if relied_on := frozenset[bytes]().union(*(one.left_on_targets for one in disks)):
-            disks.append(Knowledge(relied_on & self._on_drive()))
-        look = cast.oracle.look(disks)
+            disks.append(NodeData(relied_on & self._on_drive()))
+        data_view = cluster.oracle.data_view(disks)
         for path in self.ledger.paths:
-            self._excuse_superseded(look, path)
-            self._excuse_unnoticed(look, path)
-            self.ledger.check(path, self._found(look, path), "the disks of all")
-        whole = {id_of(one) for one in look.snapshots() if look.has_snapshot(one)}
+            self._excuse_superseded(data_view, path)
+            self._excuse_unnoticed(data_view, path)
+            self.ledger.check(path, self._found(data_view, path), "the disks of all")
+        whole = {id_of(one) for one in data_view.snapshots() if data_view.has_snapshot(one)}
         ruled = {name for name, record in self._snapshots.items() if record.prefix in self.ruled}
-        forgotten = self.forgotten | ruled.difference(map(id_of, look.snapshots()))
+        forgotten = self.forgotten | ruled.difference(map(id_of, data_view.snapshots()))
         for name in sorted(self._snapshots.keys() - forgotten - whole):
             violated(Invariant.SNAPSHOTS_KEPT, f"snapshot {name} was whole and is not, though nothing was lost since")
-        self._snapshots = self._whole_snapshots(cast.look(cast.members))
+        self._snapshots = self._whole_snapshots(cluster.data_view(cluster.members))
 
     @contextmanager
     def losing(self, *homes: str) -> Iterator[None]:
         """Wrap an injected loss of the computers' data: check the model before, and write off destroyed data after."""
         self.check()
-        cast = self._cast
-        losses = [Loss(home, now(), cast.knowledge(home)) for home in homes]
+        cluster = self._cluster
+        losses = [Loss(home, now(), cluster.data_of(home)) for home in homes]
         self.losses += losses
         yield
-        if Feature.NO_LOCAL_COPY in cast.plan.features:
+        if Feature.NO_LOCAL_COPY in cluster.plan.features:
             had = frozenset[bytes]().union(*(loss.had.blocks for loss in losses))
-            left = (cast.knowledge(home).blocks for home in cast.members)
+            left = (cluster.data_of(home).blocks for home in cluster.members)
             self._destroyed |= dict.fromkeys(had.difference(*left), now())
         self.write_off()
 
     def write_off(self) -> None:
         """Stop requiring data that the members no longer have, but fail if a file was lost with only some copies."""
-        cast = self._cast
-        known = [*map(cast.knowledge, cast.members)]
-        look = cast.oracle.look(known, keep(head for one in known for head in one.heads))  # as when all have met
-        found = {path: self._found(look, path) for path in self.ledger.paths}
+        cluster = self._cluster
+        known = [*map(cluster.data_of, cluster.members)]
+        data_view = cluster.oracle.data_view(
+            known, keep(head for one in known for head in one.heads)
+        )  # as when all have met
+        found = {path: self._found(data_view, path) for path in self.ledger.paths}
         for path, put, copies, dropped in map(astuple, () if self.forks else self.complete):
-            self._excuse_superseded(look, path)
-            lost = {loss.home for loss in self.losses if loss.at >= put.begun} | cast.revoked
+            self._excuse_superseded(data_view, path)
+            lost = {loss.home for loss in self.losses if loss.at >= put.begun} | cluster.revoked
             if dropped and copies > 1:  # the only copy must never be dropped
                 lost.add(put.device)
             if put.status is PutStatus.STORED and put.content not in found[path] and len(lost) < copies:
@@ -272,44 +274,44 @@ class Book:
             for put in self.ledger.puts(path):
                 if (put.content in contents) is (put.status is PutStatus.REMOVED):
                     put.status = PutStatus.OPEN
-        self._excuse_lost_removals(look, known)
-        self._excuse_former_members(look)
-        self._snapshots = self._whole_snapshots(look)
+        self._excuse_lost_removals(data_view, known)
+        self._excuse_former_members(data_view)
+        self._snapshots = self._whole_snapshots(data_view)
 
-    def _excuse_lost_removals(self, look: Look, known: list[Knowledge]) -> None:
+    def _excuse_lost_removals(self, data_view: DataView, known: list[NodeData]) -> None:
         """Allow for a file whose removal was lost with its catalog, and whose blocks the drive can bring back.
 
         Only the members' catalogs count: an old one on the drive must not undo a removal that they still have.
         """
-        with_drive = self._cast.oracle.look([*known, Knowledge(self._on_drive())])
+        with_drive = self._cluster.oracle.data_view([*known, NodeData(self._on_drive())])
         for path in self.ledger.paths:
-            listed = {self.contents[one.digest] for one in look.view(path).versions if with_drive.has(one)}
+            listed = {self.contents[one.digest] for one in data_view.view(path).versions if with_drive.has(one)}
             for put in self.ledger.puts(path):
                 if put.status is PutStatus.REMOVED and put.content in listed:
                     put.status = PutStatus.OPEN
 
-    def _excuse_former_members(self, look: Look) -> None:
+    def _excuse_former_members(self, data_view: DataView) -> None:
         """Allow for a file whose removal no member has any more, and that an old catalog at a former member lists."""
-        cast = self._cast
-        if not (former := sorted(cast.revoked - cast.lost)):
+        cluster = self._cluster
+        if not (former := sorted(cluster.revoked - cluster.lost)):
             return
-        with_former = cast.look([*cast.members, *former])
+        with_former = cluster.data_view([*cluster.members, *former])
         for path in self.ledger.paths:
-            versions = (one for one in with_former.view(path).versions if one not in look.view(path).removed)
+            versions = (one for one in with_former.view(path).versions if one not in data_view.view(path).removed)
             listed = {self.contents[one.digest] for one in versions if with_former.has(one)}
             for put in self.ledger.puts(path):
                 if put.status is PutStatus.REMOVED and put.content in listed:
                     put.status = PutStatus.OPEN
 
     def _on_drive(self) -> frozenset[bytes]:
-        return frozenset(self._cast.platters.in_objects(self.drive.objects))
+        return frozenset(self._cluster.disk_records.in_objects(self.drive.objects))
 
-    def _found(self, look: Look, path: str) -> list[bytes]:
-        return [self.contents[version.digest] for version in look.view(path).versions if look.has(version)]
+    def _found(self, data_view: DataView, path: str) -> list[bytes]:
+        return [self.contents[version.digest] for version in data_view.view(path).versions if data_view.has(version)]
 
-    def _excuse_superseded(self, look: Look, path: str) -> None:
+    def _excuse_superseded(self, data_view: DataView, path: str) -> None:
         """Stop requiring a path's earlier versions that forgetting a snapshot has removed."""
-        view = look.view(path)
+        view = data_view.view(path)
         newest = max((*view.versions, *view.removed), key=lambda one: (one.lamport, one.dot), default=None)
         removed = view.removed if self.forgotten or self.ruled else ()
         gone = {self.contents[version.digest] for version in removed if version != newest}
@@ -317,5 +319,5 @@ class Book:
             if put.status is PutStatus.STORED and put.content in gone:
                 put.status = PutStatus.OPEN
 
-    def _whole_snapshots(self, look: Look) -> dict[str, SnapshotRecord]:
-        return {id_of(one): one for one in look.snapshots() if not one.lacking and look.has_snapshot(one)}
+    def _whole_snapshots(self, data_view: DataView) -> dict[str, SnapshotRecord]:
+        return {id_of(one): one for one in data_view.snapshots() if not one.lacking and data_view.has_snapshot(one)}

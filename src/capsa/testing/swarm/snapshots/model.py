@@ -15,14 +15,14 @@ from capsa.core.ids import ClaimId
 from capsa.core.snapshots.listing import pages_of
 from capsa.errors import CapsaError
 from capsa.testing.swarm.ledger import Ledger
-from capsa.testing.swarm.snapshots.cast import Cast
+from capsa.testing.swarm.snapshots.cluster import Cluster
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.world.members import SimulatedClient
 
 _NAME_SIZE: Final = 8
 
 
-class Shown(Struct):
+class ExpectedSnapshot(Struct):
     """The model's record of a snapshot: its files, and the claims that keep them."""
 
     home: str
@@ -34,13 +34,13 @@ class Shown(Struct):
     """Whether the snapshot may be missing, because its device was rolled back before others need have learned of it."""
 
 
-class Book(Struct):
+class Model(Struct):
     """A model of an owner's files and snapshots. Snapshots are identified by names that are never reused."""
 
     ledger: Ledger = field(default_factory=Ledger)
     contents: dict[bytes, bytes] = field(default_factory=dict)
     """All bytes that were ever stored, by their digests."""
-    shown: dict[str, Shown] = field(default_factory=dict)
+    shown: dict[str, ExpectedSnapshot] = field(default_factory=dict)
     begun: set[str] = field(default_factory=set)
     """The names of all snapshots that a command has started to make, whether or not it completed."""
     forgotten: set[str] = field(default_factory=set)
@@ -57,21 +57,21 @@ class Book(Struct):
         self.contents[blake3(data).digest()] = data
         return data
 
-    def doubt(self, home: str) -> None:
+    def note_rollback(self, home: str) -> None:
         """Record that a device was rolled back, so that its snapshots and its deletions of snapshots may be lost."""
         self.surely_forgotten.clear()
         for one in self.shown.values():
             one.unsure |= one.home == home
 
     @property
-    def kept(self) -> dict[str, Shown]:
+    def kept(self) -> dict[str, ExpectedSnapshot]:
         """Return the snapshots that nobody began to forget."""
         return {name: one for name, one in self.shown.items() if name not in self.forgotten}
 
     async def note(self, home: str, client: SimulatedClient, made: StoredSnapshot, begun: float, *, sure: bool) -> None:
         """Record a new snapshot, and check that it contains the files that its device had stored by then."""
         entries, claims = await read_listing(client, made)
-        self.shown[made.name] = Shown(home, _roots(entries), made.record.lacking == 0, claims)
+        self.shown[made.name] = ExpectedSnapshot(home, _roots(entries), made.record.lacking == 0, claims)
         if made.record.files != sum(not entry.is_folder_metadata for entry in entries):
             violated(Invariant.READS_BACK, f"{made.name} of {home} counts {made.record.files} files")
         if sure and not client.link.gaps.since():
@@ -90,17 +90,17 @@ class Book(Struct):
                 if _roots(entries) != known.files:
                     violated(Invariant.RIGHT_BYTES, f"{one.name} of {home} shows something else than when it was made")
 
-    def released_claims(self, cast: Cast, home: str) -> int:
+    def released_claims(self, cluster: Cluster, home: str) -> int:
         """Return how many claims of a device's snapshots were released."""
         own = (one for one in self.kept.values() if one.home == home and one.whole)
-        return sum(cast.promises.is_released(claim) for one in own for claim in one.claims)
+        return sum(cluster.promises.is_released(claim) for one in own for claim in one.claims)
 
-    def check_claims(self, cast: Cast) -> None:
+    def check_claims(self, cluster: Cluster) -> None:
         """Check that no claim of a complete snapshot was released before the snapshot was forgotten."""
         for name, one in self.kept.items():
             if one.home in self.released or not one.whole:
                 continue
-            if lost := sum(cast.promises.is_released(claim) for claim in one.claims):
+            if lost := sum(cluster.promises.is_released(claim) for claim in one.claims):
                 violated(Invariant.SNAPSHOTS_KEPT, f"{lost} of {len(one.claims)} claims of {name} were released")
 
 
@@ -119,7 +119,7 @@ async def read_listing(
     return entries, frozenset(map(ClaimId, claims))
 
 
-async def read_all(client: SimulatedClient, book: Book, snapshot: StoredSnapshot, read: dict[bytes, bytes]) -> None:
+async def read_all(client: SimulatedClient, model: Model, snapshot: StoredSnapshot, read: dict[bytes, bytes]) -> None:
     """Check that all files of a snapshot read back; `read` are those that were read before."""
     for entry in (await read_listing(client, snapshot))[0]:
         if entry.is_folder_metadata:
@@ -129,5 +129,5 @@ async def read_all(client: SimulatedClient, book: Book, snapshot: StoredSnapshot
                 read[entry.root] = await client.get(entry.cap)
             except CapsaError as error:
                 violated(Invariant.SNAPSHOTS_KEPT, f"{entry.key} of {snapshot.name} cannot be read: {error!r}")
-        if read[entry.root] != book.contents[entry.digest]:
+        if read[entry.root] != model.contents[entry.digest]:
             violated(Invariant.RIGHT_BYTES, f"{entry.key} of {snapshot.name}")

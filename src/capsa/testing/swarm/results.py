@@ -10,13 +10,13 @@ from typing import Any
 from msgspec import Struct
 
 from capsa.testing.swarm.ciphers import watched_ciphers
-from capsa.testing.swarm.sometimes import Reached, listening
+from capsa.testing.swarm.coverage import Coverage, counting_log_events
 from capsa.testing.swarm.violations import Invariant, ViolationError
 from capsa.testing.world.loop import WorldError
 from capsa.testing.world.world import World, simulate
 
 
-class Account(Struct, frozen=True):
+class RunResult(Struct, frozen=True):
     """The result of simulating one seed."""
 
     seed: int
@@ -25,11 +25,11 @@ class Account(Struct, frozen=True):
     cpu_seconds: float
     homes: int
     """The number of simulated computers."""
-    deeds: dict[str, int]
+    actions: dict[str, int]
     """The number of planned actions of each kind."""
-    troubles: dict[str, int]
+    faults: dict[str, int]
     """The number of faults or actions of each kind that took effect."""
-    sometimes: dict[str, int]
+    rare_events: dict[str, int]
     """How often each rare event occurred."""
     invariant: str = ""
     """The invariant that was violated; empty if the run passed."""
@@ -37,42 +37,42 @@ class Account(Struct, frozen=True):
     """The description of the violation; empty if the run passed."""
 
 
-def account_for(
+def run_simulation(
     seed: int,
     homes: int,
-    deeds: Iterable[str],
-    main: Callable[[World, Reached, Counter[str]], Coroutine[Any, Any, None]],
-) -> Account:
+    actions: Iterable[str],
+    main: Callable[[World, Coverage, Counter[str]], Coroutine[Any, Any, None]],
+) -> RunResult:
     """Run `main` in a new simulated world, and return the result. Any exception is reported as a violation.
 
     `main` receives the world, a counter for rare events, and a counter for the faults and actions that took effect.
     """
-    reached, troubles, begun = Reached(), Counter[str](), time.process_time()
+    coverage, faults, begun = Coverage(), Counter[str](), time.process_time()
     invariant = found = schedule = ""
     world: World | None = None
 
-    async def live(made: World) -> None:
+    async def run(made: World) -> None:
         nonlocal world
         world = made
-        await main(made, reached, troubles)
+        await main(made, coverage, faults)
 
-    with watched_ciphers(), listening(reached):
+    with watched_ciphers(), counting_log_events(coverage):
         try:
-            simulate(live, seed)
+            simulate(run, seed)
         except Exception as error:  # noqa: BLE001 (whatever ends a world is reported)
-            cause = _leading(error)
+            cause = _primary_error(error)
             invariant = cause.invariant if isinstance(cause, ViolationError) else Invariant.ALIVE
             message = str(cause) if isinstance(cause, ViolationError | WorldError) else repr(cause)
             found = "\n".join([message, *getattr(error, "__notes__", ())])
     if world is not None:
         schedule = world.trace.digest
     spent = time.process_time() - begun
-    return Account(seed, schedule, spent, homes, Counter(deeds), troubles, reached.counts, str(invariant), found)
+    return RunResult(seed, schedule, spent, homes, Counter(actions), faults, coverage.counts, str(invariant), found)
 
 
-def _leading(error: BaseException) -> BaseException:
+def _primary_error(error: BaseException) -> BaseException:
     """Return the violation among the errors, else the first error."""
     if not isinstance(error, BaseExceptionGroup):
         return error.__cause__ if isinstance(error.__cause__, ViolationError) else error  # met in a callback
-    causes = [_leading(one) for one in error.exceptions]
+    causes = [_primary_error(one) for one in error.exceptions]
     return next((cause for cause in causes if isinstance(cause, ViolationError)), causes[0])

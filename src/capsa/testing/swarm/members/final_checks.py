@@ -8,9 +8,9 @@ from typing import Final
 
 from capsa.core.ids import BlockId
 from capsa.core.members.statements import AwayRecord
-from capsa.testing.swarm.members.cast import Cast
+from capsa.testing.swarm.members.cluster import Cluster
 from capsa.testing.swarm.members.files import Files
-from capsa.testing.swarm.members.judge import Judge
+from capsa.testing.swarm.members.oracle import Oracle
 from capsa.testing.swarm.members.watched import until
 from capsa.testing.swarm.promises import Promise
 from capsa.testing.swarm.violations import Invariant, violated
@@ -27,46 +27,48 @@ _BESIDE_ABSENT: Final = 2
 """The minimum number of copies on other nodes while a holder's announced absence lasts."""
 
 
-class Ending:
+class FinalChecks:
     """Checks at the end of a run that members agree, that revoked nodes stay excluded, and that files are intact."""
 
-    def __init__(self, cast: Cast, files: Files, judge: Judge) -> None:
-        self._cast = cast
+    def __init__(self, cluster: Cluster, files: Files, oracle: Oracle) -> None:
+        self._cluster = cluster
         self._files = files
-        self._judge = judge
+        self._oracle = oracle
 
     async def check(self) -> None:
         """Raise a `ViolationError` if an invariant does not hold."""
-        cast, judge = self._cast, self._judge
-        for host in cast.hosts():
+        cluster, oracle = self._cluster, self._oracle
+        for host in cluster.hosts():
             host.clock.offset = 0.0
         await self._agree()
-        await self._let_try()
+        await self._let_excluded_connect()
         await self._agree()
-        judge.check_published()
-        judge.check_secrets()
-        _, inside = judge.truth()
-        await self._nothing_for({*cast.homes} - {*inside} - cast.gone, inside)
+        oracle.check_published()
+        oracle.check_secrets()
+        _, inside = oracle.true_membership()
+        await self._check_excluded_get_nothing({*cluster.homes} - {*inside} - cluster.gone, inside)
         await self._replicated(inside)
-        unsure = {home: seen for home, seen in judge.seen_by_all.items() if home not in inside or home in cast.restored}
+        unsure = {
+            home: seen for home, seen in oracle.seen_by_all.items() if home not in inside or home in cluster.restored
+        }
         for home in inside:
             await self._files.check(home, unsure)
-        if (tasks := len(asyncio.all_tasks())) > TASKS_MAX * len(cast.homes):
-            violated(Invariant.BOUNDED, f"{tasks} tasks for {len(cast.homes)} idle nodes")
+        if (tasks := len(asyncio.all_tasks())) > TASKS_MAX * len(cluster.homes):
+            violated(Invariant.BOUNDED, f"{tasks} tasks for {len(cluster.homes)} idle nodes")
 
     async def _agree(self) -> None:
         if not await self._come_to_agree() and not (await self._introduce() and await self._come_to_agree()):
-            violated(Invariant.AGREED, self._judge.disagreement())
+            violated(Invariant.AGREED, self._oracle.disagreement())
 
     async def _come_to_agree(self) -> bool:
-        return await until(lambda: not self._judge.disagreement(), within=AGREEING_SECONDS, every=5.0)
+        return await until(lambda: not self._oracle.disagreement(), within=AGREEING_SECONDS, every=5.0)
 
     async def _introduce(self) -> bool:
         """Give an address to members who cannot find the others, as their owners would; whether there were any.
 
         The only member that a newcomer knows may move, or be revoked, before it has told it of the others.
         """
-        _, inside = self._judge.truth()
+        _, inside = self._oracle.true_membership()
         acquainted = inside[:1]
         for home in acquainted:
             acquainted += [
@@ -75,57 +77,57 @@ class Ending:
                 if other not in acquainted and (self._finds(home, other) or self._finds(other, home))
             ]
         strangers = [home for home in inside if home not in acquainted]
-        await self._restart(strangers, [self._cast.circle.members[home].config.listen[0] for home in acquainted])
+        await self._restart(strangers, [self._cluster.grid.members[home].config.listen[0] for home in acquainted])
         return bool(strangers)
 
     def _finds(self, home: str, other: str) -> bool:
         """Whether one node knows an address at which the other listens."""
-        cast, peers = self._cast, self._cast.window.peers(home)
-        told = peers.members.addresses(cast.device(other)) if peers else ()
-        known = {*told, *cast.circle.members[home].config.bootstrap}
-        return not known.isdisjoint(cast.circle.members[other].config.listen)
+        cluster, peers = self._cluster, self._cluster.registry.peers(home)
+        told = peers.members.addresses(cluster.device(other)) if peers else ()
+        known = {*told, *cluster.grid.members[home].config.bootstrap}
+        return not known.isdisjoint(cluster.grid.members[other].config.listen)
 
     async def _restart(self, homes: Iterable[str], bootstrap: Iterable[str]) -> None:
-        cast, addresses = self._cast, tuple(bootstrap)
+        cluster, addresses = self._cluster, tuple(bootstrap)
         for home in homes:
-            await cast.host(home).stop()
-            cast.circle.change(home, bootstrap=addresses)
-            cast.circle.start(home)
+            await cluster.host(home).stop()
+            cluster.grid.change(home, bootstrap=addresses)
+            cluster.grid.start(home)
 
-    async def _let_try(self) -> None:
+    async def _let_excluded_connect(self) -> None:
         """Let every excluded node try to connect to every member. Some of these nodes still have a valid invite."""
-        cast = self._cast
-        _, inside = self._judge.truth()
-        outside = sorted({*cast.homes} - {*inside} - cast.gone)
+        cluster = self._cluster
+        _, inside = self._oracle.true_membership()
+        outside = sorted({*cluster.homes} - {*inside} - cluster.gone)
         await self._restart(outside, (f"sim://{home}:{PEER_PORT}" for home in inside))
         await asyncio.sleep(_TRYING_SECONDS)
 
-    async def _nothing_for(self, outside: Collection[str], inside: Collection[str]) -> None:
+    async def _check_excluded_get_nothing(self, outside: Collection[str], inside: Collection[str]) -> None:
         """Store files at all members, and check that nobody else gets any of it."""
-        cast = self._cast
-        before = cast.promises.blocks
+        cluster = self._cluster
+        before = cluster.promises.blocks
         for home in inside:
             if not await self._files.put(home, _SIZE):
                 violated(Invariant.ALIVE, f"{home} cannot store anything")
         await asyncio.sleep(_TRYING_SECONDS)
-        new = cast.promises.blocks - before
+        new = cluster.promises.blocks - before
         for home in outside:
-            if got := new & cast.platters.records(cast.host(home)):
+            if got := new & cluster.disk_records.records(cluster.host(home)):
                 violated(Invariant.REVOKED_OUT, f"{home} is out, and got {len(got)} new blocks")
 
     async def _replicated(self, inside: Collection[str]) -> None:
         """Check that what members claim has its copies on members' disks: those of the revoked are replaced."""
-        if not await until(lambda: not self._short(inside), within=REPAIR_SECONDS, every=5.0):
-            violated(Invariant.REPLICATED, self._short(inside))
+        if not await until(lambda: not self._describe_shortage(inside), within=REPAIR_SECONDS, every=5.0):
+            violated(Invariant.REPLICATED, self._describe_shortage(inside))
 
-    def _short(self, inside: Collection[str]) -> str:
-        cast = self._cast
-        homes, owners = {cast.device(home) for home in inside}, {cast.owner(home) for home in inside}
-        devices = {cast.device(home) for home in cast.homes if cast.owner(home) in owners}
-        disks = [cast.platters.records(cast.host(home)) for home in inside]
+    def _describe_shortage(self, inside: Collection[str]) -> str:
+        cluster = self._cluster
+        homes, owners = {cluster.device(home) for home in inside}, {cluster.owner(home) for home in inside}
+        devices = {cluster.device(home) for home in cluster.homes if cluster.owner(home) in owners}
+        disks = [cluster.disk_records.records(cluster.host(home)) for home in inside]
         absent = self._is_any_awaited(inside)
         wanted: dict[BlockId, int] = {}
-        for promise in cast.promises.claimed():
+        for promise in cluster.promises.claimed():
             if promise.home in devices and not self._never_left(promise, inside, disks):
                 copies = min(promise.wanted - (promise.home not in homes), len(inside))
                 copies = min(copies, _BESIDE_ABSENT) if absent else copies
@@ -137,8 +139,8 @@ class Ending:
 
     def _never_left(self, promise: Promise, inside: Collection[str], disks: Collection[Container[bytes]]) -> bool:
         """Whether a claim was lost because its node was revoked or rolled back before other members had copies."""
-        stayed = [home for home in inside if home not in self._cast.restored]
-        if promise.home in map(self._cast.device, stayed) or promise.was_on(stayed):
+        stayed = [home for home in inside if home not in self._cluster.restored]
+        if promise.home in map(self._cluster.device, stayed) or promise.was_on(stayed):
             return False
         return not all(any(record in disk for disk in disks) for record in (promise.part, *promise.blocks))
 
@@ -147,6 +149,6 @@ class Ending:
 
         It may have been back in between, too briefly to say so, or cut off from them.
         """
-        cast = self._cast
-        views = [peers.members for home in inside if (peers := cast.window.peers(home)) is not None]
-        return any(isinstance(view.record(cast.device(home)), AwayRecord) for view in views for home in cast.gone)
+        cluster = self._cluster
+        views = [peers.members for home in inside if (peers := cluster.registry.peers(home)) is not None]
+        return any(isinstance(view.record(cluster.device(home)), AwayRecord) for view in views for home in cluster.gone)

@@ -12,12 +12,12 @@ from msgspec.structs import replace
 
 from capsa.core.ids import NodeId, OwnerId
 from capsa.core.signatures import Signed
+from capsa.testing.swarm.disk_records import DiskRecords
 from capsa.testing.swarm.members.plans import MembersPlan
-from capsa.testing.swarm.members.watched import Window
-from capsa.testing.swarm.platters import Platters
+from capsa.testing.swarm.members.watched import NodeRegistry
 from capsa.testing.swarm.promises import Promises
 from capsa.testing.world.disk import SimDisk
-from capsa.testing.world.members import TIMING, Circle, Member
+from capsa.testing.world.members import TIMING, Grid, Member
 from capsa.testing.world.world import Host, World
 
 QUICK: Final = replace(
@@ -36,15 +36,15 @@ class NewSecret(Struct, frozen=True):
     """The computer that rotated the secret."""
 
 
-class Cast:
+class Cluster:
     """The simulated computers of a membership run, and the true state of their membership."""
 
     def __init__(self, world: World, plan: MembersPlan) -> None:
         self.world = world
         self.plan = plan
-        self.window = Window()
-        self.circle = Circle(world, plan.homes, copies=plan.copies)
-        self.leader = self.circle.members[plan.homes[0]].keys.owner
+        self.registry = NodeRegistry()
+        self.grid = Grid(world, plan.homes, copies=plan.copies)
+        self.leader = self.grid.members[plan.homes[0]].keys.owner
         self.inviters: defaultdict[OwnerId, set[OwnerId]] = defaultdict(set)
         """Who invited each owner, whatever the statements say."""
         self.gone = set[str]()
@@ -67,12 +67,12 @@ class Cast:
         self.locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         """A lock for each computer, which is held while it is stopped and restarted."""
         self._away = set[str]()
-        self.platters = Platters()
-        self.promises = Promises(self.circle.network, self.hosts, _FLAWLESS, self.platters, restored=self.restored)
-        self.circle.observer = self.promises
+        self.disk_records = DiskRecords()
+        self.promises = Promises(self.grid.network, self.hosts, _FLAWLESS, self.disk_records, restored=self.restored)
+        self.grid.observer = self.promises
         for name in plan.homes:
-            self.circle.members[name] = self.window.watched(self.circle.members[name])
-            self.circle.change(name, timing=QUICK)
+            self.grid.members[name] = self.registry.watched(self.grid.members[name])
+            self.grid.change(name, timing=QUICK)
             if name != plan.homes[0]:
                 self.inviters[self.owner(name)].add(self.leader)
 
@@ -81,15 +81,15 @@ class Cast:
     @property
     def homes(self) -> tuple[str, ...]:
         """The names of all computers, including lost and revoked ones."""
-        return tuple(self.circle.members)
+        return tuple(self.grid.members)
 
     def owner(self, home: str) -> OwnerId:
         """Return the id of a computer's owner."""
-        return self.circle.members[home].keys.owner
+        return self.grid.members[home].keys.owner
 
     def device(self, home: str) -> NodeId:
         """Return a computer's node id."""
-        return self.circle.members[home].device.node
+        return self.grid.members[home].device.node
 
     def homes_of(self, owner: OwnerId) -> list[str]:
         """Return the names of an owner's computers."""
@@ -99,7 +99,7 @@ class Cast:
 
     def host(self, home: str) -> Host:
         """Return the simulated machine with this name."""
-        return self.circle.host(home)
+        return self.grid.host(home)
 
     def hosts(self) -> list[Host]:
         """Return all machines, those that are gone too."""
@@ -107,25 +107,25 @@ class Cast:
 
     def runs(self, home: str) -> bool:
         """Whether a computer's node is running."""
-        return home in self.circle.members and self.host(home).running
+        return home in self.grid.members and self.host(home).running
 
     def enter(self, member: Member, *, via: str) -> None:
         """Add and start a new node, on the same side of any partition as its bootstrap node `via`."""
-        self.circle.add(self.window.watched(member))
-        self.circle.change(member.name, timing=QUICK)
+        self.grid.add(self.registry.watched(member))
+        self.grid.change(member.name, timing=QUICK)
         if self._away:
             others = [home for home in self.homes if (home in self._away) != (via in self._away)]
             self._away |= {member.name} if via in self._away else set()
             self.world.network.partition([member.name], others)
-        self.circle.start(member.name)
+        self.grid.start(member.name)
 
-    def fall_apart(self, away: Collection[str]) -> None:
+    def partition(self, away: Collection[str]) -> None:
         """Partition the network between the given computers and all others."""
         self.world.network.heal()
         self._away = set(away)
         self.world.network.partition(self._away, [home for home in self.homes if home not in self._away])
 
-    def meet_again(self) -> None:
+    def heal_partition(self) -> None:
         """Heal the network partition."""
         self._away = set()
         self.world.network.heal()
@@ -141,7 +141,7 @@ class Cast:
         A revoked computer's copies count while this node still regards it as a member, because the revocation may not
         have reached anybody.
         """
-        out, peers = {home, *self.gone, *self.revoked}, self.window.peers(home)
+        out, peers = {home, *self.gone, *self.revoked}, self.registry.peers(home)
         members = peers.members.roster.nodes if peers else {}
         unheard = {other for other in self.revoked - self.gone if self.device(other) in members}
         owners = {self.owner(other) for other in self.homes if other not in out}
@@ -153,4 +153,6 @@ class Cast:
         devices = {self.device(home) for home in self.homes if self.owner(home) in owners}
         promises = (promise for promise in self.promises.claimed() if promise.home in devices)
         wanted = {record for promise in promises for record in (promise.part, *promise.blocks)}
-        return wanted.difference(*(self.platters.records(self.host(home)) for home in self.homes if home not in lost))
+        return wanted.difference(
+            *(self.disk_records.records(self.host(home)) for home in self.homes if home not in lost)
+        )

@@ -15,8 +15,8 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.caps import Cap
 from capsa.core.ids import BlockId, ClaimId
 from capsa.errors import CapsaError, NotFoundError
-from capsa.testing.swarm.snapshots.book import read_listing
-from capsa.testing.swarm.snapshots.cast import Cast
+from capsa.testing.swarm.snapshots.cluster import Cluster
+from capsa.testing.swarm.snapshots.model import read_listing
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.world.members import SHAPE, SimulatedClient
 
@@ -41,11 +41,11 @@ class _Claimed(Struct, frozen=True):
         return memoryview(self.blocks[block])
 
 
-class Book:
+class Model:
     """A model of the versions, snapshots and shared caps that must stay readable. Times are event loop times."""
 
-    def __init__(self, cast: Cast) -> None:
-        self._cast = cast
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
         self._places: dict[object, object] = {}
         self._checked: set[tuple[ClaimId, Cap]] = set()
         self.stored: dict[str, tuple[str, float]] = {}
@@ -68,27 +68,27 @@ class Book:
             if len({one.id for one in view.versions}) < len(view.versions):
                 violated(Invariant.PLACES_KEPT, f"{view.path} has a version twice")
             for one in view.versions:
-                self._stays(one.key, one.id, (one.key, one.lamport, one.digest))
+                self._check_unchanged(one.key, one.id, (one.key, one.lamport, one.digest))
                 self._check_copies(one, [old for old in view.removed if old.id == one.id])
                 found.append((one, None))
         for snapshot in await read_snapshots(client.link, contents):
             shown = (await read_listing(client, snapshot))[0]
-            self._stays(snapshot.name, snapshot.name, (snapshot.id, [(one.key, one.digest) for one in shown]))
+            self._check_unchanged(snapshot.name, snapshot.name, (snapshot.id, [(one.key, one.digest) for one in shown]))
             found += [(one, snapshot) for one in shown if not snapshot.record.lacking]
         for one, within in found:
             await self._check_claim(client, one, f"{one.key} of {within.name if within else 'the catalog'}")
         return found
 
-    def _stays(self, what: str, name: object, place: object) -> None:
+    def _check_unchanged(self, what: str, name: object, place: object) -> None:
         if self._places.setdefault(name, place) != place:
             violated(Invariant.PLACES_KEPT, f"{what} has changed")
 
     def _check_copies(self, version: VersionEntry, before: list[VersionEntry]) -> None:
         """Check, when a rewritten version is first seen, that it has not lost copies with its old claim."""
-        promises = self._cast.promises
-        if not before or (version.claim, version.cap) in self._checked or self._cast.restored:
+        promises = self._cluster.promises
+        if not before or (version.claim, version.cap) in self._checked or self._cluster.restored:
             return
-        disks = [self._cast.platters.records(host) for host in self._cast.hosts()]
+        disks = [self._cluster.disk_records.records(host) for host in self._cluster.hosts()]
         now = min(sum(block in disk for disk in disks) for one in promises.of(version.claim) for block in one.blocks)
         if promises.is_released(old := before[0].claim) and now < min(one.copies for one in promises.of(old)):
             violated(Invariant.NOTHING_DROPPED, f"the old packs of {version.key} were released with {now} new copies")
@@ -97,8 +97,8 @@ class Book:
         if (version.claim, version.cap) in self._checked:
             return
         self._checked.add((version.claim, version.cap))
-        blocks = {block for one in self._cast.promises.of(version.claim) for block in one.blocks}
-        source = _Claimed({block: self._cast.platters.payloads[block] for block in blocks})
+        blocks = {block for one in self._cluster.promises.of(version.claim) for block in one.blocks}
+        source = _Claimed({block: self._cluster.disk_records.payloads[block] for block in blocks})
         await read_back(FileReader(source, workers=client.host.workers, shape=SHAPE), version.cap, version.digest, what)
         if version.packing and len(blocks) < version.blocks:
             violated(Invariant.PACKS_KEPT, f"{what} counts {version.blocks} packs, and its claim {len(blocks)}")

@@ -14,7 +14,7 @@ from capsa.core.peers.failure_detector import NodeState
 from capsa.core.signatures import Signed, encode_signed
 from capsa.net.session import Session
 from capsa.node.peer_stack import PeerStack
-from capsa.testing.swarm.members.cast import Cast
+from capsa.testing.swarm.members.cluster import Cluster
 from capsa.testing.swarm.members.watched import WatchedNode
 from capsa.testing.swarm.violations import Invariant, violated
 
@@ -23,11 +23,11 @@ _ENDING_SECONDS: Final = 5.0
 """The time within which a node must close its sessions with a peer after it learns of the peer's revocation."""
 
 
-class Judge:
+class Oracle:
     """Checks the membership invariants by inspecting and comparing the internal state of all nodes."""
 
-    def __init__(self, cast: Cast) -> None:
-        self._cast = cast
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
         self._values: dict[bytes, None] = {}
         self._out_since: dict[tuple[int, NodeId], float] = {}
         self._newest: dict[tuple[int, NodeId], int] = {}
@@ -50,11 +50,11 @@ class Judge:
         """Check the invariants on all nodes periodically, until cancelled."""
         while True:
             await asyncio.sleep(_LOOK_SECONDS)
-            self.look()
+            self.check_now()
 
-    def look(self) -> None:
+    def check_now(self) -> None:
         """Check, on all running nodes, the invariants that must hold at every moment."""
-        here = [(home, peers) for home in self._cast.homes if (peers := self._inside(home)) is not None]
+        here = [(home, peers) for home in self._cluster.homes if (peers := self._peer_state(home)) is not None]
         for home, peers in here:
             if peers.members.admitted:
                 self.were_in.add(home)
@@ -64,19 +64,19 @@ class Judge:
             self._check_outsiders(home, peers.members.roster)
         self._note_heads(here)
 
-    def _inside(self, home: str) -> PeerStack | None:
+    def _peer_state(self, home: str) -> PeerStack | None:
         """Return a node's internal state about its peers; None if the node is not running."""
-        return self._cast.window.peers(home) if self._cast.runs(home) else None
+        return self._cluster.registry.peers(home) if self._cluster.runs(home) else None
 
     def _check_sessions(self, home: str, roster: Roster) -> None:
         """Check that a node has no session, not even a new one, with those whose revocation it knows."""
         now, node = asyncio.get_running_loop().time(), self._number(home)
-        for device in map(self._cast.device, self._cast.homes):
+        for device in map(self._cluster.device, self._cluster.homes):
             if roster.owner_of(device) is None and roster.was_admitted(device):
                 self._out_since.setdefault((node, device), now)
             else:
                 self._out_since.pop((node, device), None)
-        watched = self._cast.window.node(home)
+        watched = self._cluster.registry.node(home)
         if watched.let_in_wrongly:
             violated(Invariant.REVOKED_OUT, f"{home} lets {watched.let_in_wrongly[0]} in, and knows better")
         for session in watched.sessions():
@@ -87,7 +87,7 @@ class Judge:
         """Check that no session was opened in full with a secret that its node knew to be old."""
         node, sessions = self._number(home), frozenset(peers.pool.sessions.values())
         older, known = self._before.get(node, ((), sessions))
-        ranks = {one: peers.secrets.order.rank(commit(self._cast.circle.network, one)) for one in peers.secrets.held}
+        ranks = {one: peers.secrets.order.rank(commit(self._cluster.grid.network, one)) for one in peers.secrets.held}
         now_older = frozenset(one for one, rank in ranks.items() if rank < max(ranks.values()))
         if any(session.channel.secret in now_older.intersection(older) for session in sessions.difference(known)):
             violated(Invariant.NOTHING_OLD, f"{home} has a new session that an old secret opened")
@@ -95,7 +95,7 @@ class Judge:
 
     def _number(self, home: str) -> int:
         """Return a number that identifies a node's current process, and changes when the node restarts."""
-        node = self._cast.window.node(home)
+        node = self._cluster.registry.node(home)
         if node not in self._nodes:
             self._nodes.append(node)
         return self._nodes.index(node)
@@ -111,9 +111,13 @@ class Judge:
         self._values |= dict.fromkeys(map(encode_signed, peers.members.gossip.statements()))
 
     def _check_outsiders(self, home: str, roster: Roster) -> None:
-        unsure = self._cast.restored | self._cast.revoked  # what they admitted may be unknown, or count for nothing
-        for owner, knower in self._cast.outsiders.items():
-            is_in = roster.owner_of(self._cast.device(knower)) is not None  # it may fall with the one that admitted it
+        unsure = (
+            self._cluster.restored | self._cluster.revoked
+        )  # what they admitted may be unknown, or count for nothing
+        for owner, knower in self._cluster.outsiders.items():
+            is_in = (
+                roster.owner_of(self._cluster.device(knower)) is not None
+            )  # it may fall with the one that admitted it
             if roster.is_member(owner) and knower not in unsure and is_in:
                 violated(Invariant.NO_STRANGER, f"{home} takes one for a member whom {knower} had to refuse")
 
@@ -121,37 +125,37 @@ class Judge:
         """Record, for each node, its newest catalog head that all other members know."""
         known: list[tuple[str, dict[NodeId, int]]] = []
         for home, peers in here:
-            if home in self._cast.revoked or not peers.members.admitted:
+            if home in self._cluster.revoked or not peers.members.admitted:
                 continue
             newest: dict[NodeId, int] = {}
             for head in peers.members.gossip.heads():
                 self._values[head.signed] = None
                 newest[head.device] = max(head.sequence, newest.get(head.device, 0))
             known.append((home, newest))
-        for home in self._cast.homes:
-            device = self._cast.device(home)
+        for home in self._cluster.homes:
+            device = self._cluster.device(home)
             sequences = [newest.get(device, 0) for other, newest in known if other != home]
             self.seen_by_all[home] = max(self.seen_by_all.get(home, 0), min(sequences, default=0))
 
     # --- healed
 
-    def truth(self) -> tuple[Roster, list[str]]:
+    def true_membership(self) -> tuple[Roster, list[str]]:
         """Return the roster that follows from all members' statements together, and the members' running nodes.
 
         Statements that only revoked nodes have cannot reach any member, so they do not count.
         """
-        cast = self._cast
-        everyone = {home: peers for home in cast.homes if (peers := self._inside(home)) is not None}
+        cluster = self._cluster
+        everyone = {home: peers for home in cluster.homes if (peers := self._peer_state(home)) is not None}
         inside = list(everyone)
-        for _ in cast.homes:
+        for _ in cluster.homes:
             known: dict[bytes, Signed] = {}
             for home in inside:
                 known |= {digest(one): one for one in everyone[home].members.gossip.statements()}
-            roster = Roster.evaluate(cast.circle.network, known.values())
-            now = [home for home in everyone if home in self.were_in and roster.owner_of(cast.device(home))]
+            roster = Roster.evaluate(cluster.grid.network, known.values())
+            now = [home for home in everyone if home in self.were_in and roster.owner_of(cluster.device(home))]
             # An excluded node has revoked the last of the other members, who cannot know of that.
             if not now:
-                now = [home for home in inside if home not in cast.left]
+                now = [home for home in inside if home not in cluster.left]
             if now == inside:
                 break
             inside = now
@@ -159,20 +163,20 @@ class Judge:
 
     def disagreement(self) -> str:
         """Describe how a node's view of the membership differs from the true state; empty if all nodes agree."""
-        for home in self._cast.homes:
-            if home not in self._cast.gone and self._inside(home) is None:
+        for home in self._cluster.homes:
+            if home not in self._cluster.gone and self._peer_state(home) is None:
                 return f"{home} does not run"
-        roster, inside = self.truth()
+        roster, inside = self.true_membership()
         now = asyncio.get_running_loop().time()
-        nodes = {self._cast.device(home): home for home in inside}
+        nodes = {self._cluster.device(home): home for home in inside}
         known_to_all = {digest(one) for one in roster.statements}
         order = order_secrets(roster.statements, roster, known_to_all.__contains__)
         # A statement may have spread without its secret, from a home that is out or gone now.
-        secrets = [one for home in inside if (peers := self._inside(home)) for one in peers.secrets.held]
-        secrets += [one.secret for one in self._cast.secrets if one.home in {*inside} - self._cast.restored]
+        secrets = [one for home in inside if (peers := self._peer_state(home)) for one in peers.secrets.held]
+        secrets += [one.secret for one in self._cluster.secrets if one.home in {*inside} - self._cluster.restored]
         newest = max({commit(roster.network, one) for one in secrets} & order.ranks.keys(), key=order.rank, default=b"")
         for home in inside:
-            peers = self._inside(home)
+            peers = self._peer_state(home)
             assert peers is not None
             known = peers.members.roster
             if known.leader != roster.leader:
@@ -182,7 +186,7 @@ class Judge:
                     f"{len(roster.members)} and {len(roster.nodes)}"
                 )
             alive = {view.node for view in peers.members.table.view(now) if view.state is NodeState.ALIVE}
-            if missing := nodes.keys() - alive - {self._cast.device(home)}:
+            if missing := nodes.keys() - alive - {self._cluster.device(home)}:
                 return f"{home} does not find {', '.join(sorted(nodes[node] for node in missing))}"
             if newest and commit(roster.network, peers.secrets.held[0]) != newest:
                 return f"{home} has not the network's newest secret"
@@ -190,23 +194,23 @@ class Judge:
 
     def check_secrets(self) -> None:
         """Check that no revoked device has a secret that was made after its revocation."""
-        cast, (_, inside) = self._cast, self.truth()
-        for home in cast.homes:
-            peers = cast.window.peers(home)
+        cluster, (_, inside) = self._cluster, self.true_membership()
+        for home in cluster.homes:
+            peers = cluster.registry.peers(home)
             if home in inside or peers is None:
                 continue
-            for made in cast.secrets:
-                if cast.device(home) in made.revoked and made.secret in peers.secrets.all:
+            for made in cluster.secrets:
+                if cluster.device(home) in made.revoked and made.secret in peers.secrets.all:
                     violated(Invariant.REVOKED_OUT, f"{home} is out, and has a newer secret of the network")
 
     def check_published(self) -> None:
         """Check that no published membership statement was lost, and that the founder's revocations took effect."""
-        cast, (roster, inside) = self._cast, self.truth()
+        cluster, (roster, inside) = self._cluster, self.true_membership()
         known = {digest(one) for one in roster.statements}
-        for home, statement in cast.published:
-            if home in inside and home not in cast.restored and digest(statement) not in known:
+        for home, statement in cluster.published:
+            if home in inside and home not in cluster.restored and digest(statement) not in known:
                 violated(Invariant.AGREED, f"what {home} published is forgotten")
             body = read_statement(statement)
-            bears = statement.signer == cast.leader and digest(statement) in known
+            bears = statement.signer == cluster.leader and digest(statement) in known
             if bears and isinstance(body, Revocation) and roster.is_member(OwnerId(body.subject)):
                 violated(Invariant.REVOKED_OUT, f"{home} revoked an owner for the founder, who is a member still")

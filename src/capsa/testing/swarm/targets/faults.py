@@ -20,13 +20,13 @@ from capsa.core.targets.layout import DESCRIPTOR, STATES
 from capsa.core.targets.sidecars import PARITIES, SHARD_SIZE
 from capsa.stores.bucket.lag import ABSENCE_SECONDS
 from capsa.stores.targets.directory import UNFINISHED
-from capsa.testing.swarm.targets.media import Damage, Harm, Medium, Shelf
+from capsa.testing.swarm.targets.media import Damage, DamageKind, MediaSet, Medium
 from capsa.testing.swarm.targets.owner import Owner
 from capsa.testing.swarm.targets.plans import REMOTE
 from capsa.testing.swarm.targets.recoveries import Recoveries
 from capsa.testing.swarm.violations import Invariant, violated
-from capsa.testing.swarm.years.cast import QUICK, Cast, Command
-from capsa.testing.swarm.years.plans import Seen
+from capsa.testing.swarm.years.cluster import QUICK, Cluster, Command
+from capsa.testing.swarm.years.plans import RareEvent
 from capsa.testing.world.targets import parity_file_of
 
 _REQUESTS_MAX: Final = 60
@@ -37,11 +37,11 @@ _NOTICED_SECONDS: Final = 2 * QUICK.repair_after
 """The time after which members no longer count the copies on a lost computer."""
 
 
-class Troubles:
+class FaultInjector:
     """Damages, fills, clones and empties media; loses computers and friends."""
 
-    def __init__(self, cast: Cast, shelf: Shelf, recoveries: Recoveries, owner: Owner) -> None:
-        self._cast = cast
+    def __init__(self, cluster: Cluster, shelf: MediaSet, recoveries: Recoveries, owner: Owner) -> None:
+        self._cluster = cluster
         self._shelf = shelf
         self._recoveries = recoveries
         self._owner = owner
@@ -58,22 +58,22 @@ class Troubles:
             medium.service.deny((), 0.0)
             for name in self._strays:
                 medium.objects.pop(name, None)
-        for home in self._cast.living:
+        for home in self._cluster.in_use:
             self._shelf.pull_all(home)
         self._shelf.clones.clear()
 
     # --- absence
 
-    async def pull(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+    async def pull(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Unplug all disks of a computer."""
         return self._shelf.pull_all(how.home)
 
-    async def unplug(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+    async def unplug(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Unplug all disks of a computer at one of its next requests to them, or let a remote fail at a write."""
         if medium.name == REMOTE:
-            medium.writes_left = chance.randrange(_WRITES_MAX)
+            medium.writes_left = rng.randrange(_WRITES_MAX)
             return True
-        places, left = self._cast.circle.places(how.home), chance.randrange(_REQUESTS_MAX)
+        places, left = self._cluster.grid.places(how.home), rng.randrange(_REQUESTS_MAX)
 
         def count(method: str, name: str) -> None:
             nonlocal left
@@ -84,56 +84,56 @@ class Troubles:
         self._shelf.will_be_pulled.add(how.home)
         return bool(places.mounted)
 
-    async def toggle_outage(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+    async def toggle_outage(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Let a bucket's service fail all requests, or answer them again."""
         medium.is_down = not medium.is_down
         return True
 
-    async def deny(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+    async def deny(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Hide some segments and states on a remote, so briefly that capsa must not count them as lost."""
-        names = {name for name in (*_names_in(medium, OBJECTS), *_names_in(medium, STATES)) if chance.random() < 0.7}
-        medium.service.deny(names, chance.uniform(0, ABSENCE_SECONDS))
+        names = {name for name in (*_names_in(medium, OBJECTS), *_names_in(medium, STATES)) if rng.random() < 0.7}
+        medium.service.deny(names, rng.uniform(0, ABSENCE_SECONDS))
         return bool(names)
 
-    async def pass_days(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+    async def pass_days(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Advance the clocks until the targets' bins have expired, or sometimes until the targets are overdue."""
-        self._cast.sleep(chance.choice((2, 2, 20)) * DAY)
+        self._cluster.sleep(rng.choice((2, 2, 20)) * DAY)
         return True
 
     # --- space
 
-    async def fill(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+    async def fill(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Leave little free space on a medium."""
-        medium.quota = sum(map(len, medium.objects.values())) + chance.choice((0, 3000, 15_000, 40_000))
+        medium.quota = sum(map(len, medium.objects.values())) + rng.choice((0, 3000, 15_000, 40_000))
         return True
 
-    async def enlarge(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+    async def enlarge(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Give a medium enough space again."""
         was_limited, medium.quota = medium.quota < float("inf"), float("inf")
         return was_limited
 
     # --- damage
 
-    async def empty(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+    async def empty(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Delete all objects of a bucket, as a lifecycle rule does."""
         had_any = bool(medium.objects)
         self.has_harmed = True
         medium.objects.clear()
-        medium.damage, medium.unaware = [], set(self._cast.living)
+        medium.damage, medium.unaware = [], set(self._cluster.in_use)
         return had_any
 
-    async def add_stray(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+    async def add_stray(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Put a file among the states that capsa did not write: with the highest number, or with an unknown prefix."""
         if not (states := _names_in(medium, STATES)):
             return False
-        folder, _, name = chance.choice(states).rpartition("/")
+        folder, _, name = rng.choice(states).rpartition("/")
         prefix, _, time = name.split("-")
-        prefix, number = chance.choice(((prefix, 10**10 - 1), (prefix, 10**10 - 1), (chance.randbytes(8).hex(), 1)))
+        prefix, number = rng.choice(((prefix, 10**10 - 1), (prefix, 10**10 - 1), (rng.randbytes(8).hex(), 1)))
         self._strays.add(stray := f"{folder}/{prefix}-{number:010}-{time}")
-        medium.objects[stray] = chance.randbytes(100)
+        medium.objects[stray] = rng.randbytes(100)
         return True
 
-    async def damage(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+    async def damage(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Damage the descriptor, a state, a segment or its summary; check what that alone costs a recovery.
 
         The file's parity is ruined, too, so that it cannot correct the damage.
@@ -141,59 +141,63 @@ class Troubles:
         segments, states = _names_in(medium, OBJECTS), [*set(_names_in(medium, STATES)) - self._strays]
         if not segments or not states:
             return False
-        harm, block = chance.choice((Harm.ROT, Harm.BAD_SECTOR)), b""
-        what = chance.choice(("descriptor", "state", "summary", "segment", "content", "content", "content"))
+        harm, block = rng.choice((DamageKind.ROT, DamageKind.BAD_SECTOR)), b""
+        what = rng.choice(("descriptor", "state", "summary", "segment", "content", "content", "content"))
         if what == "descriptor":
             name, start = DESCRIPTOR, 40
         elif what == "state":
             name, start = max(states), 40
         elif what == "summary":
-            name = chance.choice(segments)
+            name = rng.choice(segments)
             parsed = parse_name("/".join(name.split("/")[-2:]))
             assert parsed is not None
             start = parsed.segment_size
         elif what == "segment":
-            name, start, harm = chance.choice(segments), 0, Harm.LOSS
+            name, start, harm = rng.choice(segments), 0, DamageKind.LOSS
         elif blocks := await self._content_blocks(medium, segments):
-            name, block = chance.choice(blocks)
-            start = medium.objects[name].index(payload := self._cast.platters.payloads[block]) + len(payload) // 2
+            name, block = rng.choice(blocks)
+            start = (
+                medium.objects[name].index(payload := self._cluster.disk_records.payloads[block]) + len(payload) // 2
+            )
         else:
             return False
         if any(one.name == name for one in medium.damage + medium.wear) or name not in medium.objects:
             return False
-        size = {Harm.ROT: 1, Harm.BAD_SECTOR: _SECTOR_SIZE, Harm.LOSS: len(medium.objects[name])}[harm]
+        size = {DamageKind.ROT: 1, DamageKind.BAD_SECTOR: _SECTOR_SIZE, DamageKind.LOSS: len(medium.objects[name])}[
+            harm
+        ]
         self.has_harmed = True
         medium.damage.append(damage := Damage(harm, name, range(start, start + size)))
-        self._cast.tell(f"  {what} {name.rpartition('/')[2][:28]}: {harm}")
-        if harm is not Harm.LOSS:
-            _ruin_parity(medium, name, chance)
+        self._cluster.log(f"  {what} {name.rpartition('/')[2][:28]}: {harm}")
+        if harm is not DamageKind.LOSS:
+            _ruin_parity(medium, name, rng)
             await self._check_salvage(medium, damage, block, is_state=what == "state")
         return True
 
-    async def wear(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+    async def wear(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Damage as many sectors of some segments and states as parity can correct; check that nothing is lost."""
         damaged = {one.name for one in medium.damage + medium.wear}
         files = (name for folder in (OBJECTS, STATES) for name in _names_in(medium, folder) if name not in damaged)
-        if not (names := [name for name in files if parity_file_of(name) in medium.objects and chance.random() < 0.7]):
+        if not (names := [name for name in files if parity_file_of(name) in medium.objects and rng.random() < 0.7]):
             return False
         intact = medium.copy()
         for name in names:
-            for offset in chance.sample(range(len(medium.objects[name])), chance.randint(1, PARITIES)):
+            for offset in rng.sample(range(len(medium.objects[name])), rng.randint(1, PARITIES)):
                 start = offset - offset % SHARD_SIZE
-                bad_sector = Damage(Harm.BAD_SECTOR, name, range(start, start + SHARD_SIZE))
-                medium.wear.append(chance.choice((bad_sector, Damage(Harm.ROT, name, range(offset, offset + 1)))))
+                bad_sector = Damage(DamageKind.BAD_SECTOR, name, range(start, start + SHARD_SIZE))
+                medium.wear.append(rng.choice((bad_sector, Damage(DamageKind.ROT, name, range(offset, offset + 1)))))
         worn = medium.copy()  # at once, since a running node may change the medium during the recoveries
         before, after = await self._recoveries.of(intact), await self._recoveries.of(worn)
         if after != before:
             result = after.failure or f"gets {len(after.files)} of {len(before.files)} files, or is incomplete"
             violated(Invariant.RECOVERY_SALVAGES, f"after damage that parity can correct, a recovery {result}")
-        self._cast.reached.note(Seen.CORRECTED)
+        self._cluster.coverage.note(RareEvent.CORRECTED)
         return True
 
     async def _content_blocks(self, medium: Medium, segments: Iterable[str]) -> list[tuple[str, bytes]]:
         """Return the large blocks of files in some segments, each with the name of its segment."""
-        platters, content = self._cast.platters, await self._recoveries.content_blocks(medium)
-        found = ((name, block) for name in segments for block in platters.in_objects({name: medium.objects[name]}))
+        disk_records, content = self._cluster.disk_records, await self._recoveries.content_blocks(medium)
+        found = ((name, block) for name in segments for block in disk_records.in_objects({name: medium.objects[name]}))
         return sorted(one for one in found if one[1] in content)
 
     async def _check_salvage(self, medium: Medium, damage: Damage, block: bytes, *, is_state: bool) -> None:
@@ -204,10 +208,10 @@ class Troubles:
         before, after = await self._recoveries.of(medium.copy()), await self._recoveries.of(medium.copy([damage]))
         if before.failure:
             return
-        self._cast.platters.in_objects(medium.objects)
+        self._cluster.disk_records.in_objects(medium.objects)
 
         def is_spared(version: VersionEntry) -> bool:
-            return block not in self._cast.oracle.blocks_of(version)
+            return block not in self._cluster.oracle.blocks_of(version)
 
         missing = sorted(file[0] for file, one in before.files.items() if file not in after.files and is_spared(one))
         spared = (one for one, files in before.snapshots.items() if all(map(is_spared, files.values())))
@@ -221,52 +225,52 @@ class Troubles:
         if missing:
             result = f"fails: {after.failure}" if after.failure else f"lacks {', '.join(missing)}"
             violated(Invariant.RECOVERY_SALVAGES, f"after '{damage.harm}' in {damage.name}, a recovery {result}")
-        self._cast.reached.note(Seen.SALVAGED)
+        self._cluster.coverage.note(RareEvent.SALVAGED)
 
     # --- clones
 
-    async def clone(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+    async def clone(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Copy a disk's files to another disk."""
         if not medium.objects or medium.name in self._shelf.clones:
             return False
         self._shelf.clones[medium.name] = medium.copy()
         return True
 
-    async def use_clone(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+    async def use_clone(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Add the clone beside the original, which must stay a target; or else use it in the original's place."""
-        cast, shelf = self._cast, self._shelf
+        cluster, shelf = self._cluster, self._shelf
         if (clone := shelf.clones.get(medium.name)) is None:
             return False
-        if chance.random() < 0.4:
+        if rng.random() < 0.4:
             self.has_harmed = True
             shelf.pull(medium)
             shelf.media[medium.name], shelf.clones[medium.name] = clone, medium
-            return await self._owner.swap(how, clone, chance)
+            return await self._owner.swap(how, clone, rng)
         if not isinstance(
             await self._owner.add_target(how.home, shelf.plug(medium, how.home), medium.name), AddedTarget
         ):
             return False
-        place, name = shelf.plug(clone, how.home, mount="/media/clone"), chance.choice(("", "clone"))
+        place, name = shelf.plug(clone, how.home, mount="/media/clone"), rng.choice(("", "clone"))
         added = await self._owner.add_target(how.home, place, name)
-        listed = await cast.command(Command(how.home), list_targets)
+        listed = await cluster.command(Command(how.home), list_targets)
         shelf.pull(clone)
         if isinstance(listed, list) and (medium.name, medium.location) not in {(t.name, t.location) for t in listed}:
             violated(Invariant.TARGETS_KEPT, f"{how.home} added a clone, and no longer lists {medium.name}")
         if not isinstance(added, AddedTarget):
-            cast.reached.note(Seen.CLONE_REFUSED)
+            cluster.coverage.note(RareEvent.CLONE_REFUSED)
         return True
 
     # --- computers
 
-    async def lose(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+    async def lose(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Lose a computer, but not its disks."""
         self._shelf.pull_all(how.home)
         await self._lose(how.home)
         return True
 
-    async def lose_friend(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+    async def lose_friend(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Lose the computer of the only friend, and revoke that friend."""
-        if not (friends := self._cast.friends):
+        if not (friends := self._cluster.friends):
             return False
         await self._lose(friends[0])
         await self.revoke(how.home, friends[0])
@@ -274,15 +278,15 @@ class Troubles:
 
     async def revoke(self, home: str, lost: str) -> None:
         """Revoke a lost computer of the owner, or the friend whose computer is lost."""
-        cast = self._cast
-        subject = cast.node(lost) if lost in cast.computers else cast.circle.members[lost].keys.owner
-        await cast.command(Command(home), partial(_revoke, name=format_id(subject)))
-        cast.revoked.add(lost)
+        cluster = self._cluster
+        subject = cluster.node(lost) if lost in cluster.computers else cluster.grid.members[lost].keys.owner
+        await cluster.command(Command(home), partial(_revoke, name=format_id(subject)))
+        cluster.revoked.add(lost)
 
     async def _lose(self, home: str) -> None:
-        self._cast.lost.add(home)
-        await self._cast.cut_power(home)
-        if self._cast.plan.friends:
+        self._cluster.lost.add(home)
+        await self._cluster.cut_power(home)
+        if self._cluster.plan.friends:
             await asyncio.sleep(_NOTICED_SECONDS)
 
 
@@ -290,13 +294,13 @@ async def _revoke(connection: CommandContext, name: str) -> object:
     return await revoke(connection, name)
 
 
-def _ruin_parity(medium: Medium, name: str, chance: random.Random) -> None:
+def _ruin_parity(medium: Medium, name: str, rng: random.Random) -> None:
     """Delete a file's parity, if it has any, or overwrite all of that parity but the checksums."""
     if name == DESCRIPTOR or (parity := medium.objects.pop(parity_file_of(name), None)) is None:
         return
-    if chance.random() < 0.5:
+    if rng.random() < 0.5:
         index = parity[:SHARD_SIZE] if f"/{OBJECTS}/" in name else b""
-        medium.objects[parity_file_of(name)] = index + chance.randbytes(len(parity) - 2 * len(index)) + index
+        medium.objects[parity_file_of(name)] = index + rng.randbytes(len(parity) - 2 * len(index)) + index
 
 
 def _names_in(medium: Medium, folder: str) -> list[str]:
