@@ -1,4 +1,4 @@
-"""Change the space for others, the limit of the upload, and the pause, while the node runs."""
+"""Handle requests that change a running node's capacity for other owners, its upload limit or its pause."""
 
 from __future__ import annotations
 

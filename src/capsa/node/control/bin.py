@@ -126,7 +126,8 @@ class BinHandlers(Component):
             if 0 < first <= message.ripe
         }
         devices = set[NodeId]().union(*known.values())
-        if any(some != devices for some in known.values()):  # that node has given up heads of that time
+        # A node that knows fewer devices than another has already discarded some catalog heads of that time.
+        if any(some != devices for some in known.values()):
             return PastChecked(False), ()
         kept = [True] if devices and devices <= known.keys() else []
         if self._targets and not message.nodes:
@@ -172,7 +173,8 @@ class BinHandlers(Component):
         had = {block: one for block, one in outcomes.items() if isinstance(one, _LoadedBlock)}
         # Local blocks are passed with their content too, so that any that were deleted meanwhile are stored again.
         if had:
-            # All were checked. If none is to be written, they are not hashed again.
+            # All blocks were verified when they were loaded. If none has to be written, the store's hash check is
+            # bypassed.
             store = self._store if await self._store.missing(list(had)) else self._storage.segments
             await store.put(ClaimId(message.claim), [(block, one.data) for block, one in had.items()])
         return TakenBack(

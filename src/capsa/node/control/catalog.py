@@ -158,7 +158,8 @@ class CatalogHandlers(Component):
         try:
             if message.needs_target:
                 await self._offer_to_targets(head, message)
-                told = await self._gossiper.spread(self._news_of(head))  # a member may have joined meanwhile
+                # The head is still sent to other nodes, because a member may have joined meanwhile.
+                told = await self._gossiper.spread(self._news_of(head))
             elif message.needs_holder:
                 told = await self._offer(head, message)
             else:
@@ -200,7 +201,8 @@ class CatalogHandlers(Component):
             await self._commit_head(head, request)
         except CapsaError as error:
             self._offers.to_targets = None
-            # A full target has no state with this head. If the claims waited, they would keep it full for days.
+            # A full target has not stored this head, so its claims can be released at once. Otherwise they would keep
+            # the target full for days.
             is_full = isinstance(error, NoTargetError) and error.is_full
             await self._offers.withdraw(request, may_be_known=not is_full)
             raise
@@ -227,7 +229,9 @@ class CatalogHandlers(Component):
             if (request := self._offers.undecided) and self._offers.confirmed[request.head]:
                 self._offers.undecided = None
                 if (head := self._parse_head(request.head)).device == self._members.chain.own.device:
-                    with suppress(CapsaError):  # its claims were given up, or the disk is full: it stays withdrawn
+                    # The commit fails if the head's claims were abandoned or the disk is full. The head then stays
+                    # withdrawn.
+                    with suppress(CapsaError):
                         await self._commit_head(head, request)
 
     async def _tell_chain(self, session: Session, message: TellChain, payload: memoryview) -> Answer:
@@ -295,7 +299,8 @@ class CatalogHandlers(Component):
         newest_heads = [head for head, _ in self._members.own_newest()]
         name = (record.name if record else "") or self._members.roster.device_name(device)
         while sum(len(head.signed) for head in earlier) > _HEADS_SIZE_MAX:
-            del earlier[-2]  # the last one is the complete one
+            # The last head must stay in the reply, because it is the fallback whose pages have all their copies.
+            del earlier[-2]
         return h.DeviceReport(
             "" if name == CHAIN_NAME else name,
             own=device in (self._config.node, chain.device, *chain.ended),

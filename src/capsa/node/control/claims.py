@@ -118,7 +118,8 @@ class ClaimHandlers(Component):
         if not message.listed:
             batches = {item.claim[:BATCH_SIZE] for item in part.items}
             await self._on_disk(self._offloaded.add_batches, batches)
-        await self._store.claim(part)  # from now on nothing of it is deleted here
+        # The claim is stored first, so that garbage collection cannot delete its blocks during the following checks.
+        await self._store.claim(part)
         missing = set(await self._store.missing(list(part.sizes)))
         lacking = {item.claim for item in part.items if not missing.isdisjoint(item.ids)}
         elsewhere = {part.items[index].claim for index in message.elsewhere}
@@ -127,9 +128,11 @@ class ClaimHandlers(Component):
         elsewhere |= (without_local_copy := await self._offloader.follow(part, lacking | elsewhere))
         if damaged := lacking - elsewhere:
             lost = {block for block, _, item in part.blocks if item.claim in damaged}
-            await self._store.quarantine(sorted(lost & missing))  # they are fetched as damaged blocks are
+            # Quarantining the missing blocks makes the repair job download them, like damaged blocks.
+            await self._store.quarantine(sorted(lost & missing))
         if message.wait:
-            await self._gossiper.catch_up()  # a node that has just started knows no holder yet
+            # A node that has just started must first learn which holders are online.
+            await self._gossiper.catch_up()
         replicate = self._replicator.replicate if message.wait else self._replicator.replicate_later
         durable = await replicate(part, elsewhere)
         without_local_copy |= elsewhere & await self._replicator.claims_without_local_copy(part.digest)

@@ -26,7 +26,7 @@ class DepartureHandlers(Component):
 
     @property
     def left(self) -> bool:
-        """Whether this node has left: it was to leave, and its owner revoked it."""
+        """Whether this node has finished leaving the network: it was asked to leave, and has since been revoked."""
         node, roster = self._config.node, self._peers.members.roster
         return self._rebalancer.departure is not None and roster.was_admitted(node) and roster.owner_of(node) is None
 
@@ -56,7 +56,8 @@ class DepartureHandlers(Component):
             case LeaveStep.END if not self.left:
                 if self._rebalancer.departure is None:
                     await self._rebalancer.depart()
-                alone = await self._count_alone()  # no node answers afterwards
+                # The copies are counted first, because no node answers this node after its revocation.
+                alone = await self._count_alone()
                 told = await self._publish_revocation(message.revocation)
         return await self._describe(told, await self._count_alone() if alone is None else alone), ()
 
@@ -65,7 +66,8 @@ class DepartureHandlers(Component):
         before = set(self._peers.links.connected())
         await self._peers.members.learn(statements=(revocation,))
         told = await self._peers.gossiper.spread(Sync(statements=(revocation,)))
-        return max(told, len(before - set(self._peers.links.connected())))  # a node that knows ends the session
+        # A node that has learnt of the revocation closes its session, so closed sessions count as confirmations.
+        return max(told, len(before - set(self._peers.links.connected())))
 
     async def _count_alone(self) -> int:
         """Return how many of this node's claims have no copy on an online node, since offline nodes may never return.

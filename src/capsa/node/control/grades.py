@@ -90,7 +90,8 @@ class GradeHandlers(Component):
         count = self._provisional_count or (await self._last_count.recall()).count
         recent = await self._census.catch_up(doubtful=count is not None and count.worst >= Grade.UNKNOWN)
         recent &= await self._auditor.catch_up()
-        # A computer that answers has all parts that its head needs. That must not make a catalog without files green.
+        # A computer that has answered has all claim parts that its catalog needs, so its head counts as checked. This
+        # is skipped for a catalog without files, which must not be reported as a healthy backup.
         if _hash([head.digest for head in self._members.own_heads()]) not in self._census.empty_catalogs.values():
             await self._last_count.remember(checked={head for head in self._census.heard.values() if head})
         summary = await self._find_summary()
@@ -102,7 +103,8 @@ class GradeHandlers(Component):
     async def _count_watched(self, session: Session, message: CountWatched, payload: memoryview) -> Answer:
         is_recent = await self._census.catch_up(doubtful=False)
         counted = await self._census.count(message.claims)
-        if not is_recent:  # the members that are still to be asked may have the missing copies
+        # Missing copies are not reported yet, because members that have not been polled may have them.
+        if not is_recent:
             counted = {claim: one for claim, one in counted.items() if not one.status.under_replicated}
         found = [counted.get(claim, WatchedCopies()) for claim in message.claims]
         statuses = [one.status for one in found]
@@ -134,14 +136,17 @@ class GradeHandlers(Component):
         coverage, is_on_independent = await self._find_coverage(bool(short) or any(one.copies for one in lacking))
         if coverage.replace_members and is_on_independent:
             grades = {grade for grade in grades if grade >= Grade.UNKNOWN}
-        # What targets have changes the worst grade only where they replace members; elsewhere it is further knowledge.
+        # The contents of targets affect the worst grade only if targets are used instead of members. So they belong to
+        # the fingerprint of the faults in that case, and otherwise to the fingerprint of further knowledge.
         locations = [version] if self._targets and (version := self._targets.locations.version()) else []
         as_faults, as_knowledge = (locations, []) if coverage.replace_members else ([], locations)
         parts, members = 0, len(self._members.others())
-        with suppress(DiskError):  # `status` reports a failed disk
+        # A disk failure is ignored here, because `capsa status` reports it.
+        with suppress(DiskError):
             parts = len(await self._storage.store.parts(self._config.owner)) if others else 0
         silent = sorted(node for node, status in statuses.items() if status in SILENT and Grade.ASLEEP in grades)
-        # A put that is continued makes files of claims that the last count excused.
+        # While copies are missing, a new catalog head invalidates the last file count: a resumed put may have turned
+        # claims that the count ignored into files.
         may_name = digests if short or self._uncopied[1] else ()
         interference = await self._on_disk(self._state.value, RELEASED_ELSEWHERE), len(self._members.chain.foreign)
         marks = Marks(
@@ -238,7 +243,8 @@ class GradeHandlers(Component):
             status, receipts, hope, blocks = own[place], recorded[place], hoped[place], message.blocks[place]
             if status and receipts and hope and counted[place] >= blocks:
                 grade = grade_own(status, whole=whole)
-                # The unasked may have what a revoked computer stored, and holders that are off for long may return.
+                # The claim is not reported as lost while nodes that were not asked yet may have a revoked computer's
+                # blocks, or while long-absent holders may return.
                 grade = min(grade, Grade.UNKNOWN) if unasked or hope.offline else grade
                 remote, goal = max(0, receipts.durable - receipts.at_home), receipts.wanted - receipts.at_home
                 waived = goal - min(goal, status.wanted - receipts.at_home) if rule.lowered else 0
@@ -265,7 +271,8 @@ class GradeHandlers(Component):
     async def _reconsider(self, lost: Sequence[bytes]) -> dict[bytes, Grade]:
         """Return better grades for seemingly lost claims whose blocks are, or may be, kept by other claims."""
         members, found = set(self._members.others()), dict[bytes, Grade]()
-        if not members.issubset(self._links.within_reach()):  # a snapshot may show the files of another computer
+        # A snapshot may contain another computer's files, whose blocks an offline node may keep under other claims.
+        if not members.issubset(self._links.within_reach()):
             offloaded = await self._on_disk(self._state.offloaded.whole, lost)
             batches = await self._on_disk(self._state.offloaded.batches)
             adopted = {
@@ -294,7 +301,9 @@ class GradeHandlers(Component):
         self._rest_until = loop_time() + rest_after(message.milliseconds / 1000)
         others, summary, count = self._census.other_heads(), await self._find_summary(), message.count
         if count.marks.heads == summary.marks.heads:
-            if count.marks != summary.marks or summary.uploading:  # its grades may be those of any moment between
+            if count.marks != summary.marks or summary.uploading:
+                # The state has changed during the count, so the count is saved with a fingerprint that marks it as
+                # outdated.
                 count = replace(count, marks=Marks(count.marks.heads, interference=count.marks.interference))
             before = (await self._last_count.recall()).count
             self._provisional_count = count if g.is_passing(count, before, summary) else None

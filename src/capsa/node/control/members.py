@@ -45,8 +45,10 @@ class MemberHandlers(Component):
         name = self._members.own_name
         await self._members.learn(statements=message.statements)
         told = await self._gossiper.publish(message.statements)
-        with suppress(NoSpaceError):  # the auditor tries again
-            await self._auditor.follow_rule()  # so that the next command finds the copies that lack now
+        with suppress(NoSpaceError):
+            # Recount now, so that the next command sees the copies that are missing under a changed setting. On a full
+            # disk, the auditor tries again later.
+            await self._auditor.follow_rule()
         if self._members.own_name != name:
             await self._listeners.update()
         return StatementsPublished(told), ()

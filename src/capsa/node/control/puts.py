@@ -129,7 +129,8 @@ class PutHandlers(Component):
             takers = self._sender.takers() & answers.keys()
             if not lacking or not takers or takers == tried:
                 return c.Staged(not lacking), ()
-            tried = takers  # if one of them turns out to be full, the next round sends its share to the others
+            # If one of these nodes turns out to be full, the next round sends its share to the others.
+            tried = takers
             unsent = lacking
             while blocks := await self._store.get_several(unsent[:BATCH_MAX], PAYLOAD_SIZE_MAX):
                 await self._sender.spread(ClaimId(message.claim), message.copies, list(blocks.items()))
@@ -153,7 +154,8 @@ class PutHandlers(Component):
         claims = [item.claim for item in part.items]
         await self._on_disk(self._claims.touch, claims, self._clock.now())
         if message.wait:
-            await self._gossiper.catch_up()  # a node that has just started knows no node to give a copy
+            # A node that has just started must first learn which nodes can take a copy.
+            await self._gossiper.catch_up()
         replicate = self._replicator.replicate if message.wait else self._replicator.replicate_later
         return c.Committed(tuple(await replicate(part))), ()
 
@@ -173,7 +175,7 @@ class PutHandlers(Component):
             return c.PutsStale(tuple(await self._on_disk(self._claims.hand_out, message.claims))), ()
         now = self._clock.now()
         before = now - self._timing.pending
-        # A put that a command works on is not old, whatever a clock says that was set meanwhile.
+        # Running puts get the current time, so that they do not seem stale if the clock was set forward meanwhile.
         await self._on_disk(self._claims.touch, sorted(self._active.all()), now)
         return c.PutsStale(tuple(await self._on_disk(self._claims.take_due, before))), ()
 
@@ -204,7 +206,8 @@ class PutHandlers(Component):
         deleted = await self._collector.abandon(note.claims)
         await self._releases.release(note)
         for node in self._sender.refusing() if deleted else ():
-            self._sender.clear_refusals(node)  # it deletes the same blocks, which may be what had filled it
+            # That node deletes the same blocks, so it may have space again.
+            self._sender.clear_refusals(node)
         return c.Done(), ()
 
     async def _recall(self, session: Session, message: c.Recall, payload: memoryview) -> Answer:

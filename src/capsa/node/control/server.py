@@ -216,7 +216,8 @@ class CommandHandlers(Component):
 
     async def _fetch_elsewhere(self, session: Session, message: FetchElsewhere, payload: memoryview) -> Answer:
         async with self._pacer.fetching(message.size):
-            near = set(self._peers.links.within_reach())  # else each block would wait for the nodes that are off
+            # Only reachable nodes are asked, because otherwise every block would wait for the offline nodes.
+            near = set(self._peers.links.within_reach())
             found = await self._fetcher.fetch_remote(BlockId(message.id), message.size, among=near, or_targets=False)
             return Got(), (found,)
 

@@ -133,7 +133,8 @@ class StatusHandlers(Component):
         if (bucket := self._storage.bucket) is None:
             return None
         size, remedy = 0, failure.hint if failure else ""
-        with suppress(DiskError):  # then the failure says so
+        # If the bucket cannot be read, its size stays 0, and the status reports the failure.
+        with suppress(DiskError):
             size = await bucket.size()
         if self._peers.pool.suspension:
             remedy = f"{remedy} {OFFLINE_HINT}"
@@ -147,7 +148,8 @@ class StatusHandlers(Component):
         storage = self._storage
         try:
             stats, damaged = await storage.store.stats(), await storage.tier.damaged()
-            if damaged:  # an unclaimed block is no alarm: there may be no other copy to repair it from
+            # Damaged blocks without a claim are not reported, because there may be no other copy to repair them from.
+            if damaged:
                 damaged = await storage.tier.known_damaged()
             return stats, len(damaged), storage.segments.failure
         except DiskError as error:
@@ -208,11 +210,13 @@ class StatusHandlers(Component):
         return page_of(peer_lines(self._peers.members, self._config.node), message.after), ()
 
     async def _contacts(self, session: Session, message: q.Contacts, payload: memoryview) -> Answer:
-        if self._peers.mapper is not None:  # an invite made right after the start needs the outer address
+        # Wait for the router's port mapping, because an invite made right after the start needs the external address.
+        if self._peers.mapper is not None:
             await self._peers.mapper.settle()
         members = self._peers.members
         lines = contacts(members, self._config.node)
-        if not members.admitted and not lines and self._peers.listeners.outer:  # so that a member can call on a joiner
+        # A node that is still joining lists its own address, so that a member can connect to it.
+        if not members.admitted and not lines and self._peers.listeners.outer:
             lines = [q.ContactLine(self._config.node, self._config.owner, self._peers.listeners.advertised())]
         return q.ContactsReply(tuple(lines), members.founding), ()
 
@@ -228,10 +232,11 @@ class StatusHandlers(Component):
         me, told, lines = self._config.owner, await balances.ask(), []
         kept_by = await balances.kept_by(told)
         estimated = {roster.owner_of(node) for node in self._peers.members.others() if node not in told}
-        # An owner may have no node: one that is revoked, or has lost its only computer.
+        # The owners of stored claims are included, because an owner who was revoked or lost their computer has no node.
         for owner in sorted({*balances.others(), *await self._storage.segments.claimants()} - {me}):
             kept_for, limit = await balances.kept_for(owner), await limits.limit(owner)
-            # A command without a node stores for no other owner: that says nothing of this owner.
+            # A temporary node that serves one command stores nothing for others, so its limit says nothing about this
+            # owner.
             limited = self._config.serving and kept_for > 0 and is_reached(kept_for, limit)
             name, about = roster.name_of(owner), owner in estimated
             if kept_for or owner in roster.members:

@@ -1,4 +1,4 @@
-"""Answer the question what emptying the bin of a target would delete."""
+"""Handle the request that previews what emptying a target's bin would delete."""
 
 from __future__ import annotations
 

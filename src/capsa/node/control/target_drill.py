@@ -42,13 +42,16 @@ class TargetDrillHandlers(Component):
     async def _hear(self, session: Session, message: h.HearTarget, payload: memoryview) -> Answer:
         connection, came = self._connection(message.target), list[Head]()
         try:
-            await connection.forget()  # a drill that was interrupted has left its index
+            # Discard any index that an interrupted test restore has left behind.
+            await connection.forget()
             await connection.locate()
             for _, state in (await list_states(connection.requests, message.key)).newest:
                 came += [Head.parse(signed, self._config.network) for signed in state.heads]
         except CapsaError as error:
             raise UnreachableError(error.message, error.advice) from None
-        with suppress(CapsaError):  # the drill has its own reader, so the record would miss a damaged state
+        # The regular connection checks the states too, because otherwise the target's record would not show their
+        # damage.
+        with suppress(CapsaError):
             await self._keeper.check_states(self._keeper.connection(message.target))
         heads, last = fitting_heads(keep(head for head in came if head.device > message.after))
         return h.HeardElsewhere(1, (), tuple(head.signed for head in heads), last), ()

@@ -195,7 +195,8 @@ class TargetHandlers(Component):
             await self._registry.move(emptied.id, address)
             self._keeper.connection(emptied.id).move_to(address)
             line = await self._keeper.describe(self._registry.get(emptied.id))
-            return t.TargetAdded(replace(line, is_present=True), is_new=False, size=0), ()  # its update fills it again
+            # The emptied target keeps its identity, and its next update fills it again.
+            return t.TargetAdded(replace(line, is_present=True), is_new=False, size=0), ()
         if descriptor is None:
             # Nothing tells whether a server's volume is mounted, so its old target must be removed first.
             is_same_disk = address.kind.is_path and all(known.mount == address.mount for known in expected)
@@ -206,7 +207,8 @@ class TargetHandlers(Component):
         self._check_is_ours(descriptor)
         if descriptor.id in self._registry.records:
             await self._check_is_no_clone(self._registry.get(descriptor.id), message)
-        if message.parity is not None:  # first, because a running node begins to fill a new target by itself
+        # Parity is set before the target is registered, because a running node starts to fill a new target at once.
+        if message.parity is not None:
             await self._keeper.parity.switch(descriptor.id, is_on=message.parity)
         if is_new := descriptor.id not in self._registry.records:
             record = TargetRecord(
@@ -221,13 +223,16 @@ class TargetHandlers(Component):
         elif message.name and message.name.casefold() != self._registry.get(descriptor.id).name.casefold():
             await self._registry.change(descriptor.id, name=self._free_name(message.name))
         await self._registry.move(descriptor.id, address)
-        if message.shares_disk or message.in_its_place:  # the backup of another folder does not make it safe
+        # Backing up a folder on another disk must not clear the warning that the target shares a disk with the
+        # originals.
+        if message.shares_disk or message.in_its_place:
             await self._registry.change(descriptor.id, shares_disk=message.shares_disk)
         connection = self._keeper.connection(descriptor.id)
         connection.move_to(address)
         connection.is_present = True
         here = await self._storage.segments.size_of(self._config.owner) if is_new else 0
-        size = max(here, *(one.size for one in self._registry.records.values()))  # some may have left for targets
+        # The other targets' sizes count too, because some data may be only on targets.
+        size = max(here, *(one.size for one in self._registry.records.values()))
         return t.TargetAdded(await self._keeper.describe(self._registry.get(descriptor.id)), is_new, size), ()
 
     def _find_emptied(self, address: t.TargetAddress, found: Descriptor | None) -> TargetRecord | None:
@@ -275,7 +280,8 @@ class TargetHandlers(Component):
             message.bin_days or self._timing.bin_days,
         )
         await create_target(Requests(self._keeper.places.open(address), self._clock, self._entropy), descriptor)
-        return await read_descriptor(self._keeper.places, address) or descriptor  # another computer may have been later
+        # The descriptor is read back, because another computer may have overwritten it at the same time.
+        return await read_descriptor(self._keeper.places, address) or descriptor
 
     def _check_is_ours(self, descriptor: Descriptor) -> None:
         if (descriptor.owner, descriptor.network) != (self._config.owner.hex(), self._config.network.hex()):

@@ -115,7 +115,8 @@ class Verifier(Component):
                         group.create_task(self._ask_to_repair(node))
 
     async def _ask_to_repair(self, node: NodeId) -> None:
-        with suppress(CapsaError):  # it is of an earlier version, or went away
+        # The node may run an earlier release, or may have gone offline.
+        with suppress(CapsaError):
             session = await self._peers.links.session(node)
             await session.call(RepairCopies(), timeout=_REPAIR_SECONDS)
 
@@ -210,14 +211,16 @@ class Verifier(Component):
             if any(block.damaged or block.copies.under_replicated for block in blocks):
                 await self._damage.record_missing(found.lacking_among([block.id for block in blocks]), asking)
         for block in blocks if copies and statuses.get(device) is HolderStatus.PRESENT else ():
-            if device not in block.held and not block.damaged:  # only that device knows if it wants a local copy
+            # The device is online but lacks the block. Only it knows whether it wants a local copy, so assume that it
+            # does not.
+            if device not in block.held and not block.damaged:
                 block.redundancy = Redundancy(copies, without_local_copy=True)
         offline = {node for node, status in statuses.items() if status in SILENT}
         preferring = self._placement.preferring(device)
         for block in blocks if offline else ():
             block.offline |= offline & {device, *preferring(block.id, block.held | offline)[:copies]}
         await self._apply_receipts(blocks, message.claims, offline)
-        # Without members, nobody else brings back what a recovered computer stored and only a target has.
+        # If there are no other members, only this node can restore a replaced computer's blocks from a target.
         await self._search_everywhere(blocks, repair=message.repair and self._relies_on_targets)
         self._orphaned |= message.repair and any(block.copies.under_replicated for block in blocks)
         return self._reply(blocks, found.sampled), ()
@@ -231,10 +234,11 @@ class Verifier(Component):
         for block in (block for block in blocks if block.id in located):
             holders, without_local_copy = located[block.id]
             block.redundancy = replace(block.redundancy, without_local_copy=without_local_copy)
-            if block.held or holders & offline:  # receipts may be outdated, so they never make a block count as lost
+            # Receipts may be outdated, so they are not used if they would make the block count as lost.
+            if block.held or holders & offline:
                 block.offline = (block.offline - offline) | (holders & offline)
 
-    # --- both
+    # --- steps for both kinds of files
 
     async def _ask(self, blocks: Sequence[_Block], asked: Mapping[int, Sequence[NodeId]], *, deep: bool) -> Findings:
         """Have this node and others prove what they hold. A node that does not answer counts as offline."""
@@ -247,7 +251,9 @@ class Verifier(Component):
         here -= damaged
         readable = here.copy()
         found = await self._survey.prove([block.id for block in blocks], asked, here=here, deep=deep)
-        damaged |= {block for block in readable - here if not await self._is_intact(block)}  # no sample could be read
+        # `prove` has removed from `here` the blocks whose local samples could not be read, so these are checked in
+        # full.
+        damaged |= {block for block in readable - here if not await self._is_intact(block)}
         readable = (readable | on_targets.keys()) - damaged
         for place, block in enumerate(blocks):
             block.held |= found.holders[place]
@@ -303,7 +309,8 @@ class Verifier(Component):
                         block.unchecked = bool(self._absent_targets())
                         block.lost = not block.offline and not block.unchecked
                 except CapsaError:
-                    return  # it may be on a node that does not answer
+                    # The block is not marked as lost, because it may be on a node that does not answer.
+                    return
                 else:
                     if repair and self._relies_on_targets and not await self._store.missing([equal[0].id]):
                         for block in equal:
@@ -330,7 +337,8 @@ class Verifier(Component):
         for block in blocks if rule.lowered else ():
             block.redundancy = replace(block.redundancy, copies=rule.goal(block.redundancy.copies))
         for block in blocks if self._relies_on_targets else ():
-            block.redundancy = Redundancy(0)  # the command judges the targets, each as a whole
+            # No copies on nodes are wanted here, because the command assesses each target as a whole.
+            block.redundancy = Redundancy(0)
         by_claim: defaultdict[int, list[_Block]] = defaultdict(list)
         for block in blocks:
             by_claim[block.claim].append(block)

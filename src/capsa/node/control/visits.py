@@ -44,5 +44,6 @@ class VisitHandlers(Component):
     async def _ask(self, node: NodeId, request: Message) -> Reply:
         try:
             return await (await self._links.session(node)).call(request, timeout=self._timing.transfer)
-        except LostConnectionError as error:  # the command would take it for the loss of its own node
+        except LostConnectionError as error:
+            # The command would take this error to mean that it has lost the connection to its own node.
             raise UnreachableError(error.message) from None

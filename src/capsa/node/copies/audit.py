@@ -119,7 +119,8 @@ class Auditor(Component):
         await self._adopt()
         known = self._liveness.holders()
         for node in await self._on_disk(self._copies.holders):
-            if node not in known:  # revoked while this node was down
+            if node not in known:
+                # This holder was revoked while this node was not running.
                 await self._recount(node)
         self._begun = True
 
@@ -134,7 +135,8 @@ class Auditor(Component):
     async def _save_presence(self, *, every_s: float) -> None:
         try:
             await self._liveness.keep(every_s=every_s)
-        except CapsaError as error:  # a full disk keeps no node from running, nor from ending well
+        except CapsaError as error:
+            # A full disk must not prevent the node from running, or from shutting down cleanly.
             _log.warning("could not record which nodes are away: %s", error.message)
 
     # --- what was signed before copies were counted
@@ -149,7 +151,8 @@ class Auditor(Component):
         parts = await self._storage.store.parts(self._config.owner)
         for digest in await self._on_disk(self._copies.unknown, parts):
             if (part := await self._storage.readable_part(digest)) is None:
-                continue  # a damaged part is fetched from other nodes, and its copies are counted then
+                # A damaged claim part is fetched again from other nodes, and its copies are counted then.
+                continue
             if part.home == self._config.node:
                 await self._adopt_part(part)
         await self._on_disk(self._copies.set_counted)
@@ -201,7 +204,8 @@ class Auditor(Component):
             if self._now() >= self._due_at(node):
                 self._start_audit(node)
         await self.follow_rule()
-        if heard := self._liveness.newly_heard() - self._first_heard:  # else a crash would make them nodes never seen
+        # Newly seen nodes are saved at once, because after a crash they would count as never seen.
+        if heard := self._liveness.newly_heard() - self._first_heard:
             self._first_heard |= heard
             await self._save_presence(every_s=_SEEN_SECONDS)
 
@@ -276,8 +280,10 @@ class Auditor(Component):
         held = await self._on_disk(self._copies.held, part)
         if given_up := held.get(node, 0) & bits_of(indexes):
             answers = {node: HeldBlocks(given_up, 0)}
-            with suppress(TimeoutError, CapsaError):  # what is not found now is sent again
-                async with asyncio.timeout(self._timing.ask / 2):  # the node waits for this
+            # If the search fails, the only cost is that blocks are uploaded again.
+            with suppress(TimeoutError, CapsaError):
+                # The holder is waiting for the reply, so the search may take only half of its timeout.
+                async with asyncio.timeout(self._timing.ask / 2):
                     answers |= await self._find_others(node, part, indexes_of(given_up))
             await self._survey.record(part, answers)
         if at_once and (given_up or collecting):
@@ -309,12 +315,14 @@ class Auditor(Component):
             if whole:
                 await self._compare(node, whole)
         except CapsaError as error:
-            self._met.add(node)  # so that it is asked again soon
+            # Treating the node as just reconnected schedules another audit soon.
+            self._met.add(node)
             _log.debug("node %s could not be asked which blocks it holds: %s", node.hex()[:8], error.message)
         finally:
             self._audits -= 1
             self._audit_ended.fire()
-            self._ticks.note_change()  # the node may be distrusted now, or be due again
+            # Wake the main loop, because the node may now be distrusted, or be due for another audit.
+            self._ticks.note_change()
 
     async def _audit(self, node: NodeId) -> Sequence[PartHolding]:
         """Ask a holder to prove a random sample of its blocks, and all of them if the sample shows a loss.

@@ -376,7 +376,8 @@ class Census(Component):
             began, heads, there = loop_time(), self.other_heads(), self._online_nodes()
             met, self._met = self._met, set()
             absent = self._absent()
-            has_changed = absent != self._missed  # copies that were surplus may count now
+            # When a node goes offline or returns, copies that were surplus may count, so all claim parts are queried.
+            has_changed = absent != self._missed
             everything = began >= self._asked_all_at + self._timing.confirm
             lists: dict[NodeId, set[bytes]] = {}
             for node in sorted(there):
@@ -434,7 +435,9 @@ class Census(Component):
         if (part := await self._storage.readable_part(digest)) is None or part.home == self._config.node:
             self._parts.pop(digest, None)
             return
-        part = ClaimPart.parse(part.signed, self._config.network)  # the owner's rule may change before it is graded
+        # The part is parsed again for its signed numbers of copies, because the owner's setting may change before it is
+        # graded.
+        part = ClaimPart.parse(part.signed, self._config.network)
         lines, claimed, first = [], dict[int, int](), 0
         for item in part.items:
             if item.claim not in released:
@@ -507,7 +510,8 @@ class Census(Component):
     async def _ask_for_reports(self, node: NodeId, digests: Sequence[bytes], absent: Sequence[NodeId]) -> set[bytes]:
         """Ask one of the owner's computers who holds some claim parts; return the digests on which it reported."""
         reported, silent = set[bytes](), set(absent)
-        if not self._peers.features.can(node, GROWTH):  # capsa 0.1.0
+        # A node of capsa 0.1.0 does not know this request.
+        if not self._peers.features.can(node, GROWTH):
             return reported
         asked = sorted(silent.union(*(self._parts[digest].held for digest in digests)))
         async with _tolerating_failure(node):

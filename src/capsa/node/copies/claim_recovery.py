@@ -95,7 +95,8 @@ class ClaimRecovery(Component):
     async def review(self) -> None:
         """Ask other nodes for releases of all tracked claims, which a rolled-back data directory may have forgotten."""
         for digest in await self._on_disk(self._state.copies.known_parts):
-            with suppress(IntegrityError, NotFoundError):  # the refill takes it from others, and asks then
+            # The refill fetches a damaged or missing claim part from other nodes, and asks for its releases then.
+            with suppress(IntegrityError, NotFoundError):
                 await self._releases.learn_all(await self._storage.load_part(digest))
 
     async def _find_offloaded(self, part: ClaimPart, claims: Set[ClaimId]) -> dict[ClaimId, Sequence[int]]:

@@ -115,7 +115,8 @@ class CopySender(Component):
         """Upload the planned local blocks to one node after another. Nodes that refuse are added to `refusals`."""
         for node, indexes in planned.items():
             error = await self._deliver(delivery, node, indexes, as_home=False)
-            if isinstance(error, NoSpaceError | RefusedError):  # it may take other owners' blocks
+            if isinstance(error, NoSpaceError | RefusedError):
+                # The node is skipped only for this owner, because it may still accept other owners' blocks.
                 _log.debug("node %s refused copies: %s", node.hex()[:8], error.message)
                 refusals.add(node, delivery.part.owner)
             elif error is not None:
@@ -132,7 +133,8 @@ class CopySender(Component):
         session = await self._links.session(node)
         try:
             _, lacking = await self._get_receipt(session, part, indexes)
-        except (NoSpaceError, RefusedError):  # a node that takes nothing new may have the part already
+        except (NoSpaceError, RefusedError):
+            # A node that accepts nothing new may already have the claim part, which is enough.
             await session.call(GetPart(part.digest), timeout=self._timing.ask)
             return
         if lacking:
@@ -230,7 +232,8 @@ class CopySender(Component):
             sent += size
             if delivery.share < 1:
                 await asyncio.sleep((now() - began) * (1 / delivery.share - 1))
-            if delivery.progress is not None:  # the pause belongs to the time that it took
+            # Progress is recorded after the throttling pause, so that the estimated rate includes the pause.
+            if delivery.progress is not None:
                 delivery.progress.add(size)
         return sent
 

@@ -89,7 +89,7 @@ class KnownDamage(Component):
                 nowhere.difference_update(await self._storage.tier.present(some))
             covering = set(await self._claims_on(sorted(nowhere)))
             async for part in self._parts_of(sorted(covering)):
-                # No loss is struck from the receipts for released claims.
+                # Receipts for released claims are ignored, because losses are no longer recorded in them.
                 counted = covering.intersection(await self._on_disk(self._copies.counted_claims, part.digest))
                 valid = bits_of(index for index, (_, _, item) in enumerate(part.blocks) if item.claim in counted)
                 for node, bits in (await self._on_disk(self._copies.held, part.digest)).items():
@@ -97,7 +97,8 @@ class KnownDamage(Component):
         return {item.claim for item in items} - {item.claim for item in items if not nowhere.isdisjoint(item.ids)}
 
     async def _damaged_here(self) -> list[BlockId]:
-        with suppress(DiskError):  # a store that has failed as a whole is counted as no copy at all
+        # If the whole store has failed, no local copy is counted anyway.
+        with suppress(DiskError):
             return await self._storage.tier.known_damaged()
         return []
 

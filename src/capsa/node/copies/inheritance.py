@@ -59,7 +59,8 @@ class Inheritance(Component):
     async def take(self, part: ClaimPart) -> bool:
         """Store a revoked computer's claim part and track its copies; return False if it is tracked already."""
         if is_new := bool(await self._on_disk(self._copies.unknown, [part.digest])):
-            await self._store.claim(part)  # from now on nothing of it is deleted here
+            # The claim is stored first, so that garbage collection cannot delete its blocks while they are counted.
+            await self._store.claim(part)
             await self.count(part)
         return is_new
 
@@ -141,7 +142,8 @@ class Inheritance(Component):
         missing = set(await self._store.missing(ids))
         sizes = {block: size for block, size in part.sizes.items() if block in missing}
         small = dict.fromkeys(block for block, size in sizes.items() if size <= self._config.page_size)
-        await self._fetcher.gather(list(small))  # many in one message, and with one sync
+        # Small blocks are gathered in batches, which need only one message and one disk sync each.
+        await self._fetcher.gather(list(small))
         blocks = [(block, item.claim) for item in chosen for block in item.ids if block in sizes and block not in small]
         skipping = (NoSpaceError, NotFoundError, UnreachableError)
         await self._fetcher.fetch_into(self._store, blocks, at_once=_FETCHED_AT_ONCE, skipping=skipping)

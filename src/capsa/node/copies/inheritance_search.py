@@ -115,7 +115,8 @@ class InheritanceSearch(Component):
             await self._load_value(_PROGRESS, SearchProgress, size_max=_PROGRESS_SIZE_MAX) or SearchProgress()
         )
         self._beginning = await self._load_value(_BEGINNING, _Beginning, size_max=_PROGRESS_SIZE_MAX) or _Beginning()
-        self._asking = bool(self._progress.unasked)  # until it is known which of them answer
+        # The search counts as running until it is known which of the remaining nodes are online.
+        self._asking = bool(self._progress.unasked)
 
     async def run(self) -> None:
         """Run the search in the background until cancelled."""
@@ -143,7 +144,8 @@ class InheritanceSearch(Component):
             self._asking = False
 
     async def _search(self) -> None:
-        self._worker.pause = self._timing.replicate  # should this fail
+        # The short pause is set first, so that a search that fails is soon retried.
+        self._worker.pause = self._timing.replicate
         await self._peers.gossiper.catch_up()
         if self._is_outdated():
             # A newly recovered computer may not know all members yet.
@@ -174,10 +176,13 @@ class InheritanceSearch(Component):
                 _log.debug("node %s could not be asked for its claims: %r", node.hex()[:8], error)
                 self._postpone(node)
                 continue
-            while earlier:  # it may have copies of these, too, and a catalog that names what was disregarded
+            # The claim parts that were already known are counted again. This node may have copies of them too, or a
+            # catalog that needs claims which were disregarded.
+            while earlier:
                 if part := await self._inherited(earlier.pop()):
                     await self._inheritance.count(part)
-            if node in self._inheritance.silent:  # it has listed its claims, but not told which blocks it has
+            if node in self._inheritance.silent:
+                # The node has listed its claims, but has not said which blocks it has.
                 self._postpone(node)
                 continue
             self._progress = SearchProgress(self._progress.causes, self._progress.unasked - {node})

@@ -126,7 +126,8 @@ class InventorySums(Component):
 
     async def answer_part_sums(self, session: Session, message: GetPartSums, payload: memoryview) -> Answer:
         """Answer a peer's request for the current inventory checksums of individual claim parts."""
-        async with self._asked:  # a small request costs much: others keep their share of the processor
+        # These requests are expensive, so they run one at a time, which leaves processor time for other work.
+        async with self._asked:
             return PartSums(pack_sums(await self._segments.sums_of(message.parts))), ()
 
 
@@ -164,7 +165,8 @@ class InventoryComparer(Component):
             return True
         self._comparing.add((node, owner))
         try:
-            await self._links.session(node)  # which tells its features
+            # Connect first, because a node's features are learnt from its session.
+            await self._links.session(node)
             if not self._features.can(node, SUMS):
                 return True
             before, returns = self._seen.get((node, owner), b""), self._returns[node]
@@ -204,7 +206,8 @@ class InventoryComparer(Component):
     async def _sum(self, digest: bytes, expected: Expected) -> int | None:
         """Return the inventory checksum that a holder should report for a claim part, or None to skip the part."""
         if (part := await self._storage.readable_part(digest)) is None:
-            return None  # there is nothing to compare with until other nodes have sent it
+            # An unreadable claim part cannot be compared until it has been fetched again from other nodes.
+            return None
         async with self._pausing:
             await asyncio.sleep((len(part.blocks) + _PART_COST) / self._rate)
         indexes = await expected(part)

@@ -52,7 +52,8 @@ class LastCopies(Component):
     async def _observe(self) -> None:
         try:
             await self._uptime.observe()
-        finally:  # a disk that takes nothing new may hold last copies
+        finally:
+            # This runs even if the uptimes could not be saved, because a full disk may still hold last copies.
             await self._add_extra_copies()
 
     async def _add_extra_copies(self) -> None:
@@ -107,7 +108,8 @@ class LastCopies(Component):
             async for index in iterate_cooperatively(await self._survey.claimed_here(part))
             if set(layout.picks(index)) <= {self._config.node, *late}
         }
-        asked = {  # its receiver may have it from the last time
+        # The planned receiver is asked too, because it may have kept the block from an earlier absence.
+        asked = {
             index: {receiver, *layout.likely_holders(index, layout.wanted(index))} & layout.present
             for receiver, indexes in plan(alone, receivers).items()
             for index in indexes

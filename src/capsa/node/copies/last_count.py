@@ -138,7 +138,8 @@ class LastFileCount(Component):
             return bool(self._members.revoked_devices())
         if count is None or not count.unclaimed or self._search.unasked:
             return False
-        if len(count.unclaimed) == LIST_MAX:  # there may be more
+        # A full list may have been truncated, so further claims may be missing.
+        if len(count.unclaimed) == LIST_MAX:
             return True
         claims = [ClaimId(one.claim) for one in count.unclaimed]
         known = dict(zip(claims, await self._on_disk(self._state.copies.block_counts, claims), strict=True))

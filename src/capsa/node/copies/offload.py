@@ -88,7 +88,7 @@ class Offloader(Component):
         self._auditor = auditor
         self._rebalancer = rebalancer
         failure = "offloaded files lack copies, and cannot be fetched back"
-        # By the end of the first pause, other nodes have been met.
+        # The first review is delayed, so that connections to the other nodes exist by then.
         self._worker = PeriodicWorker(self._review, pause=self._timing.mend, log=_log, failure=failure)
         self._visits = PeriodicWorker(
             self._resume_for_online_holders,
@@ -134,7 +134,8 @@ class Offloader(Component):
 
     async def _review_part(self, digest: bytes) -> None:
         self._unproven.discard(digest)
-        with suppress(IntegrityError, NotFoundError):  # a damaged part is fetched from other nodes
+        # A damaged claim part is skipped, because it is fetched again from other nodes.
+        with suppress(IntegrityError, NotFoundError):
             part = await self._storage.load_part(digest)
             await self._stage_for_offline_nodes(part)
             async with self._lock:
@@ -210,7 +211,8 @@ class Offloader(Component):
         for digest in parts if short else ():
             async with self._lock:
                 if claims := short & await self._on_disk(self._offloaded.of_part, digest):
-                    with suppress(UnreachableError):  # the rest comes when its holders are back
+                    # Unreachable blocks are fetched in a later review, when their holders are back.
+                    with suppress(UnreachableError):
                         await self._fetch_back(await self._storage.load_part(digest), claims)
                         _log.info("offloaded blocks are kept locally again: too few other nodes have them")
 
@@ -335,7 +337,8 @@ class Offloader(Component):
         }
         ready = waiting - {part.blocks[index][2].claim for index in short}
         await self._on_disk(self._offloaded.end_waiting, part.digest, ready, self._liveness.holders())
-        await self._segments.settle_pending()  # small files came under one claim
+        # Small files arrived in batches that are pending under one claim, which would keep their blocks on this disk.
+        await self._segments.settle_pending()
         return short
 
     async def _free(self, part: ClaimPart) -> tuple[int, dict[int, int]]:
@@ -436,7 +439,8 @@ class Offloader(Component):
 
     async def _fetch_back(self, part: ClaimPart, claims: Collection[ClaimId]) -> None:
         blocks = [(block, item.claim) for block, _, item in part.blocks if item.claim in claims]
-        missing = set(await self._segments.missing([block for block, _ in blocks]))  # also those on targets
+        # The segments are asked directly, so that blocks which are only on targets count as missing too.
+        missing = set(await self._segments.missing([block for block, _ in blocks]))
         wanted = [one for one in blocks if one[0] in missing]
         if errors := await self._fetcher.fetch_into(self._store, wanted, at_once=_FETCHED_AT_ONCE, skipping=_NOT_GIVEN):
             raise errors[0]
@@ -444,7 +448,7 @@ class Offloader(Component):
         statuses = self._liveness.holders()
         await self._on_disk(self._offloaded.remove, part.digest, sorted(claims), statuses)
 
-    # --- for what repairs this store
+    # --- for the repair of the local store
 
     async def without_unneeded(self, blocks: Sequence[BlockId]) -> list[BlockId]:
         """Filter a list of damaged blocks, removing the offloaded ones, whose local copies need no repair."""
@@ -477,7 +481,8 @@ class Offloader(Component):
         for index in needed:
             possible = takers.union(other for other, bits in held.items() if bits >> index & 1) - {node}
             if not _offloaded(part, index, without_local_copy).may_drop(len(possible)):
-                raise refused  # no node could take its place: its copy stays, and goes on counting
+                # No other node could replace this holder, so its copy must stay, and continues to count.
+                raise refused
         await self._auditor.given_up(node, digest, indexes, at_once=False)
         proven = await self._prove(part, needed, without=node)
         if any(not _offloaded(part, index, without_local_copy).may_drop(proven[index]) for index in needed):
@@ -511,7 +516,8 @@ class Offloader(Component):
         passed = {(part.ids[index], node) for index in indexes for node in found.holders[index]}
         failed = {(part.ids[index], node) for node, lacking in found.lacking.items() for index in lacking}
         recent = await self._on_disk(self._state.proofs.update, list(part.sizes), passed, failed, self._clock.now())
-        held = await self._on_disk(self._copies.held, part.digest)  # known losses are struck from the receipts
+        # An earlier proof counts only together with a receipt, because known losses are removed from the receipts.
+        held = await self._on_disk(self._copies.held, part.digest)
         for node in self._liveness.seen_within(offload.PROOF_SECONDS).intersection(held):
             if self._members.has_inherited(node, part):
                 continue

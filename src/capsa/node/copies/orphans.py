@@ -113,7 +113,8 @@ class OrphanRepair(Component):
 
     async def repair_urgently(self, owner: OwnerId) -> None:
         """Repair the owner's blocks for which this node is responsible immediately, and wait until that is done."""
-        if self._config.serving:  # else nothing runs that would do it
+        # A temporary node runs no repair job, so the wait would never end.
+        if self._config.serving:
             done = self._urgent.setdefault(owner, asyncio.Event())
             self._worker.wake()
             await done.wait()
@@ -218,7 +219,8 @@ class OrphanRepair(Component):
         released = {index for index, (_, _, item) in enumerate(part.blocks) if item.claim in ended}
         needs: dict[int, Need] = {}
         for index in (index for index in here if index not in released):
-            unasked = [node for node in layout.picks(index) if node not in layout.present]  # they may be asleep
+            # Offline nodes that should hold the block are assumed to hold it, because they may only be switched off.
+            unasked = [node for node in layout.picks(index) if node not in layout.present]
             holders = [me, *found.holders[index], *unasked]
             counting = counting_holders(holders, layout.statuses, at_home=layout.home not in LONG_ABSENT)
             needs[index] = layout.need(index, layout.wanted(index), counting)
@@ -237,7 +239,7 @@ class OrphanRepair(Component):
         before = takewhile(lambda node: node != self._config.node, order)
         return [node for node in before if self._peers.features.can(node, REPAIR)]
 
-    # --- making them
+    # --- making the missing copies
 
     async def _repair(self, parts: Sequence[bytes], *, as_first: bool = False) -> bool:
         """Make the missing copies of these parts, those of the rarest blocks first; whether nothing is missing now."""
@@ -250,14 +252,18 @@ class OrphanRepair(Component):
                     self._waiting |= shortage.waiting
                     if shortage.planned:
                         due.append((shortage.least, shortage.size(seen), digest))
-            whole &= not due  # whether the copies were kept is checked next time
-            if self._peers.liveness.vanished() and not self._is_urgent:  # if it is cut off, the others have theirs
+            # The repair is not finished until a later round has checked that the new copies were kept.
+            whole &= not due
+            # If many nodes have vanished together, this node may be the one that is cut off, and their copies still
+            # exist. Only blocks with a single copy are repaired then.
+            if self._peers.liveness.vanished() and not self._is_urgent:
                 due = [line for line in due if line[0] == 1]
             left = sum(size for _, size, _ in due)
             self.progress.begin(left)
             try:
                 for _, size, digest in sorted(due):
-                    # Other holders may have sent copies meanwhile; and other nodes take what one did not.
+                    # The part is examined before each attempt, because other holders may have sent copies meanwhile,
+                    # and a receiver that failed must be replaced.
                     while (shortage := await self._examine(digest, as_first=as_first)) is not None:
                         if await self._send(shortage):
                             break
@@ -290,9 +296,10 @@ class OrphanRepair(Component):
             _log.warning("a block that lacks copies cannot be read: %s", delivery.unread.message)
         for node, error in delivery.errors.items():
             if isinstance(error, ProtocolError) and self._peers.features.lacks(node, REPAIR):
-                # It may know that the claim was released, and be too old to say so.
+                # The node may know that the claim was released, but run a release that is too old to say so.
                 self._refusals.add(node, part.owner, times=_OUTDATED_TIMES)
-            elif not isinstance(error, NoSpaceError | RefusedError):  # the sender has noted these
+            elif not isinstance(error, NoSpaceError | RefusedError):
+                # Refusals and lack of space need no entry here, because the sender has recorded them.
                 self._refusals.add(node)
         return not delivery.errors
 

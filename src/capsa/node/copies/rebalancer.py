@@ -98,7 +98,8 @@ class Rebalancer(Component):
         self._survey = survey
         self._sender = sender
         self._pause = pause
-        first = min(self._timing.confirm_returned, self._timing.collect)  # it may have been started with less space
+        # The first pass comes early, because the node may have been restarted with a smaller capacity.
+        first = min(self._timing.confirm_returned, self._timing.collect)
         self._worker = PeriodicWorker(
             self._rebalance, pause=first, log=_log, failure="moving copies to other nodes postponed"
         )
@@ -127,7 +128,7 @@ class Rebalancer(Component):
         """
         if undo or self.departure is None:
             await self._on_disk(self._state.set_value, _LEAVING, b"" if undo else b"yes")
-        # Others may have lost copies since all was looked at last.
+        # All blocks are checked again, because other nodes may have lost copies since the last pass.
         left_behind = self.departure.left_behind if self.departure else set[BlockId]()
         self.departure = None if undo else Backlog(left_behind=left_behind)
         self._worker.wake()
@@ -153,7 +154,9 @@ class Rebalancer(Component):
         return Evicted(tuple(OwnerSize(owner, size) for owner, size in sizes.items()), stuck), ()
 
     def check_not_evicted(self, owner: OwnerId) -> None:
-        """Raise `RefusedError` for an owner who was evicted."""
+        """Raise `RefusedError` if this node stores nothing for an owner, because of an eviction or because it is
+        leaving.
+        """
         if self.departure is not None:
             raise RefusedError("This node leaves the network, and stores nothing more.", "Other nodes do.")
         if owner in self.evicted:
@@ -170,7 +173,7 @@ class Rebalancer(Component):
         await self._worker.run()
 
     def wake(self) -> None:
-        """Look at once whether there is something to move."""
+        """Wake the background job that moves other owners' blocks off this node."""
         self._worker.wake()
 
     async def _rebalance(self) -> None:
@@ -211,7 +214,8 @@ class Rebalancer(Component):
                 if not is_own and (size := await self._move(part, surplus=surplus)):
                     freed += size
                     self._stuck.discard(part.owner)
-                    await self._storage.guests.measure()  # which tells when there is room again
+                    # Measure the usage again, so that the loop stops once enough space is free.
+                    await self._storage.guests.measure()
         if freed:
             _log.info("%d bytes of others' blocks were deleted here: other nodes hold them", freed)
 
@@ -223,13 +227,15 @@ class Rebalancer(Component):
                 continue
             if part.owner == self._config.owner:
                 sizes[digest] = 0
-            elif self._peers.members.roster.is_member(part.owner):  # no node takes a former member's
+            elif self._peers.members.roster.is_member(part.owner):
+                # Only members' blocks are moved, because no node accepts those of a former member.
                 sizes[digest] = _size_of_new(part, await self._survey.claimed_here(part), seen)
         if not departure.looked:
             departure.moving = sum(sizes.values())
         stuck, seen = 0, set()
         for digest, size in sizes.items():
-            if self.departure is not departure or self._pause.is_on:  # it was called off, or has to wait
+            # Stop if the departure was cancelled or restarted, or if the node is paused.
+            if self.departure is not departure or self._pause.is_on:
                 return
             if (part := await self._storage.readable_part(digest)) is not None:
                 if part.owner != self._config.owner and await self._survey.claimed_here(part):
@@ -267,7 +273,8 @@ class Rebalancer(Component):
         here = sorted({*retained, *(() if is_home else await self._survey.claimed_here(part))})
         layout = self._survey.layout(part, retained=bool(retained), without_me=True)
         at_home = self._peers.members.is_own(part) or layout.home is HolderStatus.PRESENT
-        member = self._peers.members.roster.is_member(part.owner)  # else no node takes more copies
+        # A former member's blocks want no copies, because no node would accept them.
+        member = self._peers.members.roster.is_member(part.owner)
         wanted = {index: Redundancy(part.blocks[index][2].copies if member else 0, at_home) for index in here}
         return await self._prove(part, layout, here, wanted)
 
@@ -313,9 +320,10 @@ class Rebalancer(Component):
             delivery = Delivery(part, share=self._config.repair_share)
             await self._sender.send(delivery, planned, self._refusals)
             failed |= delivery.failed
-            send = bool(delivery.failed)  # the next nodes get their copies
+            # If a receiver has failed, the next round sends its copies to other nodes.
+            send = bool(delivery.failed)
 
-    # --- letting them go
+    # --- deleting blocks
 
     async def _move(self, part: ClaimPart, *, surplus: bool) -> int:
         """Delete a part's blocks that other nodes hold, unless another claim needs them; return the bytes freed."""
@@ -411,7 +419,8 @@ class Rebalancer(Component):
     async def _notify_owner_node(self, part: ClaimPart, indexes: Sequence[int]) -> None:
         """Notify the owner's node that blocks will be deleted here. Raises if it objects, as for offloaded blocks."""
         session = await self._peers.links.session(part.home)
-        if self._peers.features.can(part.home, REPAIR):  # an older one offloads nothing
+        # An older release need not be asked, because it never offloads its local copies.
+        if self._peers.features.can(part.home, REPAIR):
             await session.call(GivenUp(part.digest, tuple(indexes)), timeout=self._timing.ask)
 
 

@@ -108,7 +108,8 @@ class PendingReleases(Component):
         if any(record is not None and record.capacity for record in refusing):
             return False
         if any(status in SILENT for status in self._peers.liveness.holders().values()):
-            return True  # until they count as lost
+            # Offline nodes may accept the pages when they return, so the releases wait until these nodes count as lost.
+            return True
         return bool(self._sender.takers(pages=True)) and now - self._waiting_since < self._timing.repair_after
 
     async def ended(self, note: ReleaseNote, *, is_explained: bool = False) -> None:
@@ -178,7 +179,8 @@ class PendingReleases(Component):
 
     async def _request_due_reviews(self) -> None:
         async def request(node: NodeId) -> None:
-            with suppress(CapsaError):  # it is of an earlier release, or went away: next week is another chance
+            # The node may run an earlier release, or may have gone offline. It is asked again next week.
+            with suppress(CapsaError):
                 session = await self._peers.links.session(node)
                 # A failure must not prevent the review, which may be what frees space for these claim parts.
                 with suppress(CapsaError):

@@ -97,7 +97,7 @@ class Replicator(Component):
         self._counted = False
 
     def wake(self) -> None:
-        """Look at once whether missing copies can be made."""
+        """Wake the background job that makes missing copies."""
         self._worker.wake()
 
     def check(self, parts: Iterable[bytes], *, at_once: bool = True) -> None:
@@ -135,7 +135,8 @@ class Replicator(Component):
         """Repair the given claim parts before all others, and without throttling."""
         parts = tuple(parts)
         for node in self._blocks.refusing() if parts and not self._urgent else ():
-            self._blocks.clear_refusals(node)  # the owner may be repairing because that node has just made room
+            # Full nodes are tried again, because the owner may have started the repair after they freed space.
+            self._blocks.clear_refusals(node)
         for digest in parts:
             self._urgent[digest] = self._urgent.get(digest, 0) + 1
         self._revisited.update(parts)
@@ -176,7 +177,8 @@ class Replicator(Component):
         Returns each claim's number of durable copies, including the local one. `run` later makes any missing copies.
         The claims in `elsewhere` are offloaded from the start, so their blocks need not be stored locally.
         """
-        if not (self._members.others() or elsewhere):  # there is no other node to send to
+        # Without other nodes, the claims are only recorded, and each has just its local copy.
+        if not (self._members.others() or elsewhere):
             await self._on_disk(self._copies.expect, part, self._liveness.holders())
             self._asked[part.digest] = set()
             return [1] * len(part.items)
@@ -223,7 +225,7 @@ class Replicator(Component):
         pages, digest = part.is_of_pages, part.digest
         there = self._placement.takers() | (self._placement.full() if pages else set())
         counting = self._without_lost(held)
-        # What holders lost need not be made again in a hurry, while others have it.
+        # Replacing the copies of a lost holder is throttled, as long as other holders remain.
         in_a_hurry = digest in self._urgent or not 0 < len(counting) < len(held)
         delivery = self._deliveries[digest] = Delivery(
             part,
@@ -239,12 +241,15 @@ class Replicator(Component):
         if offloaded and await self._drop_like_their_files(part, copies):
             copies = await self._survey.record(digest, {})
         for node, error in delivery.errors.items() if self._members.is_inherited(part) else ():
-            if isinstance(error, ProtocolError):  # it may know that the claim was released, and be too old to say so
+            # The node may know that the claim was released, but run a release that is too old to say so.
+            if isinstance(error, ProtocolError):
                 self._gave_up.add(node, digest)
         still_there = self._blocks.takers(pages=pages)
         if len(self._without_lost(dict.fromkeys(delivery.holders, 0))) < len(delivery.holders):
-            self._asked.pop(digest, None)  # a holder was revoked before its receipt was recorded: `check` missed that
-        if digest in self._asked:  # else copies were lost meanwhile: all nodes are asked again
+            # A holder was revoked before its receipt was recorded, so `check` has not scheduled this part for repair.
+            self._asked.pop(digest, None)
+        # The entry is missing if copies were lost meanwhile. It then stays missing, so that all nodes are asked again.
+        if digest in self._asked:
             self._asked[digest] = (there & asked & still_there) - delivery.failed
         self._receipt_signers[digest] = self._receipt_signers.get(digest, set()) | delivery.holders
         return {item.claim: copies.get(item.claim) or Redundancy(item.copies).status(0, 0) for item in part.items}
@@ -317,7 +322,8 @@ class Replicator(Component):
                     preferred = [node for node in preferred if node not in last] + (last if by_command else [])
                     # The owner's computers that keep nothing for others are in no placement, but have their own files.
                     preferred += sorted(node for node in having[index] - {*preferred} if owner_of(node) == part.owner)
-                else:  # an offloaded block that no node has cannot be sent
+                else:
+                    # No other node is known to have the block, so it can be sent only if there is a local copy.
                     preferred = preferring(block, there | gave) if redundancy.at_home else []
                     preferred = room_first(preferred, preferring(block, full), refusing - there) if pages else preferred
                 if with_bins:
@@ -325,7 +331,8 @@ class Replicator(Component):
                 yield index, Need(redundancy.elsewhere, there, preferred)
 
         asked = set[NodeId]()
-        # Where all have what they want, ask on only if a node came back meanwhile: it may be a better pick.
+        # Once all blocks have their copies, another round runs only if a node has come online meanwhile, because
+        # placement may prefer that node.
         while (takers := self._blocks.willing() - delivery.failed - self._gave_up.nodes(part.digest)) - asked or any(
             len(holders[index]) < redundancy.elsewhere for index, redundancy in wanted.items()
         ):
@@ -342,7 +349,7 @@ class Replicator(Component):
         statuses, lost = self._liveness.holders(), HolderStatus.LOST
         return {node: bits for node, bits in held.items() if statuses.get(node, lost) is not lost}
 
-    # --- afterwards
+    # --- repair in the background
 
     async def run(self) -> None:
         """Make missing copies, until cancelled."""
@@ -351,11 +358,14 @@ class Replicator(Component):
     async def _complete(self) -> None:
         self._counted = self._counted or await self._on_disk(self._copies.are_counted)
         if not self._counted:
-            return  # the auditor wakes this worker afterwards
+            # The auditor is still creating the copy records, and wakes this job when it has finished.
+            return
         hurried = self._urgent.copy()
         parts = await self._on_disk(self._copies.under_replicated_parts)
         self._of_pages = await self._on_disk(self._copies.under_replicated_pages) if parts else set()
-        if self._liveness.vanished():  # if it is this node that is cut off, the others have all that they had
+        # If many nodes have vanished together, this node may be the one that is cut off, and their copies still exist.
+        # Repairs that can wait are postponed then.
+        if self._liveness.vanished():
             waiting = await self._on_disk(self._copies.parts_that_can_wait, self._liveness.holders())
             parts = [digest for digest in parts if digest in self._urgent or digest not in waiting]
         self._asked = {digest: self._asked[digest] for digest in parts if digest in self._asked}
@@ -423,13 +433,16 @@ class Replicator(Component):
         except IntegrityError as error:
             _log.warning("missing copies of a claim part cannot be made: %s", error.message)
             return
-        self._asked[digest] = set()  # first: `check` removes it when more is lost meanwhile
+        # The entry is set before the repair, so that `check` can remove it if more copies are lost meanwhile.
+        self._asked[digest] = set()
         if self._members.is_inherited(part):
             await self._complete_inherited(part)
             return
-        await self._inheritance.record_local_copies(digest)  # a snapshot may show files that were inherited since
+        # A snapshot may contain files that this node has since inherited, and now stores locally.
+        await self._inheritance.record_local_copies(digest)
         claims = await self._on_disk(self._copies.under_replicated_claims, digest)
-        if await self._on_disk(self._copies.unknown, [digest]):  # it was lost when copies were counted
+        if await self._on_disk(self._copies.unknown, [digest]):
+            # The claim part was unreadable when the copy records were created, so its records are created now.
             released = {item.claim for item in part.items} - set(claims)
             await self._on_disk(self._copies.expect, part, self._liveness.holders(), released)
         await self._send_missing(part, set(claims))
