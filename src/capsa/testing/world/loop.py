@@ -1,8 +1,8 @@
 """The event loop of the simulated world: virtual time, no files, no threads, and the same order in every run.
 
-When nothing is ready, the loop does not wait: its time jumps to the next timer. What asyncio leaves to chance is
-fixed: tasks and futures hash by a counter, so that the sets in which `TaskGroup` and `asyncio.wait` keep them
-are walked in the same order each time, and garbage is collected at fixed turns, since finalisers may schedule.
+When nothing is ready, time jumps to the next timer. Two sources of nondeterminism are removed. Tasks and futures hash
+by a counter, so that `TaskGroup` and `asyncio.wait` iterate over their sets in a fixed order. Garbage is collected at
+fixed iterations, because finalisers may schedule callbacks.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class LivelockError(WorldError):
 
 
 class LeakError(WorldError):
-    """Tasks were left behind: they had no owner."""
+    """Tasks were still running when the simulation's main coroutine returned."""
 
 
 class CallbackError(WorldError):

@@ -145,7 +145,8 @@ class Cluster:
         members = peers.members.roster.nodes if peers else {}
         unheard = {other for other in self.revoked - self.gone if self.device(other) in members}
         owners = {self.owner(other) for other in self.homes if other not in out}
-        owners &= peers.members.roster.members if peers else owners  # a revoked owner may have set up a new home
+        # A revoked owner may have set up a new computer.
+        owners &= peers.members.roster.members if peers else owners
         return len(self._missing_without(out - unheard, {self.owner(home), *owners}))
 
     def _missing_without(self, lost: Collection[str], owners: Collection[OwnerId]) -> set[bytes]:

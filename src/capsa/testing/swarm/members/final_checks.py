@@ -145,7 +145,7 @@ class FinalChecks:
         return not all(any(record in disk for disk in disks) for record in (promise.part, *promise.blocks))
 
     def _is_any_awaited(self, inside: Collection[str]) -> bool:
-        """Whether the last that members heard of a machine that is gone is that it will come back.
+        """Whether members still expect a permanently lost computer to return, because it announced an absence.
 
         It may have been back in between, too briefly to say so, or cut off from them.
         """

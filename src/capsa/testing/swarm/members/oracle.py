@@ -171,7 +171,7 @@ class Oracle:
         nodes = {self._cluster.device(home): home for home in inside}
         known_to_all = {digest(one) for one in roster.statements}
         order = order_secrets(roster.statements, roster, known_to_all.__contains__)
-        # A statement may have spread without its secret, from a home that is out or gone now.
+        # A statement may have spread without its secret, from a node that is now revoked or lost.
         secrets = [one for home in inside if (peers := self._peer_state(home)) for one in peers.secrets.held]
         secrets += [one.secret for one in self._cluster.secrets if one.home in {*inside} - self._cluster.restored]
         newest = max({commit(roster.network, one) for one in secrets} & order.ranks.keys(), key=order.rank, default=b"")

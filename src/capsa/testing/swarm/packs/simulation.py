@@ -101,9 +101,10 @@ class PacksSimulation:
             violated(Invariant.PACKS_KEPT, f"{home} has a version whose claim was released")
         named = named.union(*[(await read_listing(client, one))[1] for one in snapshots])
         left = {one.claim for one in promises.claimed() if not one.claim.startswith(PAGE_MARK)} - named
-        if not left or self._cluster.restored:  # a home that lost its store may not know what it has claimed
+        # A node that lost its store may not know what it has claimed.
+        if not left or self._cluster.restored:
             return
-        # A successor whose removal crossed its compaction stays claimed until a reconciliation, which no act runs.
+        # A version that was removed during its compaction stays claimed until a reconciliation, which no action runs.
         if left <= {one.claim async for view in contents.scan_all() for one in view.implicitly_removed}:
             for device in self._cluster.plan.devices:
                 await self._cluster.grid.run(device, _reconcile)

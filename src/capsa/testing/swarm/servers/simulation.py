@@ -48,7 +48,8 @@ class ServersSimulation:
         await asyncio.sleep(2 * TICK_SECONDS)  # until each node has recorded when it saw the others
         for action in self._plan.actions:
             servers.world.trace.note("act", action.home, action.kind)
-            with suppress(IncompleteError, NotFoundError):  # the key is not there, or a catalog is out of reach
+            # The path may not exist, or a catalog may be unreachable.
+            with suppress(IncompleteError, NotFoundError):
                 await self._do(action)
                 self._done[action.kind] += 1
         servers.split()

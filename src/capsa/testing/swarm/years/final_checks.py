@@ -209,7 +209,7 @@ class FinalChecks:
     # --- what the plan destroyed
 
     async def _claim_again(self) -> str:
-        """Verify and repair if the claim of a version was destroyed, but not its blocks; describe such a version."""
+        """Run a repair if a version has lost its claim but not its blocks. Describe that version; empty if none."""
         cluster = self._cluster
         data_view, records = (
             cluster.data_view(cluster.members),
@@ -240,7 +240,7 @@ class FinalChecks:
         return ""
 
     async def _remove_destroyed(self) -> str:
-        """Remove the versions and forget the snapshots that were destroyed; describe a failure."""
+        """Remove the destroyed versions and snapshots. Return a description of any failure, or an empty string."""
         cluster, model = self._cluster, self._model
         data_view = cluster.data_view(cluster.members)
         versions = [one for view in data_view.views.values() for one in view.versions if not data_view.has(one)]

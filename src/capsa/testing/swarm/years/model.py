@@ -124,7 +124,7 @@ class Model:
 
     @contextmanager
     def rewriting(self) -> Iterator[None]:
-        """Note that, within this context, removed files may come back, and snapshots may get other ids."""
+        """Allow removed files to reappear, and snapshots to get new ids, within this context."""
         self._rewriting += 1
         try:
             yield
@@ -218,7 +218,7 @@ class Model:
     # --- losses
 
     def check(self) -> None:
-        """Check that the disks that exist have all that is to be there, and nothing that was removed."""
+        """Check that the surviving disks have all required files and snapshots, and no removed file."""
         cluster = self._cluster
         if self.forks:
             return

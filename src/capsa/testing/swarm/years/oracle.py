@@ -123,7 +123,7 @@ class DataView:
         return self.views.get(path) or PathView(path, (), (), 0)
 
     def has(self, version: VersionEntry) -> bool:
-        """Whether all blocks of a version are there."""
+        """Whether all blocks of a file version are available in this view."""
         return version.root in self._blocks and all(block in self._blocks for block in self._oracle.blocks_of(version))
 
     def snapshots(self) -> Iterator[SnapshotRecord]:
@@ -135,7 +135,7 @@ class DataView:
                 yield record
 
     def has_snapshot(self, record: SnapshotRecord) -> bool:
-        """Whether the listing of a snapshot is there, and all that it shows."""
+        """Whether a snapshot's listing and all of its files are available in this view."""
         shown = self.shown_by(record)
         return shown is not None and all(map(self.has, shown))
 

@@ -45,11 +45,12 @@ _REQUESTS_MAX: Final = 40
 
 
 class _Promise(Struct, frozen=True):
-    """A copy of the drive, and what a new computer must get from it. `files` are None if they are not known."""
+    """A copy of the backup drive, with the snapshots and files that a new computer must recover from it."""
 
     drive: SimDrive
     snapshots: set[str]
     files: dict[str, bytes] | None = None
+    """The expected content digests by path; None if they are not known."""
     may_have_more: bool = False
 
 

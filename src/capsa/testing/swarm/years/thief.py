@@ -49,7 +49,7 @@ class _RestorePoint(Struct, frozen=True):
 
 
 class Thief:
-    """Simulates a destructive theft of a computer, and the recovery from it. Each action returns if it completed."""
+    """Simulates the destructive theft of a computer, and the recovery. Each action returns whether it completed."""
 
     def __init__(self, cluster: Cluster, model: Model, backups: Backups, faults: FaultInjector) -> None:
         self._cluster = cluster
