@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from benchmarks.processes import HERE, Cpu, FailedError, Finished, Home, Node, Place, node, run
-from capsa.api.home.connection import watch_node
+from capsa.api.home.connection import connect_running_node
 from capsa.api.home.node_status import ask_status
 
 HOLDERS = 3
@@ -80,7 +80,7 @@ class Network:
 
 async def _count_blocks(home: Path) -> int:
     """Ask the node itself: `capsa status` would fetch and keep the catalog's pages, to see whether they can be had."""
-    async with watch_node(home) as connection:
+    async with connect_running_node(home) as connection:
         return (await ask_status(connection.link)).blocks
 
 

@@ -22,7 +22,7 @@ from capsa.api.home.connection import connect_home
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.restore import run as restore
 from capsa.api.restore.tar import restore_as_tar
-from capsa.api.schedule.run import keep_folder
+from capsa.api.schedule.run import run_scheduled_backup
 from capsa.client.files.disk_paths import as_text, encode_name
 from capsa.client.scan import sources
 from capsa.core.backup.history import FolderHistory
@@ -82,7 +82,7 @@ def live(seed, also=lambda history: None, *, kind=Tree if HAS_OWNERS else Window
         stack.enter_context(chdir(folder))
         stack.callback(os.umask, os.umask(rng.choice((0o022, 0o077, 0))))
         if rng.random() < 0.6:  # as if all files were old, so that their times are trusted
-            for module, name in ((sources, "RACY_NS"), (restore, "_TICK_NS")):
+            for module, name in ((sources, "RACY_NS"), (restore, "_TIME_RESOLUTION_NS")):
                 stack.enter_context(mock.patch.object(module, name, 0))
         history = History(folder, rng, owner, kind)
         try:
@@ -154,7 +154,9 @@ class History:
         async def night():
             rule = replace(default_settings(self.folder / "a" / "tree", "tree"), movable=self.rng.random() < 0.5)
             async with connect_home(self.folder / "home", unlock=unlock_with(None)) as connection:
-                return await keep_folder(connection, RunOrder("", rule, FolderHistory(), 0.0, snapshot=not between))
+                return await run_scheduled_backup(
+                    connection, RunOrder("", rule, FolderHistory(), 0.0, snapshot=not between)
+                )
 
         with acting_as(self.owner), mock.patch.dict(os.environ, self.environment):
             done = asyncio.run(night())

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from capsa.api.view.access_keys import AccessKeys
-from capsa.api.view.guard import BackedUpFolders, Guard, Sight
+from capsa.api.view.guard import BackedUpFolders, CatalogContext, Guard
 from capsa.api.view.objects import ObjectView
 from capsa.api.view.uploads import Uploads
 from capsa.client.encode.intake import IntakeBuffers
@@ -34,7 +34,7 @@ class Program:
         self._guard = Guard(key, AccessKeys(root), BackedUpFolders(root), connection.clock)
 
     async def _look(self):
-        return Sight(self.connection, await self.connection.contents())
+        return CatalogContext(self.connection, await self.connection.contents())
 
     async def view(self):
         return ObjectView(self._guard, await self._look(), self._look, self._room)

@@ -30,7 +30,7 @@ from capsa.api.members.revoke import revoke
 from capsa.api.restore.run import restore_folder
 from capsa.api.search.usage import measure
 from capsa.api.snapshots.create import make_snapshot, snapshot_service
-from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots, take_out
+from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots, remove_from_snapshots
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import StateFiles
 from capsa.client.changes.detector import ChangeDetector
@@ -129,7 +129,7 @@ def test_an_unreadable_snapshot_is_named_blocks_nothing_and_can_be_forgotten(amo
         await net.at("ann", measure)
         await net.at("ann", compact)
         await net.at("ann", predict, ["ben"])
-        await net.at("ann", take_out, [PathRange.only("docs/film")])
+        await net.at("ann", remove_from_snapshots, [PathRange.only("docs/film")])
         await net.at("ann", repair_copies)
         assert (await net.health()).safety == "lost"
 
@@ -356,8 +356,10 @@ def test_taking_a_file_out_never_leaves_a_copied_snapshot_without_copies(among, 
         net.write(film=8_000_000)
         await net.back_up(forget=LAST)
         with pytest.raises(UnreachableError, match=rf"still in 1 snapshot \({copied[:8]}\)"):
-            await net.at("ann", take_out, [PathRange.only("docs/secret")])
-        await net.at("ann", take_out, [PathRange.only("docs/film")])  # only a snapshot without copies shows it
+            await net.at("ann", remove_from_snapshots, [PathRange.only("docs/secret")])
+        await net.at(
+            "ann", remove_from_snapshots, [PathRange.only("docs/film")]
+        )  # only a snapshot without copies shows it
         first, second = (await net.snapshots()).values()
         assert (first.id, first.files, second.files) == (copied, 2, 1)
         await net.back_up(forget=LAST)
@@ -384,8 +386,8 @@ def test_taking_a_file_out_fails_while_a_damaged_snapshot_shows_it(among):
         secret, on_the_lost_page = PathRange.only("docs/secret"), PathRange.only(f"docs/{0:0100}")
         for ranges in ([secret], [on_the_lost_page, secret], [PathRange.under("docs/")]):
             with pytest.raises(IntegrityError, match=rf"still in 1 damaged snapshot \({stored.id[:8]}\)"):
-                await net.at("ann", take_out, ranges)
-        assert not (await net.at("ann", take_out, [on_the_lost_page])).own
+                await net.at("ann", remove_from_snapshots, ranges)
+        assert not (await net.at("ann", remove_from_snapshots, [on_the_lost_page])).own
 
 
 @pytest.mark.full
@@ -405,7 +407,7 @@ def test_taking_a_file_out_fails_while_the_record_of_a_snapshot_is_out_of_reach(
             await net.at("ann", remove_secret)
         await net.switch_on("ben")
         await net.at("ann", remove_secret)
-        assert not (await net.at("ann", take_out, [PathRange.only("docs/secret")])).own
+        assert not (await net.at("ann", remove_from_snapshots, [PathRange.only("docs/secret")])).own
 
 
 def test_taking_a_file_out_leaves_a_shared_folder_alone_that_never_showed_it(among):
@@ -416,7 +418,7 @@ def test_taking_a_file_out_leaves_a_shared_folder_alone_that_never_showed_it(amo
         shared = await net.at("ann", share, ("docs",), folders=True)
         net.write(secret=3000)
         await net.back_up()
-        await net.at("ann", take_out, [PathRange.only("docs/secret")])
+        await net.at("ann", remove_from_snapshots, [PathRange.only("docs/secret")])
         await net.held_by_ben()
 
         async def read(home):
@@ -438,7 +440,7 @@ def test_taking_a_file_out_while_the_holder_sleeps_does_not_make_a_pause_count_f
         net.write(secret=3000)
         await net.back_up()
         with mock.patch.object(SnapshotService, "_write", autospec=True, side_effect=SnapshotService._write) as write:
-            await net.at("ann", take_out, [PathRange.only("docs/secret")])
+            await net.at("ann", remove_from_snapshots, [PathRange.only("docs/secret")])
         assert write.call_count == 2  # the first of the copied snapshots, and the one that has the file
         assert not (await net.at("ann", forget_snapshots, SnapshotChoice(), KeepRules(within=7 * DAY))).forgotten
 
@@ -461,7 +463,7 @@ def test_a_rewritten_snapshot_is_kept_while_only_its_finished_record_lacks_copie
 
         with monkeypatch.context() as patch:
             patch.setattr(SnapshotFiles, "write_all", lose_ben_first)
-            await net.at("ann", take_out, [PathRange.only("docs/note")])
+            await net.at("ann", remove_from_snapshots, [PathRange.only("docs/note")])
         assert await net.at("ann", copies) == [0]
 
         [rewritten] = await net.snapshots()

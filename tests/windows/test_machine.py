@@ -13,7 +13,7 @@ import pytest
 
 from capsa.api.desktop.local_folders import list_subfolders, typed_folder, usual_folders
 from capsa.api.home.backup_settings import parse_folders
-from capsa.api.home.places import abbreviated, doubt_about, local, portable
+from capsa.api.home.places import abbreviated, explain_unsafe_path, local, portable
 from capsa.api.home.target_places import SystemPlaces
 from capsa.core.control.targets import TargetAddress
 from capsa.errors import UsageError
@@ -92,8 +92,8 @@ def test_a_scheduled_folder_is_stored_as_earlier_releases_demand(tmp_path, folde
     ],
 )
 def test_a_record_alone_chooses_no_doubtful_place(tmp_path, recorded, doubt):
-    assert doubt in doubt_about(local(recorded), tmp_path)
-    assert not doubt_about(local("~/Photos"), tmp_path)
+    assert doubt in explain_unsafe_path(local(recorded), tmp_path)
+    assert not explain_unsafe_path(local("~/Photos"), tmp_path)
 
 
 def test_the_chooser_takes_drive_letters_and_leaves_out_hidden_folders(tmp_path):

@@ -318,7 +318,7 @@ class AsyncClient(OpenHome):
 
         The owner's keys are unlocked only for a path. A cap needs no keys, and already names one version.
         """
-        point_in_time.check_alone(at, what, version)
+        point_in_time.check_single_selector(at, what, version)
         return self._open if looks_like_cap(what) else await self._context_at(at, what)
 
     async def _context_at(self, at: When | None, key: str) -> CommandContext:

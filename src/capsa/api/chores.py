@@ -38,9 +38,9 @@ async def drill_if_due(root: Path, clock: Clock, size: int, share: float, backin
     """Attempt an automatic test restore if one is due. See `UnattendedDrill` for the arguments."""
     if read_drills(root).is_due(clock.now()):
         from capsa.api.drill.unattended import UnattendedDrill  # here, since an idle node is to be small
-        from capsa.api.home.connection import watch_node
+        from capsa.api.home.connection import connect_running_node
 
-        async with watch_node(root) as connection:
+        async with connect_running_node(root) as connection:
             await UnattendedDrill(connection, size, share, backing_up).try_once()
 
 
@@ -51,11 +51,13 @@ async def reconcile_unattended(root: Path, clock: Clock, backing_up: Callable[[]
     """
     if not is_reconciliation_due(root, clock.now()) or backing_up():
         return
-    from capsa.api.home.connection import watch_node  # here, as those below, since an idle node is to be small
+    from capsa.api.home.connection import (
+        connect_running_node,  # here, as those below, since an idle node is to be small
+    )
     from capsa.api.keystore.unattended import open_unattended
     from capsa.client.catalog.current import ask_heads
 
-    async with watch_node(root) as connection:
+    async with connect_running_node(root) as connection:
         if await ask_heads(connection.link):
             unlocked = replace(connection, opened=await open_unattended(connection))
             from capsa.api.copies.reconciliation import reconcile_if_due

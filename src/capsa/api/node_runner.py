@@ -21,7 +21,7 @@ from capsa.api.home.addresses import advertised_addresses, listen_addresses, pee
 from capsa.api.home.folder import DataDirectory, home_folder
 from capsa.api.home.node_factory import make_node
 from capsa.api.home.router import allowed_router, apply_option
-from capsa.api.home.running_node import NODE_BESIDE, attempts, has_node
+from capsa.api.home.running_node import IN_PROCESS_NODE, attempts, has_node
 from capsa.api.home.settings import HomeSettings, check_relay, read_settings
 from capsa.api.machine import system_probe
 from capsa.api.runtime import SystemClock, ThreadWorkers
@@ -210,7 +210,7 @@ async def _run_until_asked(
     node: Node, ready: Callable[[Ready], None], beside: Sequence[BackgroundTask], asked: Callable[[bool], None]
 ) -> bool:
     async def run(one: BackgroundTask) -> None:
-        NODE_BESIDE.set(node.answer)
+        IN_PROCESS_NODE.set(node.answer)
         await one()
 
     others: list[asyncio.Task[None]] = []

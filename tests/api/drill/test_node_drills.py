@@ -66,7 +66,7 @@ async def test_a_backup_is_known_to_run_until_it_ends_however_that_is(tmp_path, 
     async def has_ended():
         return not supervisor.is_backing_up()
 
-    monkeypatch.setattr(Scheduler, "_keep_in_process", keep)
+    monkeypatch.setattr(Scheduler, "_run_in_child_process", keep)
     settings = HomeSettings(keep=(BackupSettings(str(tmp_path), "photos"),))
     supervisor = Supervisor(DataDirectory(tmp_path, b"", b"", b"", "ann"), settings, AtOnce(), SystemClock())
     async with asyncio.TaskGroup() as group:

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from capsa.api.home.read_ahead import ROOM, ReadAheadBudget
+from capsa.api.home.read_ahead import READ_AHEAD_SIZE, ReadAheadBudget
 
 MEGABYTE = 1024 * 1024
 
@@ -10,7 +10,7 @@ def test_open_files_share_memory_however_many_there_are() -> None:
     taken = [room.take(16 * MEGABYTE) for _ in range(1000)]
     assert taken[0] == 16 * MEGABYTE
     assert min(taken) > 0
-    assert sum(taken) <= ROOM + 1000 * MEGABYTE // 2
+    assert sum(taken) <= READ_AHEAD_SIZE + 1000 * MEGABYTE // 2
     for size in taken:
         room.give(size)
     assert room.take(16 * MEGABYTE) == 16 * MEGABYTE

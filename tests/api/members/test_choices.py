@@ -6,7 +6,7 @@ import pytest
 
 from capsa.api import AsyncClient, CopyPolicy
 from capsa.api.home.adjustments import adjust_node
-from capsa.api.home.node_status import looks
+from capsa.api.home.node_status import status_polls
 from capsa.core.ids import format_id
 from capsa.errors import RefusedError
 from tests.api.household import Household, household
@@ -63,7 +63,7 @@ async def test_nobody_is_offered_more_copies_until_the_lost_computer_is_replaced
 
 
 async def until_silent(client):
-    async for _ in looks(60):
+    async for _ in status_polls(60):
         if any(peer.state != "alive" for peer in await client.peers()):
             return
     raise AssertionError("all nodes still answer")

@@ -13,7 +13,7 @@ from types import SimpleNamespace
 import pytest
 
 import capsa
-from capsa.api.backup.jobs.status import kept_folders, kept_histories
+from capsa.api.backup.jobs.status import job_histories, kept_folders
 from capsa.api.health.alarms import Alarms
 from capsa.api.home.settings import read_settings
 from capsa.api.schedule.changes import follow
@@ -106,7 +106,7 @@ def keeper_of(root, wall, keep, settings="watch = true"):
 
 
 def faults(root, now):
-    findings = (check_backup(rule, history, now) for rule, history in kept_histories(root, now))
+    findings = (check_backup(rule, history, now) for rule, history in job_histories(root, now))
     return [finding.message for finding in findings if finding.level is Level.ERROR]
 
 
@@ -268,6 +268,6 @@ def test_alarms_go_on_after_a_look_that_failed(tmp_path, monkeypatch):
             await asyncio.sleep(HOUR)
 
     capsa.create_home(tmp_path / "ann", name="Ann", copies=0)
-    monkeypatch.setattr("capsa.api.health.alarms.watch_node", fail)
+    monkeypatch.setattr("capsa.api.health.alarms.connect_running_node", fail)
     run(life())
     assert len(looks) > 1

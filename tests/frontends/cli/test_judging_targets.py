@@ -15,7 +15,7 @@ from capsa.api.drill.record import read_drills
 from capsa.api.drill.unattended import UnattendedDrill
 from capsa.api.home.settings import read_settings
 from capsa.api.members.loss import predict_loss
-from capsa.api.schedule.run import keep_folder
+from capsa.api.schedule.run import run_scheduled_backup
 from capsa.api.targets import addresses
 from capsa.client.listings.pages import ListingPages
 from capsa.core.backup.history import FolderHistory
@@ -386,7 +386,7 @@ def test_a_scheduled_backup_waits_for_no_copies_and_raises_no_alarm(ann, monkeyp
     (ann.docs / "note").write_text("a second one")
     monkeypatch.setattr(pipeline, "wait_for_copies", lambda *_, **__: pytest.fail("it waits"))
     order = RunOrder(str(ann.home), BackupSettings(str(ann.docs), "docs"), FolderHistory(), 0.0, snapshot=True)
-    done = ann.call(lambda connection: keep_folder(connection, order))
+    done = ann.call(lambda connection: run_scheduled_backup(connection, order))
     assert (done.snapshot, done.problem, done.failed) == (True, "", 0)
     status = ann.last("status")[1]
     assert (status["health"], status["reasons"]) == ("ok", [])

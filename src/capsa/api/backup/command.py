@@ -34,7 +34,7 @@ from capsa.api.backup.jobs.status import known_backups, read_records, write_reco
 from capsa.api.backup.jobs.targets import use_target
 from capsa.api.backup.mass_changes import accept_changes
 from capsa.api.backup.overlaps import check_backup_folder
-from capsa.api.backup.ownership import find_clash, taken
+from capsa.api.backup.ownership import find_clash, path_in_use_error
 from capsa.api.backup.request import BackupRequest, BackupSummary
 from capsa.api.backup.run import run_with_hooks, update_targets_after
 from capsa.api.backup.settled import check_folder
@@ -44,7 +44,7 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.home.places import abbreviated
 from capsa.api.home.settings import read_settings
 from capsa.api.keywords import check_keywords
-from capsa.api.snapshots.notes import is_taken, lock_of, named_lock
+from capsa.api.snapshots.notes import is_lock_held, lock_of, named_lock
 from capsa.api.targets.addresses import BucketArguments
 from capsa.api.targets.tasks import AddedTarget
 from capsa.client.files.disk_paths import status_of
@@ -143,7 +143,7 @@ async def backup(
         await change_job(connection, stored_path, {**place, "movable": True})
     if settings.forget is None and saved:
         settings = replace(settings, forget=read_settings(root).forget)
-    if is_taken(root, lock_of(stored_path)) and not dry_run:
+    if is_lock_held(root, lock_of(stored_path)) and not dry_run:
         on_busy(stored_path)
     if options.get("local_copy") == "auto" and not dry_run:
         note_choice(root, stored_path, "auto")
@@ -201,7 +201,7 @@ async def _check_stored_path_is_free(
 ) -> None:
     """Raise `RefusedError` if the backup's stored path already belongs to another folder or command."""
     if saved and (saved.stdin_from or status_of(saved.folder)):
-        raise taken(
+        raise path_in_use_error(
             settings.key, f"the backup of {_source_of(saved) or 'a command'}", Path(settings.folder).parent.name
         )
     if clash := await find_clash(connection, _source_of(settings), settings.key):

@@ -9,7 +9,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.api.home.connection import CommandContext
-from capsa.api.home.node_status import ask_status, ask_unfinished, looks
+from capsa.api.home.node_status import ask_status, ask_unfinished, status_polls
 from capsa.api.snapshots.count import count_needed
 from capsa.client.copies.counts import wait_for_inheritance
 from capsa.client.copies.replication import cached_summary
@@ -31,7 +31,7 @@ class Losses(Struct, frozen=True):
     """Whether only earlier snapshots are damaged, which a run can repair only if it stores their content again."""
 
 
-async def glance_at_losses(connection: CommandContext) -> Losses:
+async def read_cached_losses(connection: CommandContext) -> Losses:
     """Return whether the node suspects data loss, from its cached summary and without identifying the files."""
     return Losses((await cached_summary(connection.link)).suspects_loss)
 
@@ -62,6 +62,6 @@ async def _wait_until_caught_up(connection: CommandContext) -> None:
 
     It must learn which claims it has released since, so that the new snapshot does not rely on them.
     """
-    async for _ in looks(_CATCHING_UP_SECONDS):
+    async for _ in status_polls(_CATCHING_UP_SECONDS):
         if not ((await ask_unfinished(connection.link)).catching_up and (await ask_status(connection.link)).alive):
             return

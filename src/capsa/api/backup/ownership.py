@@ -8,7 +8,7 @@ from typing import Final
 
 from capsa.advice import at_terminal
 from capsa.api.home.connection import CommandContext
-from capsa.api.home.places import absolute, find_place, local, without_links
+from capsa.api.home.places import absolute, find_source_folder, local, without_links
 from capsa.api.snapshots.listing import find_recorded_snapshots, last_backup
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import CatalogView
@@ -53,16 +53,17 @@ async def find_clash(connection: CommandContext, folder: str, stored_path: str) 
         sample, what = await _sample(await connection.contents(), stored_path), "a folder with other files"
         other = next((one.dot.device for one in sample if one.dot.device not in own), None)
         if other is None and (
-            find_place(connection.home.root, path) == (path, stored_path) or _resembles(path, stored_path, sample)
+            find_source_folder(connection.home.root, path) == (path, stored_path)
+            or _resembles(path, stored_path, sample)
         ):
             return None
     apart = roster.device_name(here) if other else path.parent.name
     if other is not None:
         what = f"a folder of another computer, {roster.device_name(other) or format_id(other)[:12]}"
-    return taken(stored_path, what, apart)
+    return path_in_use_error(stored_path, what, apart)
 
 
-def taken(stored_path: str, what: str, apart: str) -> RefusedError:
+def path_in_use_error(stored_path: str, what: str, apart: str) -> RefusedError:
     """Return the error for a stored path that is already in use, with a suggestion for another name.
 
     `what` describes the path's current use. `apart` is a distinguishing word that is put before the suggested name.

@@ -11,7 +11,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.advice import advise
-from capsa.api.backup.losses import Losses, find_losses, glance_at_losses
+from capsa.api.backup.losses import Losses, find_losses, read_cached_losses
 from capsa.api.backup.mass_changes import note_folder_change
 from capsa.api.backup.request import BackupRequest, BackupSummary, SnapshotRule
 from capsa.api.backup.stages.changes import FolderChanges
@@ -51,7 +51,7 @@ async def run_pipeline(connection: CommandContext, request: BackupRequest, sourc
         connection, sources, settings.folder, interim=request.is_interim, acknowledged=request.acknowledged
     )
     is_brief = request.is_interim or request.dry_run
-    losses = await (glance_at_losses(connection) if is_brief else find_losses(connection, snapshot.before))
+    losses = await (read_cached_losses(connection) if is_brief else find_losses(connection, snapshot.before))
 
     # Scan the folder, and find its changes.
     changes = FolderChanges(connection, settings, sources)
@@ -71,7 +71,7 @@ async def run_pipeline(connection: CommandContext, request: BackupRequest, sourc
 
     # Patch the listing of the last snapshot.
     request.on_stage("finishing", None)
-    ending = _Ending(connection, request, changes, snapshot, deletions, summary, losses)
+    ending = _FinalSteps(connection, request, changes, snapshot, deletions, summary, losses)
     if request.is_interim:
         await ending.note_checkpoint()
         return summary
@@ -95,7 +95,7 @@ async def run_pipeline(connection: CommandContext, request: BackupRequest, sourc
     return summary
 
 
-class _Ending(Struct):
+class _FinalSteps(Struct):
     """The steps of a backup after its files are stored. They complete the `summary`."""
 
     connection: CommandContext
@@ -187,7 +187,7 @@ class _Ending(Struct):
         """Have damaged snapshots claim the content that was stored again."""
         has_stored = self.summary.stored > 0
         if has_stored and self.losses == Losses():  # storing may have revealed a loss
-            self.losses = await glance_at_losses(self.connection)
+            self.losses = await read_cached_losses(self.connection)
         may_repair_old = has_stored or self.request.policy.repairs_old_snapshots
         if self.losses.are_suspected or (self.losses.are_old and may_repair_old):
             self.summary.repaired = await renew_claims(self.connection) > 0

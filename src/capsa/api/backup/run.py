@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from capsa.api.backup.hooks import run_hook, warn_of_hidden_pipelines
-from capsa.api.backup.losses import glance_at_losses
+from capsa.api.backup.losses import read_cached_losses
 from capsa.api.backup.pipeline import DAMAGED, run_pipeline
 from capsa.api.backup.progress import ProgressNotes
 from capsa.api.backup.request import BackupRequest, BackupSummary, ignore_stage
@@ -113,7 +113,7 @@ async def _run(connection: CommandContext, request: BackupRequest) -> BackupSumm
 
 async def _find_late_damage(connection: CommandContext, done: BackupSummary) -> bool:
     """Fail a run whose snapshot has turned out to be damaged, as when compaction found rot; return whether it has."""
-    if done.snapshot is None or done.snapshot.damaged or not (await glance_at_losses(connection)).are_suspected:
+    if done.snapshot is None or done.snapshot.damaged or not (await read_cached_losses(connection)).are_suspected:
         return False
     done.snapshot = await check_snapshot(connection, done.snapshot)
     if done.snapshot.damaged:
@@ -164,7 +164,7 @@ async def _replace_lost_data(connection: CommandContext, request: BackupRequest,
     The run fails if its snapshot still cannot be restored after that.
     """
     has_stored_nothing = done.failed and done.snapshot is None
-    if has_stored_nothing or not done.targets or not (await glance_at_losses(connection)).are_suspected:
+    if has_stored_nothing or not done.targets or not (await read_cached_losses(connection)).are_suspected:
         return done
     if done.snapshot is not None and not await _find_late_damage(connection, done):
         return done

@@ -10,7 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.advice import Hint, advise
-from capsa.api.backup.targets import is_calm
+from capsa.api.backup.targets import is_safe_to_delete
 from capsa.api.home.connection import CommandContext
 from capsa.api.targets.listing import ask_targets, named_target
 from capsa.api.targets.space import find_last_backups, offer_releases
@@ -81,7 +81,7 @@ async def empty_target_bin(
     """
     line = named_target(await ask_targets(connection), name)
     try:
-        await _check_calm(connection, line)
+        await _check_safe_to_delete(connection, line)
         before = await _examine(connection, line)
         if before.hindrance:
             raise _refusal(line, before.hindrance, before.advice)
@@ -98,8 +98,8 @@ async def empty_target_bin(
     return replace(await _describe(connection, line, before.without(left)), full=is_full)
 
 
-async def _check_calm(connection: CommandContext, line: TargetLine) -> None:
-    if not await is_calm(connection):
+async def _check_safe_to_delete(connection: CommandContext, line: TargetLine) -> None:
+    if not await is_safe_to_delete(connection):
         raise RefusedError(
             f"The bin of {line.name} was not emptied, because a mass change has not been acknowledged or cannot be "
             "ruled out, or your catalog is incomplete. The bin may have the only good copies of your files.",

@@ -87,7 +87,7 @@ async def sync_targets(
             await store_targets(connection)  # first, or the targets would lack this change
     if connection.opened is not None and await ask_targets(connection):
         await _copy_removals(connection)
-        may_delete = partial(is_calm, connection)
+        may_delete = partial(is_safe_to_delete, connection)
     done = await update_targets(
         connection, names, check=check, may_delete=may_delete, drop_removed=drop_removed, progress=progress
     )
@@ -161,7 +161,7 @@ async def relying_only_on(connection: CommandContext, target: str) -> AsyncItera
         await count_needed(connection)
 
 
-async def is_calm(connection: CommandContext) -> bool:
+async def is_safe_to_delete(connection: CommandContext) -> bool:
     """Whether deleting data is safe: the catalog is complete and not forked, and no mass change is unacknowledged."""
     try:
         contents, chain = await connection.contents(), await connection.link.ask(TellChain(), ChainReply)

@@ -13,7 +13,7 @@ from msgspec import Struct
 from capsa.advice import advise
 from capsa.api.cluster.layout import open_home
 from capsa.api.copies.holders import Holders, find_holders
-from capsa.api.home.connection import CommandContext, connect_home, watch_node
+from capsa.api.home.connection import CommandContext, connect_home, connect_running_node
 from capsa.api.home.node_status import ask_peers, ask_status, ask_unfinished
 from capsa.api.home.running_node import attempts
 from capsa.api.keystore.unlock import only_unlocked, unlock_with
@@ -50,7 +50,7 @@ async def inspect_node(root: Path) -> ClusterNode:
         return ClusterNode(root.name, str(root), "missing")
     node = format_id(home.node)
     try:
-        async with asyncio.timeout(_ANSWER_SECONDS), watch_node(root) as connection:
+        async with asyncio.timeout(_ANSWER_SECONDS), connect_running_node(root) as connection:
             status = await ask_status(connection.link)
     except RefusedError:
         return ClusterNode(root.name, str(root), "stopped", node)
@@ -79,7 +79,7 @@ async def locate_blocks(nodes: Sequence[ClusterNode], path: str) -> Holders:
 async def wait_until_connected(nodes: Sequence[ClusterNode]) -> None:
     """Wait until each of these running nodes reaches all others, and knows what they stored; or `UnreachableError`."""
     async with AsyncExitStack() as stack:
-        connections = [await stack.enter_async_context(watch_node(Path(node.home))) for node in nodes]
+        connections = [await stack.enter_async_context(connect_running_node(Path(node.home))) for node in nodes]
         async for is_last in attempts(_MEETING_SECONDS, pause_max=_POLL_SECONDS_MAX):
             late = [one.home.root.name for one in connections if not await _is_connected(one, nodes)]
             # Gossip now instead of at the nodes' next turn. The round after the last connection brings the catalogs.

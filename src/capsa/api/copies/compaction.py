@@ -18,7 +18,7 @@ from capsa.api.copies.reconciliation import follow_compactions, release_claims
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers
 from capsa.api.snapshots.create import snapshot_service
-from capsa.api.snapshots.notes import StateFiles, compaction_turn
+from capsa.api.snapshots.notes import StateFiles, compaction_lock
 from capsa.client.compaction.compactor import Compactor
 from capsa.client.compaction.estimate import IncrementalSurvey, Spans
 from capsa.client.compaction.survey import CompactionRules, Survey
@@ -136,7 +136,7 @@ async def _compact(
     on_begin: Callable[[], None] = lambda: None,
 ) -> Compaction:
     done: list[Rewrite] = []
-    async with snapshot_service(connection) as snapshots, compaction_turn(connection.home.root):
+    async with snapshot_service(connection) as snapshots, compaction_lock(connection.home.root):
         on_begin()
         first = survey = await _survey(connection, puts=puts)
         may_pack = (await ask_allowed_formats(connection.link)).for_owner

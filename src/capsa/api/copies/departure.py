@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from capsa.advice import advise, at_terminal
 from capsa.api.home.connection import CommandContext
-from capsa.api.home.node_status import looks
+from capsa.api.home.node_status import status_polls
 from capsa.api.members.loss import try_predict_loss
 from capsa.api.results import Loss
 from capsa.client.members import read_roster
@@ -65,7 +65,7 @@ async def leave(connection: CommandContext, *, now: bool = False) -> AsyncIterat
     """
     reply = await connection.link.ask(Leave(LeaveStep.ASK if now else LeaveStep.BEGIN), LeaveReply)
     stuck, before = 0, reply
-    async for _ in looks(None):
+    async for _ in status_polls(None):
         if now or reply.left:
             break
         reply = await connection.link.ask(Leave(), LeaveReply)

@@ -11,7 +11,7 @@ from typing import Final
 from capsa.advice import advise
 from capsa.api.catalog.lookup import find_view
 from capsa.api.home.connection import CommandContext
-from capsa.api.home.node_status import ask_status, ask_unfinished, looks
+from capsa.api.home.node_status import ask_status, ask_unfinished, status_polls
 from capsa.api.snapshots.count import count_needed
 from capsa.api.targets.listing import ask_coverage, ask_targets
 from capsa.api.targets.tasks import update_targets
@@ -70,7 +70,7 @@ async def wait_for_copies(
     if (left := await _wait_for_targets(connection, waiting, timeout, on_targets, on_failure)) is not None:
         return left
     short, may_disregard = 0, not paths and connection.opened is not None
-    async for last in looks(timeout):
+    async for last in status_polls(timeout):
         found = await find_copies(link, waiting, home=home)
         for copies in found:
             if last or not copies.under_replicated:
@@ -153,7 +153,7 @@ async def _wait_for_targets(
     """
     short, deadline = None, None if timeout is None else loop_time() + timeout
     rests_until, reported = dict[str, float](), set[str]()
-    async for _ in looks(timeout):
+    async for _ in status_polls(timeout):
         if not (coverage := await ask_coverage(connection)).replace_members:
             return None
         lines = await ask_targets(connection)

@@ -32,7 +32,7 @@ from capsa.api.publications.folders import list_published
 from capsa.api.results import moment_if
 from capsa.api.snapshots.file_warnings import describe_cloud_only
 from capsa.api.snapshots.listing import find_snapshots, last_backup
-from capsa.api.snapshots.notes import is_taken, lock_of
+from capsa.api.snapshots.notes import is_lock_held, lock_of
 from capsa.client.copies.replication import cached_summary
 from capsa.client.files.disk_paths import part_of
 from capsa.core.backup.history import describe_failures, history_of
@@ -141,7 +141,7 @@ def _read_backups(root: Path, now: float, *, unattended: bool) -> LocalBackups:
     def describe(job: BackupSettings) -> LocalBackup:
         history = history_of(job, histories, now)
         waits = is_requested(root, job.key) or not (history.kept or history.problem)
-        runs, problem = is_taken(root, lock_of(job.key)), history.problem or describe_failures(job, history)
+        runs, problem = is_lock_held(root, lock_of(job.key)), history.problem or describe_failures(job, history)
         problem = "Your keys were locked." if history.locked else problem and (f"{problem}." + history.advice).web
         return LocalBackup(
             job.key,

@@ -12,7 +12,7 @@ from urllib.parse import unquote
 import platformdirs
 from msgspec import Struct
 
-from capsa.api.home.places import entered, local, users_home
+from capsa.api.home.places import local, normalize_typed_path, users_home
 from capsa.errors import UsageError, from_os_error
 from capsa.platform.machine.drives import drive_roots, external_disks
 from capsa.platform.machine.paths import is_full_path, is_hidden
@@ -44,7 +44,7 @@ def typed_folder(text: str) -> Path:
     text = unquote(text.removeprefix("file://")) if text.startswith("file:///") else text
     if "\0" in text or not is_full_path(text):
         raise UsageError("This is not the full path of a folder.", f"Begin the path with {users_home().anchor} or ~/.")
-    return entered(local(text))
+    return normalize_typed_path(local(text))
 
 
 def list_subfolders(text: str = "~") -> LocalFolder:

@@ -9,7 +9,12 @@ from capsa.api.catalog.lookup import find_paths, refuse_caps
 from capsa.api.files.small_changes import remove_small
 from capsa.api.home.connection import CommandContext
 from capsa.api.results import FailedFile, RemovedFile, removal_result
-from capsa.api.snapshots.forget import ShownPaths, check_all_searched, find_showing, take_out
+from capsa.api.snapshots.forget import (
+    ContainingSnapshots,
+    check_all_searched,
+    find_containing_snapshots,
+    remove_from_snapshots,
+)
 from capsa.client.catalog.versions import Expected
 from capsa.client.commit.removal import Removed, Remover
 from capsa.core.catalog.histories import check_unretained
@@ -50,7 +55,7 @@ class Removal:
         self._version = version
         self._dry_run = dry_run
         self._from_snapshots = from_snapshots
-        self.shown = ShownPaths([], [])
+        self.shown = ContainingSnapshots([], [])
         """The snapshots that contained the removed files, if `run` searched for them."""
         self.withheld = False
         """Whether the removed files' copies are not released yet, because no other member has the updated catalog."""
@@ -71,10 +76,10 @@ class Removal:
         paths, prefixes = await find_paths(connection, self._paths), await find_paths(connection, self._prefixes)
         ranges = [*map(PathRange.only, paths), *(some for prefix in prefixes for some in PathRange.of_folder(prefix))]
         if self._from_snapshots:
-            self.shown = await find_showing(connection, ranges)
+            self.shown = await find_containing_snapshots(connection, ranges)
         elif on_unreadable is not None and not self._only_hidden:
             try:
-                self.shown = await find_showing(connection, ranges)
+                self.shown = await find_containing_snapshots(connection, ranges)
             except (IntegrityError, NotFoundError, UnreachableError) as error:
                 on_unreadable(error)
         purges, failed = self._from_snapshots and bool(self.shown.own), False
@@ -84,7 +89,7 @@ class Removal:
                 self.withheld = self.withheld or removed.withheld
                 yield removal_result(removed)
         if purges and not self._dry_run and not failed:
-            await take_out(connection, ranges)
+            await remove_from_snapshots(connection, ranges)
         if self._from_snapshots:
             await check_all_searched(connection)
 

@@ -18,7 +18,7 @@ from capsa.api.backup.jobs.status import TROUBLES_FILE, read_troubles, write_tro
 from capsa.api.health.alerts import Destinations, deliver
 from capsa.api.health.assessment import assess
 from capsa.api.health.notifications import notification
-from capsa.api.home.connection import watch_node
+from capsa.api.home.connection import connect_running_node
 from capsa.api.home.folder import DataDirectory
 from capsa.api.keystore.unlock import VARIABLE
 from capsa.api.runtime import SystemClock, ThreadWorkers
@@ -72,7 +72,7 @@ class Alarms:
 
         `passed_s` is the time since the last check.
         """
-        async with watch_node(self._root) as connection:
+        async with connect_running_node(self._root) as connection:
             health_status = (await assess(connection, None)).health_status
         await self.look(self._problems_of(health_status), passed_s, health_status)
 

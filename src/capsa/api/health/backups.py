@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from capsa.advice import advise
-from capsa.api.backup.jobs.status import kept_histories, known_backups, read_records, watched_folders
+from capsa.api.backup.jobs.status import job_histories, known_backups, read_records, watched_folders
 from capsa.api.home.folder import DataDirectory
 from capsa.api.home.places import local
 from capsa.api.results import Backup, KeysState, OtherTarget
@@ -38,7 +38,7 @@ def check_backups(
     home: DataDirectory, keys: KeysState | None, now: float, *, serving: bool, pause: PauseReason | None = None
 ) -> list[Finding]:
     """Check this computer's scheduled backups. This blocks, but does not wait for a hung disk."""
-    known, records, findings = kept_histories(home.root, now), read_records(home.root), []
+    known, records, findings = job_histories(home.root, now), read_records(home.root), []
     if known and not serving:
         message = f"No node is running, so {count_of(len(known), 'folder is', 'folders are')} not being backed up."
         start = advise("Run `capsa service install`, so that the node always runs in the background.")
@@ -125,7 +125,7 @@ def targets_left_behind(root: Path, own: Sequence[TargetLine]) -> tuple[OtherTar
 
 def _check_settings(home: DataDirectory) -> list[Finding]:
     """Return an error finding if the settings cannot be read, which would hide the scheduled backups."""
-    from capsa.api.home.settings import read_settings  # here, as in `kept_histories`
+    from capsa.api.home.settings import read_settings  # here, as in `job_histories`
 
     try:
         read_settings(home.root)

@@ -15,7 +15,7 @@ from capsa.api.health.backups import targets_left_behind
 from capsa.api.home.adjustments import paused_until
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.folder import DataDirectory
-from capsa.api.home.node_status import ask_care
+from capsa.api.home.node_status import ask_maintenance
 from capsa.api.home.router import Router, ask_router
 from capsa.api.members.network import ask_peers
 from capsa.api.members.standalone import is_standalone
@@ -197,7 +197,7 @@ async def read_report(connection: CommandContext) -> StatusReport:
     """Return the node's status, together with the state of the keys and of the block store."""
     found = await assess(connection)
     status = await _ask_status(connection, found)
-    care = await ask_care(connection.link)
+    care = await ask_maintenance(connection.link)
     return StatusReport(
         status, found.keys, care, found.facts.status.away, found.health_status.notices, await is_standalone(connection)
     )

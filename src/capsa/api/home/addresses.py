@@ -45,12 +45,14 @@ def listen_addresses(urls: Sequence[str], what: str, schemes: Collection[str] | 
     `what` names the option or setting in a `UsageError`. `schemes` lists the allowed URL schemes of transport plug-ins,
     and defaults to the installed plug-ins.
     """
-    return _checked([_spelt_out(url, what, listening=True) for url in _alone(urls, what)], what, schemes)
+    return _validate_urls(
+        [_expand_address(url, what, listening=True) for url in _resolve_none(urls, what)], what, schemes
+    )
 
 
 def peer_addresses(urls: Sequence[str], what: str, schemes: Collection[str] | None = None) -> tuple[str, ...]:
     """Return the URLs at which members may be dialled; `UsageError`."""
-    urls = [_spelt_out(url, what) for url in urls]
+    urls = [_expand_address(url, what) for url in urls]
     for url in urls:
         parts = parse_url(url, schemes)
         if parts.host in WILDCARDS or (parts.scheme in SCHEMES and not parts.port):
@@ -58,7 +60,7 @@ def peer_addresses(urls: Sequence[str], what: str, schemes: Collection[str] | No
                 f"{what} {url} is not an address that nodes can connect to.",
                 "Give a host name or IP address and a port above 0, as in tcp://home.example.net:4747.",
             )
-    return _checked(urls, what, schemes)
+    return _validate_urls(urls, what, schemes)
 
 
 def advertised_addresses(urls: Sequence[str], what: str, schemes: Collection[str] | None = None) -> tuple[str, ...]:
@@ -66,7 +68,7 @@ def advertised_addresses(urls: Sequence[str], what: str, schemes: Collection[str
 
     The word `none` gives an empty result. Raises `UsageError`.
     """
-    return peer_addresses(_alone(urls, what), what, schemes)
+    return peer_addresses(_resolve_none(urls, what), what, schemes)
 
 
 def explain_unusable(urls: Sequence[str]) -> list[str]:
@@ -112,7 +114,7 @@ def check_public_host(text: str) -> str:
     return host
 
 
-def _alone(urls: Sequence[str], what: str) -> Sequence[str]:
+def _resolve_none(urls: Sequence[str], what: str) -> Sequence[str]:
     if not any(url.strip().lower() == NOWHERE for url in urls):
         return urls
     if len(urls) > 1:
@@ -120,7 +122,7 @@ def _alone(urls: Sequence[str], what: str) -> Sequence[str]:
     return ()
 
 
-def _spelt_out(text: str, what: str, *, listening: bool = False) -> str:
+def _expand_address(text: str, what: str, *, listening: bool = False) -> str:
     """Expand an abbreviated address to a full URL. The defaults are TCP and the scheme's standard port.
 
     If `listening` is true, a bare port means all interfaces. Text that is not an address is returned unchanged. Raises
@@ -171,7 +173,7 @@ def _is_ipv6(text: str) -> bool:
         return False
 
 
-def _checked(urls: Sequence[str], what: str, schemes: Collection[str] | None) -> tuple[str, ...]:
+def _validate_urls(urls: Sequence[str], what: str, schemes: Collection[str] | None) -> tuple[str, ...]:
     if len(urls) > ADDRESSES_MAX:
         raise UsageError(f"{what} takes at most {ADDRESSES_MAX} addresses.", "Give fewer.")
     for url in urls:
@@ -220,7 +222,7 @@ def parse_http(text: str, what: str, usual_port: int = HTTP_PORT) -> HttpAddress
         raise UsageError(f"{what} needs an address.", example)
     if url.scheme not in ("", "http", "https") or not host or url.path not in ("", "/") or url.query or url.username:
         raise UsageError(f"{what} {text} is not an address.", example)
-    if not (url.scheme or _is_here(host)):
+    if not (url.scheme or _is_loopback_host(host)):
         raise UsageError(
             f"{what} {text} can be reached from other computers, and would not be encrypted.",
             f"Write https://{host} to encrypt with tls_certificate, or http://{host} if a web server in front does.",
@@ -230,7 +232,7 @@ def parse_http(text: str, what: str, usual_port: int = HTTP_PORT) -> HttpAddress
 
 def is_loopback(address: str) -> bool:
     """Whether only this computer can connect to a node's address."""
-    return _is_here(urlsplit(address).hostname or "")
+    return _is_loopback_host(urlsplit(address).hostname or "")
 
 
 def is_private(address: str) -> bool:
@@ -241,7 +243,7 @@ def is_private(address: str) -> bool:
         return False
 
 
-def _is_here(host: str) -> bool:
+def _is_loopback_host(host: str) -> bool:
     if host == "localhost":
         return True
     try:

@@ -51,20 +51,20 @@ def this_build() -> Build:
 
 def build_of(package: Path) -> Build:
     """Identify the build in a package folder, from a wheel's commit file, else from git, else by hashing the source."""
-    described = _written(package / COMMIT_FILE) or _described(package.parents[1])
+    described = _read_commit_file(package / COMMIT_FILE) or _git_describe(package.parents[1])
     if described:
         return Build(__version__, described.removesuffix(_CHANGED), described.endswith(_CHANGED))
     return Build(__version__, source=_digest(package))
 
 
-def _written(file: Path) -> str:
+def _read_commit_file(file: Path) -> str:
     try:
         return file.read_text("ascii")[:_SIZE_MAX].strip()
     except (OSError, ValueError):
         return ""
 
 
-def _described(clone: Path) -> str:
+def _git_describe(clone: Path) -> str:
     """Return the output of `git describe`; an empty string if git fails or the folder is not a clone."""
     if not (clone / ".git").exists():
         return ""

@@ -170,12 +170,12 @@ async def connect_home(
                 group.create_task(_serve_until(home, workers, done, read_only=True))
             elif not lasting:
                 group.create_task(_serve_until(home, workers, done))
-            session, facts = joined or await _join_patiently(home)
+            session, facts = joined or await _connect_with_retries(home)
             link = link_to_node(home, session, patience=PATIENCE_SECONDS, on_lost=on_lost)
             catalog, commits = CatalogCache(SpentIndex(home.root)), CommitQueue()
             try:
                 keys = None if unlock is None else await unlock(home, link)
-                facts = facts if lasting else await _settled(link, facts, settle)
+                facts = facts if lasting else await _wait_until_settled(link, facts, settle)
                 with closing(ThreadWorkers()) as file_workers:
                     yield CommandContext(
                         home, link, facts, workers, keys, file_workers=file_workers, catalog=catalog, commits=commits
@@ -193,7 +193,7 @@ def is_read_only(home: DataDirectory) -> bool:
 
 
 @asynccontextmanager
-async def watch_node(root: Path, on_silent: OnSilent = lambda _: None) -> AsyncIterator[CommandContext]:
+async def connect_running_node(root: Path, on_silent: OnSilent = lambda _: None) -> AsyncIterator[CommandContext]:
     """Connect to the running node without ever starting a temporary node. Raises `RefusedError` if none runs.
 
     If the connection breaks, a request fails at once with `LostConnectionError`, and may be repeated.
@@ -206,7 +206,7 @@ async def watch_node(root: Path, on_silent: OnSilent = lambda _: None) -> AsyncI
         yield CommandContext(home, link, joined[1], workers)
 
 
-async def _join_patiently(home: DataDirectory) -> tuple[Session, Greeted]:
+async def _connect_with_retries(home: DataDirectory) -> tuple[Session, Greeted]:
     """Retry connecting until a node answers: this process's temporary node, or the process that holds the lock."""
     async for _ in attempts(START_SECONDS):
         if (joined := await join_node(home)) is not None:
@@ -214,7 +214,7 @@ async def _join_patiently(home: DataDirectory) -> tuple[Session, Greeted]:
     raise HomeInUseError(f"Another process uses {home.root} and does not answer.", "Stop that process, then try again.")
 
 
-async def _settled(link: ControlClient, facts: Greeted, settle: float) -> Greeted:
+async def _wait_until_settled(link: ControlClient, facts: Greeted, settle: float) -> Greeted:
     """Poll the node until it has reached the other members or the time is up; return its last greeting."""
     if settle and not facts.settled:
         async for _ in attempts(settle, _ADMISSION_POLL_SECONDS):

@@ -63,9 +63,9 @@ _NONCE_SIZE: Final = 16
 _ADMISSION_SECONDS: Final = 4.0
 _AFTER_REFUSAL_SECONDS: Final = 1.0
 """How long a join keeps waiting after one member's refusal, since another member may still admit the newcomer."""
-_STANDING_SECONDS: Final = 15.0
+_MEMBERSHIP_SECONDS: Final = 15.0
 """How long a recovery waits for a member to confirm the owner's membership. Dialling alone may take ten seconds."""
-_STANDING_AFTER_REFUSAL_SECONDS: Final = 2.0
+_MEMBERSHIP_AFTER_REFUSAL_SECONDS: Final = 2.0
 """How long a recovery keeps waiting after one member's refusal, since another may have newer membership records."""
 _NAMED_MAX: Final = 10
 _COUNT_SECONDS: Final = 20.0
@@ -93,7 +93,7 @@ def create_home(
 
     Keep the recovery words in the result's `phrase`: nothing else can recover the files if the data directory is lost.
     """
-    return _hand_over(found_network(home_folder(home), name=name, passphrase=passphrase, copies=copies))
+    return _mark_words_shown(found_network(home_folder(home), name=name, passphrase=passphrase, copies=copies))
 
 
 def found_network(root: Path, *, name: str, passphrase: str | None, copies: int) -> NewHome:
@@ -102,8 +102,8 @@ def found_network(root: Path, *, name: str, passphrase: str | None, copies: int)
     Unlike with `create_home`, the caller must call `note_words_shown` after it has displayed the recovery words.
     """
     check_is_free(root)
-    new = _Newcomer.make(name, passphrase)
-    return new.result(_found(new, {root: new}, copies)[0])
+    new = _NewIdentity.make(name, passphrase)
+    return new.result(_create_network(new, {root: new}, copies)[0])
 
 
 def found_with_computers(roots: Mapping[str, Path], *, name: str, copies: int) -> None:
@@ -113,12 +113,12 @@ def found_with_computers(roots: Mapping[str, Path], *, name: str, copies: int) -
 
     The keys have no passphrase, and the recovery words count as shown.
     """
-    founder = _Newcomer.make(name, None)
-    computers = {root: _Newcomer.make(computer, None, entropy=founder.entropy) for computer, root in roots.items()}
-    _found(founder, computers, copies)
+    founder = _NewIdentity.make(name, None)
+    computers = {root: _NewIdentity.make(computer, None, entropy=founder.entropy) for computer, root in roots.items()}
+    _create_network(founder, computers, copies)
 
 
-def _found(founder: _Newcomer, computers: Mapping[Path, _Newcomer], copies: int) -> list[DataDirectory]:
+def _create_network(founder: _NewIdentity, computers: Mapping[Path, _NewIdentity], copies: int) -> list[DataDirectory]:
     random = SystemEntropy()
     founding = statements.found(
         founder.owner.signing, nonce=random.take(_NONCE_SIZE), created=founder.created, name=founder.name, copies=copies
@@ -140,10 +140,10 @@ def join(
     """
     root = home_folder(home)
     check_is_free(root)
-    return _hand_over(run_in_thread(join_network(root, read_invite(invite), name=name, passphrase=passphrase)))
+    return _mark_words_shown(run_in_thread(join_network(root, read_invite(invite), name=name, passphrase=passphrase)))
 
 
-def _hand_over(new: NewHome) -> NewHome:
+def _mark_words_shown(new: NewHome) -> NewHome:
     note_words_shown(Path(new.home))
     return new
 
@@ -155,7 +155,7 @@ def run_in_thread(work: Coroutine[Any, Any, T]) -> T:
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class _Newcomer:
+class _NewIdentity:
     """The identity and key material from which a new data directory is created."""
 
     entropy: bytes
@@ -170,7 +170,7 @@ class _Newcomer:
     """Whether the owner already has the recovery words."""
 
     @classmethod
-    def make(cls, name: str, passphrase: str | None, *, entropy: bytes | None = None) -> _Newcomer:
+    def make(cls, name: str, passphrase: str | None, *, entropy: bytes | None = None) -> _NewIdentity:
         """Generate a device key, and a new owner secret unless an existing owner's is passed as `entropy`.
 
         `name` is used for both the owner and the computer; if it is empty, they are named after the user and the host.
@@ -251,11 +251,11 @@ async def join_network(root: Path, invite: Invite, *, name: str, passphrase: str
     The caller must call `note_words_shown` after it has displayed the recovery words. If the invite is rejected, the
     data directory is removed and `RefusedError` is raised.
     """
-    new = _Newcomer.make(name, passphrase)
+    new = _NewIdentity.make(name, passphrase)
     joined = statements.join(invite.one_time, new.owner.signing, invite.network, created=new.created, name=new.name)
     signed = (invite.card.founding_statement, invite.grant_statement, joined)
     credentials = Credentials((*map(encode_signed, signed), new.certificate(invite.network)), _addresses(invite.card))
-    before = _content(root)
+    before = _list_entries(root)
     home = new.lay_out(root, invite.network, invite.card.secret, credentials)
     try:
         if not credentials.addresses:
@@ -334,7 +334,7 @@ async def recovering(
     Raises `UnreachableError` if no member answers and no source is given, and `RefusedError` if the members that answer
     do not know the owner. In both cases, a newly created data directory is removed.
     """
-    new, before = _Newcomer.make(name, passphrase, entropy=entropy), _content(root)
+    new, before = _NewIdentity.make(name, passphrase, entropy=entropy), _list_entries(root)
     fresh = not is_home_of(root, new.owner, card)
     if fresh:
         credentials = Credentials(
@@ -351,7 +351,7 @@ async def recovering(
     try:
         async with connect_home(root, unlock=unlock) as connection:
             report = SourceReport() if source is None else await source.read_into(connection)
-            facts = await _seek_admission(connection.link, _STANDING_SECONDS, _STANDING_AFTER_REFUSAL_SECONDS)
+            facts = await _seek_admission(connection.link, _MEMBERSHIP_SECONDS, _MEMBERSHIP_AFTER_REFUSAL_SECONDS)
             if facts.refusal and not facts.admitted:
                 raise RefusedError(
                     "No member that answers knows the owner of these recovery words as a member.",
@@ -435,9 +435,9 @@ async def _count_once(connection: CommandContext) -> None:
 def _warnings(recovered: Recovered, roster: Roster, owner: OwnerId, *, has_source: bool) -> tuple[Hint, ...]:
     """Say why files may be missing after a recovery."""
     has_few = recovered.answered < ANSWERS_WANTED and bool(recovered.others or not has_source)
-    warnings = [_few_answers(recovered.answered, recovered.others)] if has_few else []
+    warnings = [_warn_of_few_answers(recovered.answered, recovered.others)] if has_few else []
     if recovered.computers and recovered.others == 1:  # that one member is the owner
-        warnings = [*_silent_computers(recovered, roster, owner)]
+        warnings = [*_warn_of_silent_computers(recovered, roster, owner)]
     for devices, sentence, advice in (
         (recovered.fallen_back, _FALLEN_BACK, Advice()),
         (recovered.unreadable, _UNREADABLE, _ADD_TARGET),
@@ -447,7 +447,7 @@ def _warnings(recovered: Recovered, roster: Roster, owner: OwnerId, *, has_sourc
     return (*warnings, *(join_advice(one.message, one.advice) for one in check_lost_catalogs(recovered.lost_catalogs)))
 
 
-def _silent_computers(recovered: Recovered, roster: Roster, owner: OwnerId) -> list[str]:
+def _warn_of_silent_computers(recovered: Recovered, roster: Roster, owner: OwnerId) -> list[str]:
     """Say whose files may be missing, in a network that has only the owner's own computers.
 
     A computer that answers hides none of its own changes, so the number of members does not matter.
@@ -461,7 +461,7 @@ def _silent_computers(recovered: Recovered, roster: Roster, owner: OwnerId) -> l
     return []
 
 
-def _few_answers(answered: int, others: int) -> Hint:
+def _warn_of_few_answers(answered: int, others: int) -> Hint:
     if answered >= others:
         if not others:
             return "The network has no other member to ask, so very recent files may be missing."
@@ -477,7 +477,7 @@ def _addresses(card: ContactCard) -> tuple[str, ...]:
     return tuple(dict.fromkeys(address for contact in card.members for address in contact.addresses))
 
 
-def _content(root: Path) -> set[Path] | None:
+def _list_entries(root: Path) -> set[Path] | None:
     return set(root.iterdir()) if root.is_dir() else None
 
 

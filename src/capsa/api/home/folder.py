@@ -88,9 +88,9 @@ _PATH_SIZE_MAX = min(480, PLAIN_PATH_LENGTH_MAX - 90)
 SQLite limits a database's full path, including its suffixes, to 512 bytes. On Windows, the longest names in a data
 directory must also fit into an ordinary path.
 """
-_READ: Final = ("home.json", "papers", "keys")
+_NEED_READ_ACCESS: Final = ("home.json", "papers", "keys")
 """The entries of a data directory that need only read permission. Careful users write-protect them."""
-_WRITTEN: Final = ("lock", "control.sock", "state.db", "state.db-wal", "state.db-shm", "store")
+_NEED_WRITE_ACCESS: Final = ("lock", "control.sock", "state.db", "state.db-wal", "state.db-shm", "store")
 """The entries of a data directory that the node must be able to write. Unrelated files there are not checked."""
 _WORKING: Final = ("folders", "names", "requests", "snapshots", "snapshots/*lock", "thumbnails", "uploads", "watches")
 """Patterns of the folders and locks that commands create on first use. A node can run without access to them."""
@@ -262,7 +262,7 @@ class DataDirectory(Struct, frozen=True):
                 raise RefusedError("The passphrase was changed by another command meanwhile.", "Try again.")
             write_file(self.keystore_file, after.encode())
 
-    def _forget_draft(self) -> None:
+    def _remove_keystore_drafts(self) -> None:
         """Delete the temporary files of an interrupted keystore change, since they may contain unencrypted keys."""
         with suppress(OSError), folder_locked(self.root / "keys", wait=False):
             for draft in (self.root / "keys").glob("*.new"):
@@ -320,7 +320,7 @@ class DataDirectory(Struct, frozen=True):
                 raise HomeInUseError(f"The data directory {self.root} is in use by {who}.", hint) from None
             check_access(self.root)
             _write_number(descriptor, os.getpid())
-            self._forget_draft()
+            self._remove_keystore_drafts()
             if until_exit:
                 os.dup(descriptor)  # a lock lasts until its last descriptor is closed
             yield
@@ -461,14 +461,14 @@ def _read_json(root: Path, name: str) -> dict[str, Any]:
 
 def _read_secret(root: Path, name: str, size: int) -> bytes:
     try:
-        return _exactly(from_base32(_read(root, name).decode().strip()), size)
+        return _check_length(from_base32(_read(root, name).decode().strip()), size)
     except (OSError, ValueError):
         raise HomeError(
             f"The key file {name} of this data directory cannot be read.", "Restore it from a backup."
         ) from None
 
 
-def _exactly(data: bytes, size: int) -> bytes:
+def _check_length(data: bytes, size: int) -> bytes:
     if len(data) != size:
         raise ValueError("wrong length")
     return data
@@ -481,7 +481,10 @@ def check_access(root: Path) -> None:
 
     A command that was run as root, or a copied disk, leaves files of other users.
     """
-    if barred := [*_barred(root, _READ, write=False), *_barred(root, _WRITTEN, write=not disk_space(root).read_only)]:
+    if barred := [
+        *_find_inaccessible(root, _NEED_READ_ACCESS, write=False),
+        *_find_inaccessible(root, _NEED_WRITE_ACCESS, write=not disk_space(root).read_only),
+    ]:
         raise access_error(root, barred)
 
 
@@ -509,17 +512,14 @@ def access_error(root: Path, barred: Sequence[Path], cause: OSError | None = Non
     )
 
 
-def _barred(root: Path, names: Sequence[str], *, write: bool) -> list[Path]:
+def _find_inaccessible(root: Path, names: Sequence[str], *, write: bool) -> list[Path]:
     """Return the paths in and below the named entries for which this user lacks the required permission."""
     return [
-        path
-        for name in names
-        for path in _with_content(root / name)
-        if not may_use(path, write=write) and path.exists()
+        path for name in names for path in _walk_paths(root / name) if not may_use(path, write=write) and path.exists()
     ]
 
 
-def _with_content(path: Path) -> Iterator[Path]:
+def _walk_paths(path: Path) -> Iterator[Path]:
     yield path
     for folder, folders, files in os.walk(path):
         yield from (Path(folder, each) for each in (*folders, *files))

@@ -30,7 +30,7 @@ def write_new_file(path: Path, data: bytes) -> None:
                 file.write(data)
                 file.flush()
                 sync_file(file.fileno())
-            _take_name(draft, path)
+            _link_without_replacing(draft, path)
         finally:
             remove_file(draft, missing_ok=True)
         sync_folder(path.parent)
@@ -40,7 +40,7 @@ def write_new_file(path: Path, data: bytes) -> None:
         raise from_os_error(error, f"{path} cannot be written", at_terminal("Choose another place with -o.")) from None
 
 
-def _take_name(draft: Path, path: Path) -> None:
+def _link_without_replacing(draft: Path, path: Path) -> None:
     try:
         os.link(draft, path)  # unlike a rename, it fails if something came there meanwhile
     except FileExistsError:

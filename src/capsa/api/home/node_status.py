@@ -16,7 +16,7 @@ from capsa.core.members import named_nodes
 from capsa.errors import UnknownKindError
 
 NodeStatus: TypeAlias = q.StatusReply
-NodeCare: TypeAlias = q.CareReply
+NodeMaintenance: TypeAlias = q.CareReply
 UnfinishedWork: TypeAlias = q.UnfinishedReply
 PeerLine: TypeAlias = q.PeerLine
 AwayLine: TypeAlias = named_nodes.AwayLine
@@ -32,7 +32,7 @@ async def ask_status(link: ControlClient) -> NodeStatus:
     return await link.ask(q.Status(), q.StatusReply)
 
 
-async def ask_care(link: ControlClient) -> NodeCare:
+async def ask_maintenance(link: ControlClient) -> NodeMaintenance:
     """Return the status of the node's maintenance of its block store, such as scrubbing and garbage collection.
 
     The size of the bin includes released blocks that garbage collection has yet to move there: emptying frees those.
@@ -64,6 +64,6 @@ async def ask_unfinished(link: ControlClient) -> UnfinishedWork:
     return await link.ask(q.Unfinished(), q.UnfinishedReply)
 
 
-def looks(timeout: float | None) -> AsyncIterator[bool]:
+def status_polls(timeout: float | None) -> AsyncIterator[bool]:
     """Pace a loop that polls the node, with growing intervals. Yields True for the last poll, at the timeout."""
     return attempts(timeout, _LOOK_SECONDS, _LOOK_SECONDS_MAX)

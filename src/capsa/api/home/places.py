@@ -40,7 +40,7 @@ def absolute(path: str | os.PathLike[str]) -> Path:
     return Path(os.path.abspath(path))  # noqa: PTH100
 
 
-def entered(path: str | os.PathLike[str]) -> Path:
+def normalize_typed_path(path: str | os.PathLike[str]) -> Path:
     """Make a path from the user absolute, and correct its letter case to match the disk."""
     return Path(in_disk_case(str(absolute(path))))
 
@@ -72,7 +72,7 @@ def is_typed_path(text: str) -> bool:
     return text.replace(os.sep, "/").startswith(("/", "./", "../")) or (text != "~" and is_full_path(text))
 
 
-def doubt_about(target: Path, root: Path) -> str:
+def explain_unsafe_path(target: Path, root: Path) -> str:
     """Explain why a folder path recorded by another computer is unsafe to use unless the user confirms it.
 
     Returns an empty string if the path is safe. `root` is the data directory.
@@ -91,20 +91,20 @@ def doubt_about(target: Path, root: Path) -> str:
     return ""
 
 
-def note_place(root: Path, folder: str, stored_path: str) -> None:
+def record_source_folder(root: Path, folder: str, stored_path: str) -> None:
     """Record in the data directory the stored path under which a local folder is stored.
 
     The record does not reveal the local path, and contains the stored path only if that differs from the folder's name.
     """
     from capsa.stores.ownership import make_folder, write_unsynced  # here, since most commands only read the notes
 
-    path = entered(folder)
+    path = normalize_typed_path(folder)
     with suppress(OSError):
         make_folder(root / _NOTES, parents=False)
         write_unsynced(_note_of(root, path), b"" if stored_path == part_of(path.name) else stored_path.encode())
 
 
-def find_place(root: Path, path: str | os.PathLike[str]) -> tuple[Path, str] | None:
+def find_source_folder(root: Path, path: str | os.PathLike[str]) -> tuple[Path, str] | None:
     """Return the innermost backed-up folder that contains a local path, and its stored path; None if there is none."""
     whole = absolute(path)
     for folder in (whole, *whole.parents):
@@ -117,8 +117,8 @@ def stored_path_at(root: Path, text: str) -> str:
     """Translate a local path inside a backed-up folder to its stored path. Any other text is returned unchanged."""
     if not is_typed_path(text) or text.startswith("./") or not text.strip("/"):
         return text
-    path = entered(local(text))
-    if (found := find_place(root, path)) is None:
+    path = normalize_typed_path(local(text))
+    if (found := find_source_folder(root, path)) is None:
         return text
     return "/".join([found[1], *map(part_of, path.relative_to(found[0]).parts)]) + "/" * text.endswith("/")
 

@@ -10,7 +10,7 @@ _SMALLEST_SIZE: Final = 512 * 1024
 
 It is half a block; blocks are fetched whole.
 """
-ROOM: Final = 64 * 1024 * 1024
+READ_AHEAD_SIZE: Final = 64 * 1024 * 1024
 """The total read-ahead budget of all open files, in bytes. Each file may exceed it by `_SMALLEST_SIZE`."""
 
 
@@ -21,7 +21,7 @@ FETCHES_MAX: Final = 16
 class ReadAheadBudget:
     """Memory that open files share: each takes at most half of what the others left."""
 
-    def __init__(self, size: int = ROOM) -> None:
+    def __init__(self, size: int = READ_AHEAD_SIZE) -> None:
         self._left = size
         self.fetches = asyncio.Semaphore(FETCHES_MAX)
 

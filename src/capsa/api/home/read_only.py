@@ -23,9 +23,9 @@ from capsa.stores.disk import borrow
 from capsa.stores.ownership import make_folder
 
 _DATABASES: Final = ("state.db", "targets.db", "store/index.db", f"{FOLDER}/index.db", f"{FOLDER}/objects.db")
-_ADDED: Final = ("", "-wal")
+_DATABASE_SUFFIXES: Final = ("", "-wal")
 """The file name suffixes of an SQLite database and its write-ahead log."""
-_AS_THEY_ARE: Final = ("home.json", "papers", "capsa.toml", "names")
+_LINKED_ENTRIES: Final = ("home.json", "papers", "capsa.toml", "names")
 
 
 @contextmanager
@@ -39,7 +39,7 @@ def writable_copy(home: DataDirectory) -> Iterator[DataDirectory]:
             root = Path(folder)
             make_private(root)
             borrow_files(home.root, root, FOLDER if (home.root / FOLDER).exists() else "store", _DATABASES)
-            for name in _AS_THEY_ARE:
+            for name in _LINKED_ENTRIES:
                 _link_or_copy(home.root / name, root / name)
             yield replace(home, root=root, original=home.root)
     except OSError as error:
@@ -66,6 +66,6 @@ def borrow_files(home: Path, copy: Path, store: str, databases: Sequence[str]) -
     make_folder(copy / segments)
     for path in (home / segments).iterdir():
         borrow(path, copy / segments / path.name)
-    for name in (f"{database}{added}" for database in databases for added in _ADDED):
+    for name in (f"{database}{added}" for database in databases for added in _DATABASE_SUFFIXES):
         if (home / name).exists():
             shutil.copyfile(home / name, copy / name)

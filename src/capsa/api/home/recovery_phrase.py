@@ -45,11 +45,11 @@ def find_phrase(text: str) -> tuple[str, ...]:
             return phrases[0]
         best = best or next(iter(group), None)
     if best is None:
-        raise _miscounted(words.count(text))
+        raise _word_count_error(words.count(text))
     return best
 
 
-def unknown_places(words: Sequence[str]) -> tuple[int, ...]:
+def unknown_word_positions(words: Sequence[str]) -> tuple[int, ...]:
     """Return the positions, counted from 1, of the words that are not in the BIP-39 word list."""
     known = frozenset(Mnemonic(_LANGUAGE).wordlist)
     return tuple(place for place, word in enumerate(words, 1) if word not in known)
@@ -61,9 +61,9 @@ def entropy_of(words: Sequence[str]) -> bytes:
     Raises `UsageError`, which says how many words there are, where an unknown one stands, or that their checksum fails.
     """
     if len(words) != PHRASE_WORDS:
-        raise _miscounted(len(words))
+        raise _word_count_error(len(words))
     mnemonic = Mnemonic(_LANGUAGE)
-    unknown = [str(place) for place in unknown_places(words)]
+    unknown = [str(place) for place in unknown_word_positions(words)]
     if unknown:
         places = f"Word {unknown[0]}" if len(unknown) == 1 else f"Words {', '.join(unknown[:-1])} and {unknown[-1]}"
         wrong = "is not a recovery word" if len(unknown) == 1 else "are not recovery words"
@@ -77,7 +77,7 @@ def entropy_of(words: Sequence[str]) -> bytes:
     return bytes(mnemonic.to_entropy(phrase))
 
 
-def _miscounted(count: int) -> UsageError:
+def _word_count_error(count: int) -> UsageError:
     return UsageError(
         f"There must be {PHRASE_WORDS} recovery words, but there are {count or 'none'}.",
         "Compare them with your written copy.",

@@ -45,7 +45,7 @@ class Router(Struct, frozen=True):
 
 def allow_router(root: Path) -> None:
     """Allow port forwarding on the current router, before the node has started. This may take a second."""
-    _record(root, _present())
+    _record(root, _current_router())
     write_settings(root, HomeSettings(map_port=True))
 
 
@@ -72,14 +72,14 @@ def allowed_router(root: Path) -> str:
     path = root / ROUTER_FILE
     try:
         if not path.exists():
-            _record(root, _present())
+            _record(root, _current_router())
         with path.open("rb") as file:
             return file.read(_SIZE_MAX).decode(errors="replace").strip()
     except (OSError, CapsaError):
         return ""
 
 
-def _present() -> str:
+def _current_router() -> str:
     from capsa.net.router.gateway import find_gateway  # here, since most homes map no port
 
     gateway = find_gateway()

@@ -39,7 +39,7 @@ OnSilent: TypeAlias = Callable[[HomeInUseError], None]
 END_SECONDS: Final = 60.0
 """How long to wait for a node to stop, allowing for a slow disk. A healthy node takes less than 5 seconds."""
 
-NODE_BESIDE: Final[ContextVar[Handler | None]] = ContextVar("NODE_BESIDE", default=None)
+IN_PROCESS_NODE: Final[ContextVar[Handler | None]] = ContextVar("IN_PROCESS_NODE", default=None)
 """The node's handler of control requests, for tasks that run in the node's process and end before the node."""
 
 
@@ -71,12 +71,12 @@ async def join_node(home: DataDirectory, on_silent: OnSilent = lambda _: None) -
         session = await _connect(home)
     except UnreachableError:
         return None
-    silence = asyncio.get_running_loop().call_later(SILENCE_SECONDS, lambda: on_silent(_silent(home)))
+    silence = asyncio.get_running_loop().call_later(SILENCE_SECONDS, lambda: on_silent(_unresponsive_error(home)))
     try:
         reply = await session.call(Greet(large=True), timeout=START_SECONDS)
     except DeadlineError:
         session.abort()
-        raise _silent(home) from None
+        raise _unresponsive_error(home) from None
     except UnreachableError:
         session.abort()
         return None
@@ -124,7 +124,7 @@ async def attempts(seconds: float | None, pause: float = RETRY_SECONDS, pause_ma
     yield True
 
 
-def _silent(home: DataDirectory) -> HomeInUseError:
+def _unresponsive_error(home: DataDirectory) -> HomeInUseError:
     process = home.holder
     who = f"The node of {home.root}{f', process {process},' if process else ''}"
     if process and is_suspended(process):
@@ -142,11 +142,11 @@ async def stop_node(root: Path, on_silent: OnSilent = lambda _: None) -> bool:
     if session is None:
         return False
     holder = home.holder
-    await _ask(home, session, again=False)
+    await _request_stop(home, session, again=False)
     async for _ in attempts(END_SECONDS):
         if not home.is_held() or home.holder != holder:  # another program may have it already
             return True
-    raise _unfinished(home)
+    raise _not_stopped_error(home)
 
 
 async def restart_node(root: Path, on_silent: OnSilent = lambda _: None) -> None:
@@ -158,7 +158,7 @@ async def restart_node(root: Path, on_silent: OnSilent = lambda _: None) -> None
     session = await _join_starting(home, on_silent)
     if session is None:
         raise no_node()
-    await _ask(home, session, again=True)
+    await _request_stop(home, session, again=True)
     await wait_for_node(root, on_silent)
 
 
@@ -188,7 +188,7 @@ async def _join_starting(home: DataDirectory, on_silent: OnSilent) -> Session | 
     )
 
 
-async def _ask(home: DataDirectory, session: Session, *, again: bool) -> None:
+async def _request_stop(home: DataDirectory, session: Session, *, again: bool) -> None:
     """Ask the node to stop, or to restart if `again` is true, and wait until it closes the session."""
     try:
         async with asyncio.timeout(END_SECONDS):
@@ -196,7 +196,7 @@ async def _ask(home: DataDirectory, session: Session, *, again: bool) -> None:
                 await session.call(End(again), timeout=END_SECONDS)
             await session.wait_closed()
     except TimeoutError:
-        raise _unfinished(home) from None
+        raise _not_stopped_error(home) from None
     except UnknownKindError:
         raise RefusedError(
             "The running node is an older version, which this command cannot stop.",
@@ -206,7 +206,7 @@ async def _ask(home: DataDirectory, session: Session, *, again: bool) -> None:
         session.abort()
 
 
-def _unfinished(home: DataDirectory) -> HomeInUseError:
+def _not_stopped_error(home: DataDirectory) -> HomeInUseError:
     return HomeInUseError(
         f"The node of {home.root}, process {home.holder}, has not stopped within {END_SECONDS:g} seconds.",
         "Its disk may be slow: wait, then try again.",

@@ -10,7 +10,7 @@ from collections.abc import Container
 from typing import Final
 
 from capsa.api.home.connection import CommandContext
-from capsa.api.home.node_status import ask_unfinished, looks
+from capsa.api.home.node_status import ask_unfinished, status_polls
 from capsa.client.batches import abatched
 from capsa.client.copies.counts import BATCH_MAX
 from capsa.client.listings.snapshots import read_snapshots
@@ -35,7 +35,7 @@ async def drop_large_local_copies(connection: CommandContext, predecessors: Cont
     if not (large := [path for size, path in sizes if 2 * (total := total + size) > room.room]):
         return
     # Wait until the node has found the inherited claims, because only their local copies can be dropped.
-    async for _ in looks(_SEARCH_SECONDS):
+    async for _ in status_polls(_SEARCH_SECONDS):
         if not (await ask_unfinished(link)).inheriting:
             break
     for path in large:

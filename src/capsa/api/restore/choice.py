@@ -128,7 +128,7 @@ async def choose_backup(
             if not place and (checkpoint := await find_checkpoint(connection, snapshot)):
                 await chosen.add_later_files(connection, stored_path, checkpoint)
                 await chosen.note_left_out(connection, stored_path)
-            if not await _has(chosen.contents, stored_path):
+            if not await _has_path(chosen.contents, stored_path):
                 continue
         except UnreachableError as error:
             if wait or isinstance(error, LostConnectionError) or not (snapshot.record.lacking and chosen.others):
@@ -139,7 +139,7 @@ async def choose_backup(
             chosen = ChosenBackup(
                 snapshot, await open_remains(connection.link, snapshot), chosen.others, is_truncated=True
             )
-            if not await _has(chosen.contents, stored_path):
+            if not await _has_path(chosen.contents, stored_path):
                 passed.append(UnreadableSnapshot(snapshot.entry, snapshot.record, lost=True))
                 continue
         passed += [one for one in reversed(unreadable) if is_after(one, snapshot)]
@@ -178,7 +178,7 @@ def describe_diverged(stored_path: str, snapshot: Snapshot) -> Advice:
     )
 
 
-async def _has(contents: CatalogView, stored_path: str) -> bool:
+async def _has_path(contents: CatalogView, stored_path: str) -> bool:
     return await anext(selected(contents, Selection(stored_path)), None) is not None
 
 
@@ -259,7 +259,7 @@ async def find_readable(
                 if not await can_read(contents, some):
                     break
             else:
-                if await _has(contents, stored_path):
+                if await _has_path(contents, stored_path):
                     return snapshot
     return None
 
@@ -337,7 +337,7 @@ def describe_unasked(names: Sequence[str]) -> str:
     return f"This computer has not reached {join(names)} yet. If a later backup is found there, its status will say so."
 
 
-async def last_whole(connection: CommandContext, snapshots: Sequence[StoredSnapshot]) -> StoredSnapshot | None:
+async def find_last_complete(connection: CommandContext, snapshots: Sequence[StoredSnapshot]) -> StoredSnapshot | None:
     """Return the newest snapshot whose newly added files are all readable, or else the oldest snapshot.
 
     The snapshots must be sorted newest first. New files may be lost because a backup does not wait long for their
@@ -346,7 +346,10 @@ async def last_whole(connection: CommandContext, snapshots: Sequence[StoredSnaps
     for snapshot, earlier in pairwise(snapshots):
         before, after = (open_snapshot(connection.link, one) for one in (earlier, snapshot))
         try:
-            if not snapshot.record.lacking or not (await find_later(connection, snapshot.prefix, before, after)).lost:
+            if (
+                not snapshot.record.lacking
+                or not (await find_later_changes(connection, snapshot.prefix, before, after)).lost
+            ):
                 return snapshot
         except LostConnectionError:
             raise
@@ -355,7 +358,7 @@ async def last_whole(connection: CommandContext, snapshots: Sequence[StoredSnaps
     return snapshots[-1] if snapshots else None
 
 
-class Later(Struct):
+class LaterChanges(Struct):
     """A summary of the changes between two states of a folder, and of whether the changed files can be read."""
 
     readable: int
@@ -369,12 +372,12 @@ class Later(Struct):
     """Whether all members answered, so that the unreadable files are definitely lost."""
 
 
-async def find_later(
+async def find_later_changes(
     connection: CommandContext, stored_path: str, before: CatalogView | None, after: CatalogView
-) -> Later:
+) -> LaterChanges:
     roots = [*before.roots.values()] if before else []
     differences = Differences(roots, [*after.roots.values()], PathRange.under(stored_path + SEPARATOR))
-    later, verifier, folders = Later(0, {}), CopyVerifier(connection.link), set[str]()
+    later, verifier, folders = LaterChanges(0, {}), CopyVerifier(connection.link), set[str]()
     unverified: dict[str, VersionEntry] = {}
     reader = before if before and before.made else after  # only these contents have their pages in memory
 

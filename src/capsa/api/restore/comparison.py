@@ -47,10 +47,10 @@ from capsa.platform.folders import join_device, read_link
 from capsa.platform.status import Status, is_placeholder, is_same_file, read_status
 from capsa.runtime import Lane
 
-_TOGETHER: Final = 256
+_BATCH_SIZE: Final = 256
 
 
-class _Found(Struct, frozen=True):
+class _DiskEntry(Struct, frozen=True):
     """The result of examining the destination path of one stored file."""
 
     look: Look | CapsaError
@@ -129,7 +129,7 @@ class DiskComparison:
         """The paths of the restored folders that their owner cannot write to."""
 
     @property
-    def is_hindered(self) -> bool:
+    def is_incomplete(self) -> bool:
         """Whether the comparison is incomplete because a destination folder was inaccessible."""
         return bool(self.hidden or self.unlisted)
 
@@ -157,8 +157,8 @@ class DiskComparison:
         elif self.is_restored_folder(str(path)):
             self.extra.append(job_at(str(path), done.key, AttributeReader()))
         with closing(self._tree):
-            async for some in abatched(self._each_version(), _TOGETHER):
-                for version, found in zip(some, await workers.run(Lane.SEAL, self._look_all, some), strict=True):
+            async for some in abatched(self._each_version(), _BATCH_SIZE):
+                for version, found in zip(some, await workers.run(Lane.SEAL, self._compare_all, some), strict=True):
                     self._note_if_blocked(version, found)
                     if not version.is_folder_metadata:
                         await self._note(version, found)
@@ -202,17 +202,19 @@ class DiskComparison:
 
     # --- files that are restored
 
-    def _look_all(self, versions: Sequence[VersionEntry]) -> list[_Found]:
+    def _compare_all(self, versions: Sequence[VersionEntry]) -> list[_DiskEntry]:
         found = []
         for version in versions:
             try:
                 status = self._tree.find(place := self._order.place(version))
-                found.append(_Found(self._look(version, place, status) if status else Existence.NOTHING, status))
+                found.append(
+                    _DiskEntry(self._compare_one(version, place, status) if status else Existence.NOTHING, status)
+                )
             except CapsaError as error:
-                found.append(_Found(error))
+                found.append(_DiskEntry(error))
         return found
 
-    def _look(self, version: VersionEntry, place: RestorePath, status: Status) -> Look:
+    def _compare_one(self, version: VersionEntry, place: RestorePath, status: Status) -> Look:
         is_alike = _type_of(version) == (stat.S_IFMT(status.st_mode), status.st_rdev)
         if stat.S_ISDIR(status.st_mode) or version.kind is Kind.FOLDER:  # else what is there counts as extra
             return Existence.SAME if is_alike else Existence.NOTHING
@@ -226,7 +228,7 @@ class DiskComparison:
             is_alike = False
         return Existence.SAME if is_alike else Existence.OTHER
 
-    def _note_if_blocked(self, version: VersionEntry, found: _Found) -> None:
+    def _note_if_blocked(self, version: VersionEntry, found: _DiskEntry) -> None:
         error = found.look if isinstance(found.look, CapsaError) else None
         if error is None and not (found.status and found.look is Existence.NOTHING):
             return
@@ -239,7 +241,7 @@ class DiskComparison:
         error = error or RefusedError(f"{shown(str(path))} {what}.")
         self.blocked[version.key] = Blocked(error, path, is_counted=not version.is_folder_metadata)
 
-    async def _note(self, version: VersionEntry, found: _Found) -> None:
+    async def _note(self, version: VersionEntry, found: _DiskEntry) -> None:
         stored_path, status = version.key, found.status
         if isinstance(found.look, CapsaError) and isinstance(found.look.__cause__, OSError):
             self.hidden[stored_path] = found.look
@@ -294,7 +296,7 @@ class DiskComparison:
         )
         rules = Rules(notice=self._plan.filter.notice if self._plan.filter.name else None)
         found = walk(folder, stored_path, rules, borders=borders, on_enter=on_enter)
-        while some := await self._connection.workers.run(Lane.SEAL, lambda: list(islice(found, _TOGETHER))):
+        while some := await self._connection.workers.run(Lane.SEAL, lambda: list(islice(found, _BATCH_SIZE))):
             for one in some:
                 if self._plan.merges and isinstance(one, Job) and not self._is_wanted(one):
                     self._shared.update(folders_of(self._full_path(one)))

@@ -8,7 +8,14 @@ from pathlib import Path
 
 from capsa.advice import at_terminal
 from capsa.api.home.connection import CommandContext
-from capsa.api.home.places import doubt_about, entered, find_place, is_typed_path, local, without_links
+from capsa.api.home.places import (
+    explain_unsafe_path,
+    find_source_folder,
+    is_typed_path,
+    local,
+    normalize_typed_path,
+    without_links,
+)
 from capsa.api.snapshots.listing import last_backup
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.files.blocks import unless_unreadable
@@ -37,7 +44,7 @@ async def find_stored_path(
     contents = await connection.contents()
     is_path = what in (".", "..") or is_typed_path(what)
     try:
-        path = entered(local(what) if is_path else what)
+        path = normalize_typed_path(local(what) if is_path else what)
         names = _names_at(connection.home.root, path, snapshots) if what else []
     except FileNotFoundError:  # the working directory was deleted, which may be why the owner restores
         path, names = Path(what), []
@@ -70,7 +77,7 @@ def _names_at(root: Path, path: Path, snapshots: Sequence[StoredSnapshot]) -> li
     """Return the stored paths of a local path in all backups that contain it, preferring this computer's backups."""
     paths = (path, without_links(path.parent) / path.name)
     around = [(there, folder) for there in paths for folder in (there, *there.parents)]
-    folders = dict(filter(None, (find_place(root, folder) for _, folder in around)))
+    folders = dict(filter(None, (find_source_folder(root, folder) for _, folder in around)))
     folders = folders or {folder: one.prefix for one in snapshots if (folder := folder_of(one))}
     names = (SEPARATOR.join((folders[top], *there.relative_to(top).parts)) for there, top in around if top in folders)
     return [*dict.fromkeys(names)]
@@ -152,13 +159,15 @@ def find_origin(
     """
     source = snapshot if folder_of(snapshot) else last_backup(showing)
     if typed is not None:
-        noted = find_place(root, typed)
+        noted = find_source_folder(root, typed)
         inner = names[(source.prefix if source else noted[1] if noted else stored_path).count(SEPARATOR) + 1 :]
         top = (typed, *typed.parents)[min(len(inner), len(typed.parents))]
         inner = typed.relative_to(top).parts if os.path.lexists(typed) else inner
     elif source and (folder := folder_of(source)):
-        top, inner, noted = folder, names[source.prefix.count(SEPARATOR) + 1 :], find_place(root, folder)
-        doubt = f"{top} is backed up as {noted[1]} here" if noted and noted[0] == top else doubt_about(top, root)
+        top, inner, noted = folder, names[source.prefix.count(SEPARATOR) + 1 :], find_source_folder(root, folder)
+        doubt = (
+            f"{top} is backed up as {noted[1]} here" if noted and noted[0] == top else explain_unsafe_path(top, root)
+        )
         if noted != (top, source.prefix) and doubt:
             raise RefusedError(
                 f"{doubt}.", at_terminal("Give its local path instead of its name, or choose another location with -o.")

@@ -203,7 +203,7 @@ async def plan_restore(
         elif _real(await path_for(same)) == begun.path:
             backup, done.continued = same, True
     if at is not None:
-        backup = await _look_back(connection, at, showing, done)
+        backup = await _backup_at(connection, at, showing, done)
     elif backup is None:
         backup = await choose_backup(
             connection, stored_path, made_from(typed, showing), wait=options.get("wait", False)
@@ -277,7 +277,7 @@ async def _backup_of(
     return backup
 
 
-async def _look_back(
+async def _backup_at(
     connection: CommandContext, at: When, showing: Sequence[StoredSnapshot], done: RestoreSummary
 ) -> ChosenBackup:
     found: list[Snapshot] = []

@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from capsa.advice import at_terminal
 from capsa.api.home.connection import CommandContext
-from capsa.api.home.places import find_place
+from capsa.api.home.places import find_source_folder
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.restore.places import folder_of
 from capsa.api.restore.run import restore_folder
@@ -45,7 +45,7 @@ class BackupFolders(Struct, frozen=True):
         paths = {
             stored_path: folder
             for folder, stored_path in sorted(made)
-            if find_place(root, folder) == (folder, stored_path)
+            if find_source_folder(root, folder) == (folder, stored_path)
         }
         jobs = settings_or_defaults(root).keep or ()
         return cls(paths | {job.key: Path(job.folder) for job in jobs if not job.stdin_from})

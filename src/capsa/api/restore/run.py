@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from capsa.advice import Hint, advise, at_terminal
 from capsa.api.files.get import get_folder
 from capsa.api.home.connection import CommandContext
-from capsa.api.home.places import find_place, note_place
+from capsa.api.home.places import find_source_folder, record_source_folder
 from capsa.api.keywords import check_keywords
 from capsa.api.restore.comparison import Blocked, DiskComparison
 from capsa.api.restore.places import find_stored_path, folder_of
@@ -53,7 +53,7 @@ from capsa.core.files.restore_paths import RestorePath
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, RefusedError, UnreachableError
 from capsa.runtime import Lane
 
-_TICK_NS: Final = 2 * 10**9
+_TIME_RESOLUTION_NS: Final = 2 * 10**9
 """The safety margin for comparing file times. Some file systems have a resolution of only two seconds."""
 _MOVE_AWAY: Final = "Move it away, or restore to another place."
 
@@ -162,7 +162,7 @@ def _check_patterns(done: RestoreSummary, options: RestoreArguments) -> None:
 
 def _lock_names(root: Path, plan: RestorePlan) -> list[str]:
     """Return the locks of the backups that would read what is being restored."""
-    stored_path, kept, snapshot = plan.summary.key, find_place(root, plan.path), plan.backup.snapshot
+    stored_path, kept, snapshot = plan.summary.key, find_source_folder(root, plan.path), plan.backup.snapshot
     folders = {kept[1] if kept else stored_path, snapshot.prefix if snapshot and plan.record.in_place else stored_path}
     return [*map(lock_of, sorted(folders))]
 
@@ -181,7 +181,7 @@ async def _note_begun(connection: CommandContext, plan: RestorePlan) -> None:
         contains_backup = any(
             folder and plan.record.affects(stored_path, str(folder)) for stored_path, folder in backups
         )
-        if plan.record.in_place or find_place(root, plan.path) or contains_backup:
+        if plan.record.in_place or find_source_folder(root, plan.path) or contains_backup:
             error.hint = "Nothing was restored." + at_terminal(
                 "Free some space there, or restore to another place with -o DIR."
             )
@@ -193,8 +193,8 @@ async def _note_restored(connection: CommandContext, plan: RestorePlan, *, is_ne
     root, snapshot, done = connection.home.root, plan.backup.snapshot, plan.summary
     if snapshot is None or snapshot.prefix != done.key:
         return
-    if plan.record.in_place and find_place(root, plan.path) is None:
-        note_place(root, str(plan.path), done.key)
+    if plan.record.in_place and find_source_folder(root, plan.path) is None:
+        record_source_folder(root, str(plan.path), done.key)
     if is_newest:
         await note_continued_from(connection, snapshot, is_restored=not (done.failed or plan.filter.name))
     else:  # the owner has passed over the backups that are known now, but not those that may still turn up
@@ -235,11 +235,11 @@ class _Writer:
 
         The permissions of unreadable folders are relaxed only after the restore has been confirmed.
         """
-        done, self._compared_ns = self._done, int(self._connection.clock.now() * 1e9) - _TICK_NS
+        done, self._compared_ns = self._done, int(self._connection.clock.now() * 1e9) - _TIME_RESOLUTION_NS
         await self._found.run()
         if confirm is not None:
             await confirm(done)
-        if self._found.is_hindered and not self._options.get("dry_run"):
+        if self._found.is_incomplete and not self._options.get("dry_run"):
             confirmed, self._found = {*done.different, *done.extra}, DiskComparison(self._connection, self._plan)
             await self._found.run(partial(opened.open, needed=os.R_OK | os.X_OK))
             if confirm is not None and not confirmed.issuperset((*done.different, *done.extra)):
@@ -345,7 +345,7 @@ class _Writer:
         async with aclosing(results):
             async for file in results:
                 if isinstance(file, FailedFile):
-                    self.has_work_left |= found.is_missing(file.key) and _may_pass(file.error)
+                    self.has_work_left |= found.is_missing(file.key) and _may_be_temporary(file.error)
                     self._tally.fail(file.key, self._explain(file.key, file.error))
                     continue
                 self._tally.add(file)
@@ -381,7 +381,7 @@ class _Writer:
             place = RestorePath(tuple(folders), name, 1)
             # A file that the user has deleted meanwhile counts as edited, but its removal does not fail.
             if path in self._saved and self._saved.is_edited(path) and tree.find(place):
-                raise _edited(path)
+                raise _edited_error(path)
             tree.remove(place)
 
         try:
@@ -412,7 +412,7 @@ class _Writer:
             hint = "Run the command again."
         elif self._overwrites:
             if isinstance(error.__cause__, FileExistsError):
-                return _edited(self._found.different[stored_path])
+                return _edited_error(self._found.different[stored_path])
             hint = "It changed during the restore. Run the command again."
         else:
             hint = at_terminal("Add --overwrite to replace it.")
@@ -429,11 +429,11 @@ class _Writer:
         return _MOVE_AWAY
 
 
-def _edited(path: Path) -> RefusedError:
+def _edited_error(path: Path) -> RefusedError:
     return RefusedError(f"{shown(str(path))} changed during the restore.", "Run the command again.")
 
 
-def _may_pass(error: CapsaError) -> bool:
+def _may_be_temporary(error: CapsaError) -> bool:
     """Whether an error may be temporary, so that repeating the restore could succeed."""
     if isinstance(error, RefusedError):
         return isinstance(error.__cause__, PermissionError)

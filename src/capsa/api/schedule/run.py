@@ -24,10 +24,10 @@ from capsa.api.backup.jobs.status import as_note, escaped
 from capsa.api.backup.request import SCHEDULED, WATCHED, BackupRequest
 from capsa.api.backup.run import run_with_hooks
 from capsa.api.backup.settled import check_folder
-from capsa.api.home.connection import CommandContext, watch_node
+from capsa.api.home.connection import CommandContext, connect_running_node
 from capsa.api.keystore.unattended import StaleFileError, open_unattended
 from capsa.api.publications.renewal import renewing
-from capsa.api.snapshots.notes import is_taken
+from capsa.api.snapshots.notes import is_lock_held
 from capsa.api.targets.listing import ask_targets
 from capsa.api.targets.tasks import update_targets
 from capsa.api.thumbnails.update import LOCK, update_thumbnails
@@ -64,10 +64,13 @@ async def run_once(order: RunOrder | str, *, thumbnails: bool = False) -> Run:
             order.settings.before or order.settings.after or order.settings.stdin_from
         ):
             check_folder(order.settings.folder, order.history.files)
-        async with watch_node(Path(order if isinstance(order, str) else order.home)) as locked, renewing(locked):
+        async with (
+            connect_running_node(Path(order if isinstance(order, str) else order.home)) as locked,
+            renewing(locked),
+        ):
             connection = replace(locked, opened=await open_unattended(locked))
             if isinstance(order, RunOrder):
-                return await _keep_with_thumbnails(connection, order)
+                return await _back_up_with_thumbnails(connection, order)
             if thumbnails:
                 began, decoded = loop_time(), await update_thumbnails(connection, seconds=_THUMBNAILS_S)
                 return Run(changed=decoded > 0 and loop_time() - began >= _THUMBNAILS_S)
@@ -81,9 +84,9 @@ async def run_once(order: RunOrder | str, *, thumbnails: bool = False) -> Run:
         return Run(problem=as_note(error.message), advice=error.advice.edited(escaped))
 
 
-async def _keep_with_thumbnails(connection: CommandContext, order: RunOrder) -> Run:
-    began, done = loop_time(), await keep_folder(connection, order)
-    if not is_taken(connection.home.root, LOCK):
+async def _back_up_with_thumbnails(connection: CommandContext, order: RunOrder) -> Run:
+    began, done = loop_time(), await run_scheduled_backup(connection, order)
+    if not is_lock_held(connection.home.root, LOCK):
         with suppress(CapsaError):  # the backup is good without them, and the next run tries again
             await _add_thumbnails(connection, max(_THUMBNAILS_S, loop_time() - began))
     return done
@@ -100,7 +103,7 @@ async def _add_thumbnails(connection: CommandContext, seconds: float) -> None:
         await update_targets(connection, outdated)
 
 
-async def keep_folder(connection: CommandContext, order: RunOrder) -> Run:
+async def run_scheduled_backup(connection: CommandContext, order: RunOrder) -> Run:
     """Back up a scheduled folder once. A failed file does not stop the rest; `CapsaError` if nothing can be stored."""
     with suppress(CapsaError):  # first, since the computer may be lost during this run; the node tries again
         await store_settings(connection)
@@ -110,7 +113,7 @@ async def keep_folder(connection: CommandContext, order: RunOrder) -> Run:
     job = msgspec.structs.replace(order.settings, forget=order.settings.forget or order.forget)
     waits: list[float] = []
     policy = SCHEDULED if order.snapshot else WATCHED
-    how = BackupRequest(job, policy, order.quiet_s, history.files, on_wait=_show_life, on_waited=waits.append)
+    how = BackupRequest(job, policy, order.quiet_s, history.files, on_wait=_write_heartbeat, on_waited=waits.append)
     summary = await run_with_hooks(connection, how)
     for warning in summary.warnings if summary.snapshot else ():
         _log.warning("%s", warning)
@@ -120,7 +123,7 @@ async def keep_folder(connection: CommandContext, order: RunOrder) -> Run:
     return msgspec.structs.replace(done, changed=done.changed or history.changed, kept_back=history.kept_back)
 
 
-def _show_life(seconds: float) -> None:
+def _write_heartbeat(seconds: float) -> None:
     if seconds < _HOOK_S:
         os.write(1, b"\n")
 

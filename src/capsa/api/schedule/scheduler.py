@@ -21,7 +21,7 @@ from capsa.api.keystore.unlock import ask_unlocked_seconds
 from capsa.api.processes import end_process, read_result, start_python
 from capsa.api.runtime import SystemClock
 from capsa.api.schedule.changes import notice_changes
-from capsa.api.snapshots.notes import is_taken, lock_of
+from capsa.api.snapshots.notes import is_lock_held, lock_of
 from capsa.core.backup.history import FolderHistory, Run, history_of
 from capsa.core.backup.settings import BackupSettings
 from capsa.core.schedule import LOOK_THROUGH_S, QUIET_S, Pace, RunOrder, describe_slower, is_due, may_snapshot
@@ -36,12 +36,12 @@ LOOK_S: Final = 30.0
 Polling is needed because the clock may jump, and runs on during sleep.
 """
 _PAUSE_LOOK_S: Final = 5.0
-_PATIENCE_S: Final = 3600.0
+_EXCLUSIVE_RUN_S: Final = 3600.0
 """The seconds after which a running backup no longer blocks other backups.
 
 Its folder may be large, or its disk hung.
 """
-_PATIENCE_WATCHED_S: Final = 600.0
+_EXCLUSIVE_RUN_WATCHED_S: Final = 600.0
 """The seconds after which a running backup no longer blocks other backups, if any folder is watched.
 
 Changes in a watched folder should be stored within an hour.
@@ -52,7 +52,7 @@ _FAILED: Final = "the backup failed; the node's log says why"
 _STALLED: Final = "the backup made no progress; check the folder's disk"
 _log = logging.getLogger(__name__)
 
-KeepFolder: TypeAlias = Callable[[BackupSettings, FolderHistory, float], Awaitable[Run]]
+BackupRunner: TypeAlias = Callable[[BackupSettings, FolderHistory, float], Awaitable[Run]]
 """A function that backs up one folder.
 
 Its last argument is the seconds for which a file must be unchanged to be read.
@@ -68,7 +68,7 @@ class Scheduler:
         jobs: Sequence[BackupSettings],
         workers: Workers,
         *,
-        keep: KeepFolder | None = None,
+        keep: BackupRunner | None = None,
         clock: Clock | None = None,
         unlocked: Callable[[], Awaitable[bool]] | None = None,
         forget: KeepRules | None = None,
@@ -84,13 +84,13 @@ class Scheduler:
         self._is_paused = is_paused
         self._jobs = {job.key: job for job in jobs}
         self._paces: dict[str, Pace] = {}
-        self._patience_s = _PATIENCE_WATCHED_S if any(job.watch for job in jobs) else _PATIENCE_S
+        self._patience_s = _EXCLUSIVE_RUN_WATCHED_S if any(job.watch for job in jobs) else _EXCLUSIVE_RUN_S
         self._workers = workers
         self._records = read_records(root)
-        self._keep = keep or self._keep_in_process
+        self._keep = keep or self._run_in_child_process
         self._clock = clock or SystemClock()
         self._started = self._clock.now()
-        self._unlocked = unlocked or partial(are_keys_open, root)
+        self._unlocked = unlocked or partial(are_keys_unlocked, root)
         self._forget = forget or KeepRules()
         self._changed = {stored_path: asyncio.Event() for stored_path in self._jobs}
         self._turn = asyncio.Lock()
@@ -107,15 +107,15 @@ class Scheduler:
             if watched := [job for job in self._jobs.values() if job.watch]:
                 group.create_task(self._notice(watched))
             for job in self._jobs.values():
-                group.create_task(self._keep_up(job))
+                group.create_task(self._schedule_job(job))
 
-    def heed_requests(self) -> None:
+    def wake_requested_jobs(self) -> None:
         """Wake the jobs for which the owner has requested an immediate backup."""
         for stored_path, changed in self._changed.items():
             if is_requested(self._root, stored_path):
                 changed.set()
 
-    async def _keep_up(self, job: BackupSettings) -> None:
+    async def _schedule_job(self, job: BackupSettings) -> None:
         """Back up one folder whenever it is due, in an endless loop."""
         loop, stored_path = asyncio.get_running_loop(), job.key
         while True:
@@ -126,9 +126,9 @@ class Scheduler:
             try:
                 await self._remember(stored_path, history)
                 if not self._has_to_wait(stored_path) and await self._is_wanted(job, history):
-                    async with self._in_turn():
+                    async with self._one_at_a_time():
                         if not self._has_to_wait(stored_path):
-                            await self._keep_one(job, history)
+                            await self._run_backup(job, history)
             except Exception:  # noqa: BLE001 - it is told, and tried again
                 _log.exception("%s is not backed up", job.folder)
                 self._paces[stored_path] = self._paces[stored_path].failed(loop.time())
@@ -144,7 +144,7 @@ class Scheduler:
 
     def _has_to_wait(self, stored_path: str) -> bool:
         """Whether a command backs up or restores this folder, or an automatic pause holds its backup back."""
-        return is_taken(self._root, lock_of(stored_path)) or (
+        return is_lock_held(self._root, lock_of(stored_path)) or (
             self._is_paused() and not is_requested(self._root, stored_path)
         )
 
@@ -167,7 +167,7 @@ class Scheduler:
         return pace.next_look() if job.watch else pace.next_run()
 
     @asynccontextmanager
-    async def _in_turn(self) -> AsyncIterator[None]:
+    async def _one_at_a_time(self) -> AsyncIterator[None]:
         """Hold the lock that lets one backup run at a time. It is released early if the backup takes very long."""
         await self._turn.acquire()
         with ExitStack() as turn:
@@ -185,7 +185,7 @@ class Scheduler:
             return False
         return now >= pace.rest_until or (history.locked and await self._unlocked())
 
-    async def _keep_one(self, job: BackupSettings, history: FolderHistory) -> None:
+    async def _run_backup(self, job: BackupSettings, history: FolderHistory) -> None:
         loop = asyncio.get_running_loop()
         began, at = loop.time(), self._clock.now()
         pace = self._paces[job.key]
@@ -194,7 +194,7 @@ class Scheduler:
         await self._remember(job.key, begun)
         self.running.add(job.key)
         try:
-            done = await self._keep_unless_paused(job, history)
+            done = await self._run_unless_paused(job, history)
         finally:
             self.running.discard(job.key)
         pace, now = self._paces[job.key], loop.time()
@@ -206,7 +206,7 @@ class Scheduler:
         if done.problem and done.problem != history.problem:
             _log.warning("%s is not backed up: %s", job.folder, f"{done.problem}." + done.advice)
 
-    async def _keep_unless_paused(self, job: BackupSettings, history: FolderHistory) -> Run | None:
+    async def _run_unless_paused(self, job: BackupSettings, history: FolderHistory) -> Run | None:
         """Run a backup; return None if an automatic pause has interrupted it."""
         was_requested = take_request(self._root, job.key)
         if was_requested or job.after:  # that command may have to start a service again that `before` has stopped
@@ -248,7 +248,7 @@ class Scheduler:
                         _log.warning("%s: %s", job.folder, describe_slower(one.slower))
                     await self._write(replace(self._records, slower={**self._records.slower, job.key: one.slower}))
 
-    async def _keep_in_process(self, job: BackupSettings, history: FolderHistory, quiet_s: float) -> Run:
+    async def _run_in_child_process(self, job: BackupSettings, history: FolderHistory, quiet_s: float) -> Run:
         if (before := self._processes.get(job.key)) is not None and before.returncode is None:
             return Run(problem=_STALLED)  # not even a signal ends it, and the next one would hang, too
         watched = sum(other.watch for other in self._jobs.values())
@@ -257,7 +257,7 @@ class Scheduler:
         return await _run_process(order, partial(self._processes.__setitem__, job.key))
 
 
-async def are_keys_open(root: Path) -> bool:
+async def are_keys_unlocked(root: Path) -> bool:
     """Whether the local node currently holds the owner's unlocked keys."""
     link = link_to_node(DataDirectory.open(root))
     try:
@@ -268,7 +268,7 @@ async def are_keys_open(root: Path) -> bool:
         link.close()
 
 
-async def store_in_process(root: Path) -> Run:
+async def store_settings_in_child(root: Path) -> Run:
     """Store this computer's backup settings in the network, using a child process."""
     return await _run_process(str(root), lambda process: None)
 

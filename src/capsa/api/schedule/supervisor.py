@@ -73,11 +73,11 @@ class Supervisor:
             group.create_task(self._store_settings())
             while True:
                 used = self._settings
-                keeping = group.create_task(self._keep(used))
+                keeping = group.create_task(self._run_scheduler(used))
                 while (self._settings.keep, self._settings.forget) == (used.keep, used.forget):
                     await asyncio.sleep(LOOK_S)
                     if self._scheduler is not None:
-                        self._scheduler.heed_requests()
+                        self._scheduler.wake_requested_jobs()
                     with suppress(CapsaError):
                         self._settings = await self._workers.run(Lane.DISK, read_settings, self._home.root)
                 keeping.cancel()
@@ -95,7 +95,7 @@ class Supervisor:
                 with suppress(CapsaError):  # then the next scheduled run frees the space
                     request_run(self._home.root, job.key)
 
-    async def _keep(self, settings: HomeSettings) -> None:
+    async def _run_scheduler(self, settings: HomeSettings) -> None:
         if settings.scheduled:
             from capsa.api.schedule.scheduler import Scheduler
 
@@ -117,13 +117,13 @@ class Supervisor:
             if not await self._workers.run(Lane.DISK, self._is_outdated):
                 pace = Pace()
                 continue
-            from capsa.api.schedule.scheduler import are_keys_open, store_in_process
+            from capsa.api.schedule.scheduler import are_keys_unlocked, store_settings_in_child
 
             before = last
             try:
-                if loop.time() < pace.rest_until and not (last.locked and await are_keys_open(root)):
+                if loop.time() < pace.rest_until and not (last.locked and await are_keys_unlocked(root)):
                     continue
-                last = await store_in_process(root)
+                last = await store_settings_in_child(root)
             except Exception as error:  # noqa: BLE001 - it must not end the node
                 last = Run(problem=str(error))
             pace = pace.failed(loop.time())  # also if it worked: its note may not have been written

@@ -128,7 +128,7 @@ async def _find(
             yield found
         return
     resolver = _resolver(connection, contents)
-    async for hits in _each_hits(connection, shown, query):
+    async for hits in _hit_batches(connection, shown, query):
         for found in await (resolver.resolve_in(shown, hits) if at else resolver.resolve(hits, every=details)):
             yield found
 
@@ -145,7 +145,7 @@ async def _find_published(
     for place in [path] if folders is None else [folder.path for folder in folders]:
         contents = await open_published(connection, place)
         resolver = _resolver(connection, contents)
-        async for hits in _each_hits(connection, contents, replace(query, paths=PathRange.under(place))):
+        async for hits in _hit_batches(connection, contents, replace(query, paths=PathRange.under(place))):
             for found in await resolver.resolve(hits, every=details):
                 yield found
 
@@ -155,7 +155,7 @@ async def _name_in_use(connection: CommandContext, contents: CatalogView, text: 
     if (name := parse_name(text)) is None:
         return None
     query = replace(among, pattern=name, scope=Scope.CURRENT if among.scope is Scope.NEWEST else among.scope)
-    async with aclosing(_each_hits(connection, contents, query)) as hits:
+    async with aclosing(_hit_batches(connection, contents, query)) as hits:
         return name if await anext(hits, None) else None
 
 
@@ -176,7 +176,7 @@ def _query(prefix: str, options: FindArguments, now: float) -> Query:
     )
 
 
-async def _each_hits(
+async def _hit_batches(
     connection: CommandContext, contents: CatalogView, query: Query
 ) -> AsyncGenerator[list[Hit], None]:
     """Yield batches of the entries that match a query.
@@ -227,7 +227,7 @@ async def _first_found(
     connection: CommandContext, contents: CatalogView, query: Query, count: int
 ) -> list[ResolvedHit]:
     hits: list[Hit] = []
-    async for some in _each_hits(connection, contents, query):
+    async for some in _hit_batches(connection, contents, query):
         hits += some
         if len(hits) >= count:
             break

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from capsa.api.copies.compaction import estimate_compactable
 from capsa.api.home.connection import CommandContext
-from capsa.api.home.node_status import ask_care, ask_status
+from capsa.api.home.node_status import ask_maintenance, ask_status
 from capsa.api.members.network import ask_balance
 from capsa.api.targets.listing import ask_targets
 from capsa.client.batches import abatched
@@ -107,7 +107,7 @@ async def measure(connection: CommandContext, prefix: str = "", depth: int = 1) 
     folders = [
         UsedFolder.of(path, found) for path, found in usage.folders.items() if path and found.versions + found.snapshots
     ]
-    status, care = await ask_status(connection.link), await ask_care(connection.link)
+    status, care = await ask_status(connection.link), await ask_maintenance(connection.link)
     found = DiskUsage(
         UsedFolder.of(selection.prefix, total),
         tuple(sorted(folders, key=lambda one: (-one.size - one.older - one.snapshots, one.key))),

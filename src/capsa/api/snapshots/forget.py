@@ -98,7 +98,7 @@ async def forget_snapshots(
     chosen = _choose(choice, own, now)
     judged: Sequence[KeptSnapshot[StoredSnapshot]] = [KeptSnapshot(one, ()) for one in chosen]
     if keep is not None:
-        judged = await _judge(connection, keep, chosen, found, computer)
+        judged = await _find_keep_reasons(connection, keep, chosen, found, computer)
     if (ids := choice.forgettable) is not None:
         judged = [one for one in judged if one.snapshot.id in ids]
     kept = {one.snapshot.id for one in judged if one.reasons}  # two computers may have rewritten one snapshot
@@ -143,7 +143,7 @@ def _bind_rules(
     return partial(apply_rules, keep, snapshots, now, computer=computer, run_order=order, run_of=lambda one: one.run)
 
 
-async def _judge(
+async def _find_keep_reasons(
     connection: CommandContext,
     keep: KeepRules,
     chosen: Sequence[StoredSnapshot],
@@ -276,7 +276,7 @@ async def _size_to_free(
 # --- single files
 
 
-class ShownPaths(Struct, frozen=True):
+class ContainingSnapshots(Struct, frozen=True):
     """The snapshots that contain certain paths, divided by whether this computer may rewrite them."""
 
     own: list[StoredSnapshot]
@@ -285,10 +285,10 @@ class ShownPaths(Struct, frozen=True):
     """The snapshots of the owner's other computers, the oldest first."""
 
 
-async def find_showing(connection: CommandContext, ranges: Sequence[PathRange]) -> ShownPaths:
+async def find_containing_snapshots(connection: CommandContext, ranges: Sequence[PathRange]) -> ContainingSnapshots:
     """Return the snapshots that contain any file in the given path ranges."""
     pages: dict[BlockId, Page] = {}
-    found, snapshots = ShownPaths([], []), await find_snapshots(connection)
+    found, snapshots = ContainingSnapshots([], []), await find_snapshots(connection)
     revoked = (await connection.roster()).revoked_devices(connection.home.owner) if snapshots else ()
     for snapshot in snapshots:
         contents = open_snapshot(connection.link, snapshot, pages)
@@ -318,10 +318,10 @@ async def check_all_searched(connection: CommandContext) -> None:
             )
 
 
-async def take_out(connection: CommandContext, ranges: Sequence[PathRange]) -> ShownPaths:
+async def remove_from_snapshots(connection: CommandContext, ranges: Sequence[PathRange]) -> ContainingSnapshots:
     """Remove files from the snapshots of this computer and of revoked computers; return all snapshots that had them."""
     async with snapshot_service(connection) as service:
-        showing = await find_showing(connection, ranges)
+        showing = await find_containing_snapshots(connection, ranges)
         if showing.own:
             await service.remove_paths(ranges, showing.own)
     return showing

@@ -128,7 +128,7 @@ async def postponing_compaction(root: Path) -> AsyncIterator[None]:
 
 
 @asynccontextmanager
-async def compaction_turn(root: Path) -> AsyncIterator[None]:
+async def compaction_lock(root: Path) -> AsyncIterator[None]:
     """Keep restores waiting while packs are rewritten. Raises `RefusedError` if a restore is already running."""
     async with AsyncExitStack() as stack:
         try:
@@ -140,7 +140,7 @@ async def compaction_turn(root: Path) -> AsyncIterator[None]:
         yield
 
 
-def is_taken(root: Path, name: str) -> bool:
+def is_lock_held(root: Path, name: str) -> bool:
     """Whether a command has the lock of this name just now."""
     return is_locked(root / _FOLDER / name)
 
@@ -159,7 +159,7 @@ def read_lock_notes(root: Path) -> list[bytes]:
     notes = []
     for path in (root / _FOLDER).glob("*.lock"):
         with suppress(OSError), path.open("rb") as lock:
-            notes += [lock.readline(_LOCK_NOTE_SIZE_MAX)] if is_taken(root, path.name) else []
+            notes += [lock.readline(_LOCK_NOTE_SIZE_MAX)] if is_lock_held(root, path.name) else []
     return notes
 
 

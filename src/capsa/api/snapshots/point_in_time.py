@@ -117,7 +117,7 @@ async def _check_readable(connection: CommandContext, text: str) -> None:
         raise UnreachableError(f"No node that answers has {name.lower()}.", "Try again when more nodes are running.")
 
 
-def check_alone(at: When | None, what: str, version: object) -> None:
+def check_single_selector(at: When | None, what: str, version: object) -> None:
     """Raise `UsageError` if a time is given together with a version or a cap, since each of them selects a version."""
     if at is not None and (version is not None or looks_like_cap(what)):
         raise UsageError(
@@ -135,21 +135,23 @@ async def list_changes(
     """
     old, new = await before.shown(), await after.shown()
     stored_paths = PathRange.under(await new.spelling(prefix_spellings(prefix), prefix=True))
-    async for found in _compare(old, new, stored_paths.after(start_after) if start_after else stored_paths, _looks):
+    async for found in _compare(
+        old, new, stored_paths.after(start_after) if start_after else stored_paths, _content_and_metadata
+    ):
         if not (_covers(before, found.path) and _covers(after, found.path)):
             continue
         is_same = bool(found.before and found.after and content_of(found.before) == content_of(found.after))
         if is_same and found.before and found.after and _look_alike(found.before, found.after):
             continue
         what: _What = "added" if found.before is None else "removed" if found.after is None else "changed"
-        yield Change(found.path, what, _then(found.before), _then(found.after), is_same)
+        yield Change(found.path, what, _file_state(found.before), _file_state(found.after), is_same)
 
 
 def _covers(connection: CommandContext, stored_path: str) -> bool:
     return not connection.covered or f"{stored_path}/".startswith(tuple(f"{prefix}/" for prefix in connection.covered))
 
 
-def _looks(version: VersionEntry) -> object:
+def _content_and_metadata(version: VersionEntry) -> object:
     return content_of(version), version.mtime_ns, attributes_of(version)
 
 
@@ -189,7 +191,7 @@ async def _compare(
         yield found
 
 
-def _then(version: VersionEntry | None) -> FileThen | None:
+def _file_state(version: VersionEntry | None) -> FileThen | None:
     return (
         None if version is None else FileThen(version.kind.name.lower(), version.size, moment(version.mtime_ns / 1e9))
     )

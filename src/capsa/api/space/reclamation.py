@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from msgspec import Struct
 
 from capsa.advice import advise
-from capsa.api.backup.targets import is_calm
+from capsa.api.backup.targets import is_safe_to_delete
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_status
 from capsa.api.snapshots.count import count_needed
@@ -68,14 +68,14 @@ async def plan_reclamation(connection: CommandContext, use: Use, typed: str) -> 
 
     Raises `RefusedError` during a mass change that is not acknowledged, and while the catalog is incomplete.
     """
-    await _check_calm(connection)
+    await _check_safe_to_delete(connection)
     # A full holder could not take the rewritten snapshots, which would then lose their copies.
     forgets = use is Use.OLDER or bool((await ask_status(connection.link)).refusing)
     return await _plan(*await _survey(connection, typed), use, forgets=forgets)
 
 
-async def _check_calm(connection: CommandContext) -> None:
-    if not await is_calm(connection):
+async def _check_safe_to_delete(connection: CommandContext) -> None:
+    if not await is_safe_to_delete(connection):
         raise RefusedError(
             "Nothing was removed, because a mass change has not been acknowledged, or your catalog is incomplete. "
             "The earlier files may be the only good ones.",
@@ -112,7 +112,7 @@ async def reclaim(connection: CommandContext, plan: Reclamation) -> int:
     Raises `ChangedError`, with nothing removed, if the plan is out of date.
     """
     async with named_lock(connection.home.root, lock_of(plan.path)):  # no backup of the folder runs meanwhile
-        await _check_calm(connection)
+        await _check_safe_to_delete(connection)
         survey, folder = await _survey(connection, plan.path)
         if await _plan(survey, folder, plan.use, forgets=plan.forgets) != plan:
             message = f"Nothing was removed, because {plan.path} has changed meanwhile."

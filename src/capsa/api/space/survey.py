@@ -199,7 +199,7 @@ class SpaceSurvey:
         found = defaultdict[Use, list[tuple[SurveyedFolder, VersionEntry, int]]](list)
         for path, history in self._histories.items():
             folder = self._folder_of(path)
-            for version, use in self._judge(folder, history):
+            for version, use in self._classify_versions(folder, history):
                 found[use].append((folder, version, history.snapshots[version.digest]))
         for use in (Use.CURRENT, Use.PINNED, Use.PROTECTED, Use.OLDER, Use.DELETED, Use.EXCLUDED):
             for folder, version, snapshots in found[use]:
@@ -208,10 +208,10 @@ class SpaceSurvey:
                     group.versions.append(version)
                     group.snapshots |= snapshots
 
-    def _judge(self, folder: SurveyedFolder, history: _History) -> Iterable[tuple[VersionEntry, Use]]:
+    def _classify_versions(self, folder: SurveyedFolder, history: _History) -> Iterable[tuple[VersionEntry, Use]]:
         """Yield each version of a path with the reason for which it is kept."""
         view, versions = history.view, list(history.versions.values())
-        if versions and (use := self._judge_whole(folder, history)):
+        if versions and (use := self._classify_path(folder, history)):
             yield from ((version, use) for version in versions)
             return
         removable = superseded(view, {one.dot for one in view.versions if one.dot.device in self._own}, self._now)
@@ -225,7 +225,7 @@ class SpaceSurvey:
             else:
                 yield version, self._unless_protected(Use.OLDER, folder, history.snapshots[version.digest])
 
-    def _judge_whole(self, folder: SurveyedFolder, history: _History) -> Use | None:
+    def _classify_path(self, folder: SurveyedFolder, history: _History) -> Use | None:
         """Return why all versions of a path are kept; None if the path has a current file that is not excluded."""
         view, sample, snapshots = history.view, next(iter(history.versions.values())), 0
         for some in history.snapshots.values():

@@ -37,7 +37,7 @@ async def count_inherited(connection: CommandContext) -> bool:
     return True
 
 
-async def count_carried(connection: CommandContext) -> None:
+async def count_catalogs_from_targets(connection: CommandContext) -> None:
     """Check that the files are available after a shared target has supplied a catalog that no other node can confirm.
 
     Without that count, a status with locked keys could not tell whether the files of that catalog are all there.

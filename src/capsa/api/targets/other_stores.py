@@ -54,7 +54,7 @@ class OtherStore:
         done = await run_task(connection, Task.RECOVER, address=self.address, progress=self.progress)
         age = show_age(max(0.0, connection.clock.now() - done.as_of))
         notes = [f"Your newest catalog in {place} is from {show_moment(done.as_of)}, {age} ago."]
-        if lacking := max(done.lacking, await _count_missing_beginnings(connection)):
+        if lacking := max(done.lacking, await _count_missing_roots(connection)):
             notes.append(
                 f"At least {count_of(lacking, 'block')} of your files could not be found there; 'capsa verify' "
                 "names the files. To add the rest, repeat the command with another store, or when members are online."
@@ -62,7 +62,7 @@ class OtherStore:
         return SourceReport([*notes, *describe_skipped(done, place)])
 
 
-async def _count_missing_beginnings(connection: CommandContext) -> int:
+async def _count_missing_roots(connection: CommandContext) -> int:
     """Estimate the missing data by counting the needed files and tree pages whose first block is not stored locally.
 
     A holder's store has no claims for most of this data. The result is only a lower bound, so once anything is missing,

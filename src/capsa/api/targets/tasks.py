@@ -22,7 +22,7 @@ from capsa.api.targets.addresses import (
     with_known_service,
 )
 from capsa.api.targets.disks import check_parity_choice, warn_of_file_system
-from capsa.api.targets.inheritance import count_carried, count_inherited
+from capsa.api.targets.inheritance import count_catalogs_from_targets, count_inherited
 from capsa.api.targets.listing import Target, ask_targets, check_node_knows, describe_targets, find_target, named_target
 from capsa.api.targets.sole_copies import describe_sole_copies
 from capsa.api.targets.space import choose_collection, offer_releases
@@ -260,7 +260,7 @@ async def update_targets(
         for line in chosen.values()
     ]
     if chosen:
-        await count_carried(connection)
+        await count_catalogs_from_targets(connection)
     if not has_inherited and len(chosen) < 2:
         return updates
     # A target may have brought files that this computer did not know. That count and the earlier targets lack them.

@@ -31,7 +31,7 @@ _LARGE_SIDE: Final = 1600
 _QUALITIES: Final = (75, 50, 25, 5)
 _SIZE_WANTED: Final = 12_000
 """The target size of a thumbnail in bytes, which keeps a screenful plus the browser's preloading under a megabyte."""
-_TURNS: Final = {
+_EXIF_ORIENTATIONS: Final = {
     2: Image.Transpose.FLIP_LEFT_RIGHT,
     3: Image.Transpose.ROTATE_180,
     4: Image.Transpose.FLIP_TOP_BOTTOM,
@@ -51,7 +51,7 @@ def _render(photo: bytes, *, large: bool) -> bytes:
         source.load()  # TIFF and HEIF are upright after this, and have no orientation left
         picture = _as_srgb(_shrunk(_with_8_bits(source), large=large), source.info.get("icc_profile"))
         with suppress(Exception):  # none is given, or the Exif data are damaged
-            picture = picture.transpose(_TURNS[source.getexif()[ExifTags.Base.Orientation]])
+            picture = picture.transpose(_EXIF_ORIENTATIONS[source.getexif()[ExifTags.Base.Orientation]])
     for quality in _QUALITIES:
         picture.save(out := io.BytesIO(), "WEBP", quality=quality, method=2)
         if large or out.tell() <= _SIZE_WANTED:

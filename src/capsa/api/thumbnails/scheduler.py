@@ -20,7 +20,7 @@ _SILENCE_SECONDS: Final = 1800.0
 _log = logging.getLogger(__name__)
 
 
-async def keep_thumbnails(root: Path, due: asyncio.Event) -> None:
+async def keep_thumbnails_updated(root: Path, due: asyncio.Event) -> None:
     """Update the thumbnails shortly after each time that the `due` event is set, until cancelled."""
     while True:
         await due.wait()

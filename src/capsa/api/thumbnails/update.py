@@ -104,7 +104,7 @@ class _Update:
             try:
                 if refusal := await refusal_to_decode(self._catalog, photo, self._catalog):
                     return await self._adopt(refusal.thumbnail) if refusal.thumbnail else None
-                return await self._take(photo)
+                return await self._pop_or_render(photo)
             except LostConnectionError:
                 raise
             except BusyError:
@@ -123,14 +123,14 @@ class _Update:
             return open_thumbnail(thumbnail.key, await self._connection.link.fetch(thumbnail.root))
         return None
 
-    async def _take(self, photo: VersionEntry) -> bytes:
+    async def _pop_or_render(self, photo: VersionEntry) -> bytes:
         """Remove a photo's thumbnail from the cache and return it, or else render it. Failures remain cached."""
         workers = self._connection.workers
         if picture := await workers.run(Lane.DISK, self._cache.read, photo):
             await workers.run(Lane.DISK, self._cache.discard, photo)
         elif picture is None:
             if self._jobs and (source := await workers.run(Lane.DISK, _read_source, self._jobs, photo)):
-                picture = await self.renderer.render(_whole(source), len(source))
+                picture = await self.renderer.render(_as_stream(source), len(source))
             else:
                 picture = await self.renderer.render_stored(self._connection, photo)
             self.decoded += 1
@@ -149,5 +149,5 @@ def _read_source(jobs: Sequence[BackupSettings], photo: VersionEntry) -> bytes |
     return None
 
 
-async def _whole(data: bytes) -> AsyncIterator[bytes]:
+async def _as_stream(data: bytes) -> AsyncIterator[bytes]:
     yield data

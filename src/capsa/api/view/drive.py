@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from capsa.api.files.moves import check_route, copy_or_move
 from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.files.remove import remove
-from capsa.api.view.files import hide, hiding
+from capsa.api.view.files import delete_marker_edit, hide
 from capsa.api.view.name_forms import check_name_form, check_renaming, name_form_for
 from capsa.api.view.objects import ObjectView
 from capsa.api.view.tree import Children, Item, Tree, item_of
@@ -58,13 +58,13 @@ ExpectedVersion: TypeAlias = Expected
 """A precondition for a change, which tests the id of the file's current version."""
 
 
-def as_seen(item: Item | None) -> Expected:
+def expect_unchanged(item: Item | None) -> Expected:
     """Return the precondition that a path still has the given file version, or for None still has no file."""
     seen = None if item is None or item.version is None else version_id(item.version)
     return lambda held: held == seen
 
 
-def _check_no_twin(now: PathView, exact_name: bytes | None) -> None:
+def _check_no_other_form(now: PathView, exact_name: bytes | None) -> None:
     """Raise `RefusedError` if a concurrent request has stored the file under another Unicode form of its name."""
     if now.current is not None:
         check_name_form(item_of(now), exact_name)
@@ -184,7 +184,7 @@ class DriveView:
             finish()
             await view.refresh()
             await self.check_write(stored_path)
-            arrival = await intake.file(content, self._own_time(before, mtime_ns))
+            arrival = await intake.file(content, self._unique_mtime(before, mtime_ns))
         except CapsaError:
             await intake.give_up()
             raise
@@ -197,7 +197,7 @@ class DriveView:
                 raise ClashError(stored_path, stored_path + SEPARATOR)
             if expected is not None and not expected(None if now.current is None else version_id(now.current)):
                 raise SurpriseError(stored_path)
-            _check_no_twin(now, exact_name)
+            _check_no_other_form(now, exact_name)
             return Edit((now.current,), unlisted=True) if now.current and self._is_placeholder(now.current) else Edit()
 
         changed = await view.submit(Change(stored_path, decide, arrival, expected is not None, needs_holder=True))
@@ -232,7 +232,7 @@ class DriveView:
         stored = labels.filing.stored if renews and labels.filing else None
         name_form = name_form_for(item, None)
         self._labelled(version, labels, properties, name_form)  # refuse too many before anything is claimed
-        arrival = await view.sight.files.mover.duplicate(version, item.path, self._own_time(before, mtime_ns), 0)
+        arrival = await view.sight.files.mover.duplicate(version, item.path, self._unique_mtime(before, mtime_ns), 0)
         arrival.entry = self._labelled(arrival.entry, labels, properties, name_form, stored)
 
         def decide(now: PathView) -> Edit:
@@ -255,14 +255,14 @@ class DriveView:
         sight = self._view.sight
         before = await sight.contents.look_up(stored_path)
         intake = sight.files.intake(await sight.files.destination_after(stored_path, None, PutOptions()))
-        arrival = intake.folder(self._own_time(before, mtime_ns))
+        arrival = intake.folder(self._unique_mtime(before, mtime_ns))
         name_form = name_form_for(item_of(before), exact_name)
         arrival.entry = self._labelled(
             arrival.entry, Labels(rules=await sight.rules_of(stored_path)), properties, name_form
         )
 
         def decide(now: PathView) -> Edit:
-            _check_no_twin(now, exact_name)
+            _check_no_other_form(now, exact_name)
             if replaces:
                 return Edit(self._removal_of(now).ended)
             if now.current is not None and now.current.kind is not Kind.FOLDER:
@@ -271,7 +271,7 @@ class DriveView:
 
         await self._view.submit(Change(stored_path, decide, arrival, needs_holder=True))
 
-    def _own_time(self, before: PathView, mtime_ns: int | None) -> int:
+    def _unique_mtime(self, before: PathView, mtime_ns: int | None) -> int:
         """Return a modification time close to the requested time that no other version of the file has.
 
         Metadata labels are attached to a version's root page, so each version needs a distinct root page.
@@ -332,7 +332,7 @@ class DriveView:
             check_renaming(source, name_form)
 
         async def make_way(transaction: CatalogTransaction) -> None:
-            _check_no_twin(await transaction.before.look_up(target), exact_name)
+            _check_no_other_form(await transaction.before.look_up(target), exact_name)
             if replaces:
                 await self._delete_with(target, transaction)
             if steps_aside:
@@ -358,13 +358,13 @@ class DriveView:
                 await self.describe(there, source.version.mtime_ns, properties_of(source))
             if steps_aside:
                 with suppress(SurpriseError):  # it got a new version meanwhile, as if right after the move
-                    await hide(sight, source.path, as_seen(source), recursive=False)
+                    await hide(sight, source.path, expect_unchanged(source), recursive=False)
         if there is not None and there.version is not None and self._is_placeholder(there.version):
-            await self._drop(there.version)
+            await self._drop_placeholder(there.version)
         elif there is None and move:
-            await self._take_back(source, target)
+            await self._restore_history(source, target)
         if move:
-            await self._left(source.path)
+            await self._preserve_parent(source.path)
 
     async def _check_carry(self, source: Item, target: str, *, move: bool, thoroughly: bool) -> None:
         """Raise an error if a copy or move is not allowed.
@@ -395,7 +395,7 @@ class DriveView:
             return is_draft(item.path) or (is_only_version and self._is_fresh(item.version))
         return writer is None and is_draft(item.path) and is_only_version  # the node may have restarted meanwhile
 
-    async def _take_back(self, draft: Item, stored_path: str) -> None:
+    async def _restore_history(self, draft: Item, stored_path: str) -> None:
         """Restore a file's version history after a program saved it by deleting it and renaming a temporary file."""
         sight, dots = self._view.sight, self._saves.take_deleted(stored_path, self.began)
         if not dots or draft.version is None or draft.kind is not Kind.FILE or not self._is_fresh(draft.version):
@@ -447,8 +447,10 @@ class DriveView:
     async def _hide_with(self, file: Item, transaction: CatalogTransaction) -> None:
         """Add a delete marker for a file to the transaction that copies it, unless the file has changed meanwhile."""
         sight, current = self._view.sight, (await transaction.before.look_up(file.path)).current
-        if current is not None and as_seen(file)(version_id(current)):
-            await ChangeSet(sight.files.recorder, [Change(file.path, partial(hiding, sight))]).add_to(transaction)
+        if current is not None and expect_unchanged(file)(version_id(current)):
+            await ChangeSet(sight.files.recorder, [Change(file.path, partial(delete_marker_edit, sight))]).add_to(
+                transaction
+            )
 
     def _removal_of(self, view: PathView) -> Edit:
         """Return the edit that deletes a file.
@@ -457,7 +459,7 @@ class DriveView:
         """
         if self.guard.removal_right() is Right.DELETE:
             return Edit(tuple(history_of(view)))
-        return hiding(self._view.sight, view)
+        return delete_marker_edit(self._view.sight, view)
 
     async def check_removal(self, stored_path: str, *, as_folder: bool) -> None:
         """Raise `DeniedError` if the access key may neither remove nor hide a path."""
@@ -476,9 +478,9 @@ class DriveView:
             await remove(sight.connection, item.path, version=None, recursive=is_folder, expected=expected)
         if not is_folder and not steps_aside:
             self._saves.note_deleted(item.path, frozenset(one.dot for one in versions), self.began)
-        await self._left(item.path)
+        await self._preserve_parent(item.path)
 
-    async def _drop(self, placeholder: VersionEntry) -> None:
+    async def _drop_placeholder(self, placeholder: VersionEntry) -> None:
         def decide(now: PathView) -> Edit:
             return Edit((placeholder,), unlisted=True) if placeholder in now.versions[1:] else Edit()
 
@@ -486,7 +488,7 @@ class DriveView:
         with suppress(CapsaError):
             await self._view.submit(Change(placeholder.key, decide))
 
-    async def _left(self, stored_path: str) -> None:
+    async def _preserve_parent(self, stored_path: str) -> None:
         """After an item is moved or deleted, keep its parent folder in existence even if that is empty now."""
         self._saves.note_gone(stored_path)
         with suppress(CapsaError):  # what was asked for is done

@@ -20,7 +20,7 @@ from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.files.put import NewFile, PutArguments, make_put_options
 from capsa.api.open_home import connection_of
 from capsa.api.results import CopiedFile, FailedFile, File, Listing, RemovedFile, StoredFile, Version
-from capsa.api.view.guard import BackedUpFolders, Guard, Look, Sight
+from capsa.api.view.guard import BackedUpFolders, CatalogContext, Guard, LoadCatalog
 from capsa.client.catalog.versions import Expected, version_id
 from capsa.client.commit.changes import UNPLACED, Change
 from capsa.core.access import DeniedError, Right
@@ -47,7 +47,7 @@ class FileView:
     def __init__(
         self,
         client: AsyncClient,
-        program: tuple[Guard, Look] | None = None,
+        program: tuple[Guard, LoadCatalog] | None = None,
         *,
         backed_up: BackedUpFolders | None = None,
     ) -> None:
@@ -67,24 +67,25 @@ class FileView:
         guard, look = self._program
         prefix = guard.narrow(await (await look()).contents.spelling(prefix_spellings(prefix), prefix=True))
         found = await self._client.browse(prefix, delimiter=delimiter, after=after, limit=limit, at=at)
-        files = tuple(self._shown(file) for file in found.files if guard.key.reaches(file.key))
+        files = tuple(self._redact_file(file) for file in found.files if guard.key.reaches(file.key))
         return Listing(files, tuple(filter(guard.key.reaches, found.folders)), found.next)
 
     async def look_up(self, path: str, *, version: str | None = None, at: str | None = None) -> File:
         """Return a file's metadata, optionally for a given version or time."""
-        return self._shown(await self._client.look_up(await self._readable(path), version=version, at=at))
+        return self._redact_file(await self._client.look_up(await self._readable(path), version=version, at=at))
 
     async def current(self, path: str) -> File:
         """Return a file's current metadata for a conditional request. This needs no read permission."""
         if self._program is not None:
             guard, look = self._program
             guard.key.check_reach(path := await (await look()).contents.spelling(spellings(path)), as_folder=True)
-        return self._shown(await self._client.look_up(path))
+        return self._redact_file(await self._client.look_up(path))
 
     async def history(self, path: str) -> list[Version]:
         """Return the versions of a file, newest first."""
         return [
-            replace(one, file=self._shown(one.file)) for one in await self._client.history(await self._readable(path))
+            replace(one, file=self._redact_file(one.file))
+            for one in await self._client.history(await self._readable(path))
         ]
 
     async def open(self, path: str, *, version: str | None = None, at: str | None = None) -> AsyncStoredFile:
@@ -97,7 +98,7 @@ class FileView:
             guard.check_read(path := await (await look()).contents.spelling(spellings(path)))
         return path
 
-    def _shown(self, file: File) -> File:
+    def _redact_file(self, file: File) -> File:
         return file if self._program is None else replace(file, cap="")
 
     # --- writing
@@ -115,7 +116,9 @@ class FileView:
         await self.check_write(stored_path := await self._stored_as(stored_path), options)
         if self._program is not None and not isinstance(data, bytes):
             data = self._program[0].while_valid(data)
-        return self._told(await self._client.write(stored_path, data, modified=modified, expected=expected, **options))
+        return self._redact_result(
+            await self._client.write(stored_path, data, modified=modified, expected=expected, **options)
+        )
 
     async def write_several(
         self, files: Sequence[NewFile], **options: Unpack[PutArguments]
@@ -129,7 +132,7 @@ class FileView:
             except (RefusedError, UsageError) as error:
                 refused.append(FailedFile(file.key, error))
         stored = await self._client.write_several(allowed, **options)
-        return refused + [one if isinstance(one, FailedFile) else self._told(one) for one in stored]
+        return refused + [one if isinstance(one, FailedFile) else self._redact_result(one) for one in stored]
 
     async def _stored_as(self, path: str) -> str:
         """Return a name's existing stored path, since S3 or a backup may have used another Unicode form."""
@@ -165,21 +168,21 @@ class FileView:
         expected: Expected | None,
     ) -> list[CopiedFile]:
         """Copy a file or a folder."""
-        source, target = await self._ends(source, target, move=False)
+        source, target = await self._check_copy_paths(source, target, move=False)
         copied = await self._client.copy(
             source, target, version=version, new_version=new_version, merge=merge, expected=expected
         )
-        return [self._told(one) for one in copied]
+        return [self._redact_result(one) for one in copied]
 
     async def move(
         self, source: str, target: str, *, new_version: bool, merge: bool, expected: Expected | None
     ) -> list[CopiedFile]:
         """Rename a file or a folder."""
-        source, target = await self._ends(source, target, move=True)
+        source, target = await self._check_copy_paths(source, target, move=True)
         moved = await self._client.move(source, target, new_version=new_version, merge=merge, expected=expected)
-        return [self._told(one) for one in moved]
+        return [self._redact_result(one) for one in moved]
 
-    async def _ends(self, source: str, target: str, *, move: bool) -> tuple[str, str]:
+    async def _check_copy_paths(self, source: str, target: str, *, move: bool) -> tuple[str, str]:
         if self._program is not None:
             guard, look = self._program
             source, target = await resolve_source_and_target((sight := await look()).contents, source, target)
@@ -194,7 +197,7 @@ class FileView:
                 raise DeniedError(f"This would replace the settings of the bucket {target}.", "Name a folder in it.")
         return source, target
 
-    def _told(self, stored: _Stored) -> _Stored:
+    def _redact_result(self, stored: _Stored) -> _Stored:
         return stored if self._program is None else replace(stored, cap="", new_bytes=0)
 
     # --- removing
@@ -218,7 +221,7 @@ class FileView:
         return await self._client.remove(path, version=version, recursive=recursive, expected=expected)
 
 
-def hiding(sight: Sight, view: PathView) -> Edit:
+def delete_marker_edit(sight: CatalogContext, view: PathView) -> Edit:
     """Return the edit that hides a file with a delete marker; an empty edit if there is no current file."""
     if view.current is None:
         return Edit()
@@ -226,14 +229,14 @@ def hiding(sight: Sight, view: PathView) -> Edit:
     return Edit(marker=Marker(view.path, UNPLACED, 0, sight.files.recorder.new_claim(), now_ns))
 
 
-async def hide(sight: Sight, path: str, expected: Expected | None, *, recursive: bool) -> list[RemovedFile]:
+async def hide(sight: CatalogContext, path: str, expected: Expected | None, *, recursive: bool) -> list[RemovedFile]:
     """Hide a file, or all files in a folder, with delete markers. A bucket's settings are kept."""
     connection, files = sight.connection, sight.files
 
     def decide(view: PathView) -> Edit:
         if expected is not None and not expected(None if view.current is None else version_id(view.current)):
             raise SurpriseError(path)
-        return hiding(sight, view)
+        return delete_marker_edit(sight, view)
 
     async def hide_one(one: str) -> RemovedFile:
         await connection.commits.submit(files.catalog, Change(one, decide, has_condition=expected is not None))

@@ -8,7 +8,7 @@ from typing import Final, Self
 
 from capsa.api.async_client import AsyncClient
 from capsa.api.home.connection import CommandContext
-from capsa.api.home.running_node import NODE_BESIDE
+from capsa.api.home.running_node import IN_PROCESS_NODE
 from capsa.api.keystore.held import UnlockedKeys
 from capsa.api.keystore.unattended import open_unattended
 from capsa.api.keystore.unlock import ask_unlocked_seconds, must_borrow_keys
@@ -17,7 +17,7 @@ from capsa.api.snapshots.point_in_time import When
 from capsa.api.view.access_keys import AccessKeys
 from capsa.api.view.drive import DriveView
 from capsa.api.view.files import FileView
-from capsa.api.view.guard import BackedUpFolders, Guard, Sight
+from capsa.api.view.guard import BackedUpFolders, CatalogContext, Guard
 from capsa.api.view.objects import ObjectView
 from capsa.api.view.uploads import Uploads
 from capsa.client.batches import SharedAnswer
@@ -49,7 +49,7 @@ class GatewayClient(AsyncClient):
 
     async def __aenter__(self) -> Self:
         await super().__aenter__()
-        self._open.link.shortcut = NODE_BESIDE.get()
+        self._open.link.shortcut = IN_PROCESS_NODE.get()
         return self
 
     def files(self, key: AccessKey) -> FileView:
@@ -75,11 +75,11 @@ class GatewayClient(AsyncClient):
         connection = await super()._context_at(at, path)
         return replace(connection, view=await connection.shown()) if SIGN in path else connection
 
-    async def _look_now(self) -> Sight:
+    async def _look_now(self) -> CatalogContext:
         connection = await self._unlocked()
         contents = await connection.contents()
-        if not isinstance(sight := connection.catalog.companion, Sight) or sight.contents is not contents:
-            sight = connection.catalog.companion = Sight(connection, contents)
+        if not isinstance(sight := connection.catalog.companion, CatalogContext) or sight.contents is not contents:
+            sight = connection.catalog.companion = CatalogContext(connection, contents)
         return sight
 
     async def _open_keys(self, connection: CommandContext) -> UnlockedKeys:

@@ -24,7 +24,7 @@ from capsa.platform.status import read_status
 from capsa.runtime import Clock
 
 
-class Sight:
+class CatalogContext:
     """A connection with unlocked keys, and one state of the catalog. Requests share it until the catalog changes."""
 
     def __init__(self, connection: CommandContext, contents: CurrentContents) -> None:
@@ -55,7 +55,7 @@ class Sight:
             raise DeniedError(f"{top} retains all that programs store in it.", "Give a retention, or use S3.")
 
 
-Look: TypeAlias = Callable[[], Awaitable[Sight]]
+LoadCatalog: TypeAlias = Callable[[], Awaitable[CatalogContext]]
 """A function that returns the current catalog, together with an unlocked connection."""
 
 
@@ -69,7 +69,7 @@ class BackedUpFolders:
         self._found: tuple[object, frozenset[str]] = None, frozenset()
         self._roots: object = None
 
-    async def find(self, sight: Sight) -> frozenset[str]:
+    async def find(self, sight: CatalogContext) -> frozenset[str]:
         """Return the stored paths of all backup folders.
 
         Snapshots are reread only if their catalog entries have changed in number.
@@ -84,7 +84,7 @@ class BackedUpFolders:
             self._roots = roots if contents.is_plain else None
         return self._found[1] | self._in_settings()
 
-    async def find_around(self, sight: Sight, path: str, *, as_folder: bool = False) -> str | None:
+    async def find_around(self, sight: CatalogContext, path: str, *, as_folder: bool = False) -> str | None:
         """Return a backup folder that contains a path, or None.
 
         If `as_folder` is true, a backup inside the path counts too.
@@ -97,7 +97,9 @@ class BackedUpFolders:
 
     async def check_upload(self, connection: CommandContext, path: str) -> None:
         """Raise `RefusedError` if the owner uploads into a backup: no snapshot, and no restore, would have the file."""
-        if folder := await self.find_around(Sight(connection, await connection.contents()), as_stored_path(path)):
+        if folder := await self.find_around(
+            CatalogContext(connection, await connection.contents()), as_stored_path(path)
+        ):
             raise RefusedError(
                 f"{folder} is the backup of a folder on a disk, so nothing can be uploaded into it.",
                 "Put the file into that folder on the disk, or upload it to another folder.",
@@ -154,7 +156,7 @@ class Guard:
         """
         return Right.DELETE if Right.DELETE in self.key.rights or Right.ADD not in self.key.rights else Right.ADD
 
-    async def check_change(self, sight: Sight, path: str, *rights: Right, as_folder: bool = False) -> None:
+    async def check_change(self, sight: CatalogContext, path: str, *rights: Right, as_folder: bool = False) -> None:
         """Check that the access key has the given rights on a path, and that the path is not part of a backup.
 
         If `as_folder` is true, the check covers everything below the path too.

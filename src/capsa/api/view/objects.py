@@ -17,7 +17,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api.files.open_file import AsyncStoredFile
-from capsa.api.view.guard import Guard, Look, Sight
+from capsa.api.view.guard import CatalogContext, Guard, LoadCatalog
 from capsa.client.commit.changes import UNPLACED, Change, Changed, ClashError, NewVersion
 from capsa.client.encode.intake import Content, Destination, Intake, IntakeBuffers, Observer
 from capsa.client.scan.jobs import PutOptions
@@ -40,7 +40,7 @@ from capsa.errors import CapsaError, ChangedError, NotFoundError, UsageError
 
 REPLACEABLE_ID: Final = "null"
 """The S3 version id of an object that was stored without versioning."""
-_BEYOND_NAMES: Final = PATH_SIZE_MAX + 2
+_NAME_LENGTH_BOUND: Final = PATH_SIZE_MAX + 2
 """A length greater than that of any object name. Listing arguments can be cut to it without changing the result."""
 _UNKNOWN: Final = "It is not known whether this exists"
 
@@ -52,7 +52,7 @@ class NoFolderError(NotFoundError):
     """There is no such top-level folder."""
 
 
-class Listed(Struct, frozen=True, gc=False):
+class ListingEntry(Struct, frozen=True, gc=False):
     """An entry in an object listing: an object with its versions, or a common prefix."""
 
     name: str
@@ -73,7 +73,7 @@ class ObjectView:
     Methods raise `DeniedError` and `NoFolderError`.
     """
 
-    def __init__(self, guard: Guard, sight: Sight, look: Look, room: IntakeBuffers) -> None:
+    def __init__(self, guard: Guard, sight: CatalogContext, look: LoadCatalog, room: IntakeBuffers) -> None:
         self.guard = guard
         self.sight = sight
         self.room = room
@@ -131,7 +131,7 @@ class ObjectView:
 
     async def listing(
         self, prefix: str, delimiter: str, low: str, limit: int, *, history: bool = False
-    ) -> list[Listed]:
+    ) -> list[ListingEntry]:
         """List the objects with a prefix in byte order, as S3 does. `low` is the inclusive start of the listing.
 
         Names with the delimiter after the prefix are combined into one common prefix, which is omitted if it sorts
@@ -141,20 +141,22 @@ class ObjectView:
         contents, stored = self.sight.contents, stored_form(prefix)
         within = prefix if (narrowed := self.guard.narrow(stored)) == stored else narrowed
         contents.check_whole("The listing would be incomplete")
-        within, low = within[:_BEYOND_NAMES], low[:_BEYOND_NAMES]
+        within, low = within[:_NAME_LENGTH_BOUND], low[:_NAME_LENGTH_BOUND]
         if history:
             cursor = NameCursor(partial(UnionCursor, contents.roots.values()), _all_endings, within, low)
         else:
             cursor = NameCursor(contents.live, _current_ending, within, low)
-        found: list[Listed] = []
+        found: list[ListingEntry] = []
         while len(found) < limit and (item := await contents.drive(cursor.next_name())) is not None:
             name, view = item
             end = name.find(delimiter, len(prefix)) if delimiter else -1
             if end >= 0:
-                found += [Listed(common)] if (common := name[: end + len(delimiter)]) >= low else []
+                found += [ListingEntry(common)] if (common := name[: end + len(delimiter)]) >= low else []
                 cursor.skip_to(PathRange.under(common).high or "")
             elif SEPARATOR in view.path:  # else it is the top-level folder itself
-                found.append(Listed(name, tuple(_layers(view, _is_folder(name))) if history else view.versions[:1]))
+                found.append(
+                    ListingEntry(name, tuple(_layers(view, _is_folder(name))) if history else view.versions[:1])
+                )
         return found
 
     # --- writing

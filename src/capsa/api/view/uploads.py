@@ -74,7 +74,7 @@ class Upload(Struct, frozen=True):
 
 
 @dataclass
-class _Progress:
+class _RunningHash:
     """The running BLAKE3 hash of a multipart upload, which must process the parts in order."""
 
     turn: asyncio.Lock = field(default_factory=asyncio.Lock)
@@ -89,7 +89,7 @@ class Uploads:
 
     def __init__(self, root: Path) -> None:
         self._folder = root / FOLDER
-        self._progress: dict[str, _Progress] = {}
+        self._progress: dict[str, _RunningHash] = {}
         self._swept = 0.0
         self._count = 0
 
@@ -193,7 +193,7 @@ class Uploads:
     ) -> VersionEntry:
         """Store these parts as the object, and end the upload. If that fails, it can be tried again."""
         record, connection = upload.record, view.sight.connection
-        progress = self._progress.setdefault(upload.id, _Progress())
+        progress = self._progress.setdefault(upload.id, _RunningHash())
         async with progress.turn:
             await self.find(view, record.name, upload.id)  # it may have ended meanwhile
             # A claim of its own for each try: an earlier one may have been released.
@@ -214,7 +214,7 @@ class Uploads:
 
     async def abort(self, view: ObjectView, upload: Upload) -> None:
         """End an upload, and free its blocks."""
-        async with self._progress.setdefault(upload.id, _Progress()).turn:
+        async with self._progress.setdefault(upload.id, _RunningHash()).turn:
             await self._end(view.sight.connection, upload.id)
 
     async def _hash_ahead(self, view: ObjectView, upload: Upload) -> None:
@@ -222,7 +222,7 @@ class Uploads:
 
         Do nothing if another request is hashing.
         """
-        progress, size = self._progress.setdefault(upload.id, _Progress()), 0
+        progress, size = self._progress.setdefault(upload.id, _RunningHash()), 0
         if not progress.turn.locked():
             async with progress.turn:
                 while size < _HASHED_AT_ONCE and (found := await self.parts(view, upload, [len(progress.hashed) + 1])):
@@ -278,20 +278,22 @@ class Uploads:
             raise from_os_error(error, "The record of an upload cannot be read") from None
 
 
-async def _content(connection: CommandContext, progress: _Progress, parts: Sequence[PartRecord]) -> Content:
+async def _content(connection: CommandContext, progress: _RunningHash, parts: Sequence[PartRecord]) -> Content:
     chunks = [chunk for part in parts for chunk in part.chunks]
     if sum(chunk.length for chunk in chunks) <= INLINE_SIZE_MAX:
         inline = bytearray()
         await _read_back(connection, chunks, inline.extend)
         return Content(bytes(inline))
-    if progress.hashed != [_mark(part) for part in parts[: len(progress.hashed)]]:  # one was sent again, or left out
+    if progress.hashed != [
+        _part_fingerprint(part) for part in parts[: len(progress.hashed)]
+    ]:  # one was sent again, or left out
         progress.hasher, progress.hashed, progress.head = blake3(), [], b""
     for part in parts[len(progress.hashed) :]:
         await _hash(connection, progress, part)
     return Content(chunks=chunks, digest=progress.hasher.digest(), head=progress.head)
 
 
-async def _hash(connection: CommandContext, progress: _Progress, part: PartRecord) -> None:
+async def _hash(connection: CommandContext, progress: _RunningHash, part: PartRecord) -> None:
     hasher = progress.hasher.copy()  # a part counts whole, or not at all
 
     def take(plain: Buffer) -> None:
@@ -301,7 +303,7 @@ async def _hash(connection: CommandContext, progress: _Progress, part: PartRecor
 
     await _read_back(connection, part.chunks, take)
     progress.hasher = hasher
-    progress.hashed.append(_mark(part))
+    progress.hashed.append(_part_fingerprint(part))
 
 
 async def _read_back(connection: CommandContext, chunks: Sequence[BlockRef], take: Observer) -> None:
@@ -319,7 +321,7 @@ async def _read_back(connection: CommandContext, chunks: Sequence[BlockRef], tak
         await connection.workers.run(Lane.CARE, open_all, some, blocks)
 
 
-def _mark(part: PartRecord) -> bytes:
+def _part_fingerprint(part: PartRecord) -> bytes:
     return blake3(b"".join(chunk.id for chunk in part.chunks)).digest()
 
 

@@ -30,10 +30,10 @@ from capsa.stores.ownership import write_file
 
 _FILE: Final = "http.certificate"
 _PUBLIC_FILE: Final = "certificate.pem"
-_LASTS: Final = timedelta(days=800)
+_VALIDITY: Final = timedelta(days=800)
 """The validity period of a new certificate. Phones reject certificates that are valid for more than 825 days."""
-_RENEWED: Final = timedelta(days=30)
-_CLOCKS_DIFFER: Final = timedelta(days=1)
+_RENEWAL_MARGIN: Final = timedelta(days=30)
+_CLOCK_SKEW: Final = timedelta(days=1)
 _HOST_NAME: Final = re.compile(r"[\w-]+(\.[\w-]+)*", re.ASCII)
 """The host names that may go into a certificate. Clients reject an authority that has a malformed name constraint."""
 _SIGNS_CERTIFICATES: Final = x509.KeyUsage(
@@ -47,7 +47,7 @@ _SIGNS_CERTIFICATES: Final = x509.KeyUsage(
     encipher_only=False,
     decipher_only=False,
 )
-_SHOWN: Final = 8
+_FINGERPRINT_SIZE: Final = 8
 """Bytes of a fingerprint that people compare."""
 
 
@@ -64,12 +64,15 @@ def own_certificate(root: Path, clock: Clock) -> OwnCertificate:
     certificate = None
     with suppress(OSError, ValueError):
         certificate = x509.load_pem_x509_certificate(path.read_bytes())
-    if certificate is None or not certificate.not_valid_before_utc < now < certificate.not_valid_after_utc - _RENEWED:
+    if (
+        certificate is None
+        or not certificate.not_valid_before_utc < now < certificate.not_valid_after_utc - _RENEWAL_MARGIN
+    ):
         certificate, key, authority = _make(now)
         pem = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
         write_file(path, certificate.public_bytes(Encoding.PEM) + pem + authority.public_bytes(Encoding.PEM))
         write_file(root / _PUBLIC_FILE, authority.public_bytes(Encoding.PEM))
-    return OwnCertificate(path, certificate.fingerprint(hashes.SHA256())[:_SHOWN].hex(":").upper())
+    return OwnCertificate(path, certificate.fingerprint(hashes.SHA256())[:_FINGERPRINT_SIZE].hex(":").upper())
 
 
 def public_certificate(root: Path, clock: Clock) -> Path:
@@ -92,8 +95,8 @@ def _make(now: datetime) -> tuple[x509.Certificate, ec.EllipticCurvePrivateKey, 
     common = (
         x509.CertificateBuilder()
         .issuer_name(issuer)
-        .not_valid_before(now - _CLOCKS_DIFFER)
-        .not_valid_after(now + _LASTS)
+        .not_valid_before(now - _CLOCK_SKEW)
+        .not_valid_after(now + _VALIDITY)
         .add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]), critical=False)
     )
     authority = (

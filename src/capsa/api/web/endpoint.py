@@ -51,7 +51,7 @@ def listen_for_http(root: Path, address: HttpAddress | None) -> tuple[socket.soc
     return _listen(usual, 0)
 
 
-def listen_near(address: HttpAddress) -> tuple[socket.socket, str]:
+def listen_with_fallback_port(address: HttpAddress) -> tuple[socket.socket, str]:
     """Listen at an address, or at any other port where that is taken; return the socket and its URL."""
     with suppress(RefusedError):
         return _listen(address, address.port)

@@ -10,7 +10,7 @@ from blake3 import blake3
 from msgspec import Struct
 from starlette.requests import Request
 
-from capsa.api.view.drive import DriveView, ExpectedVersion, as_seen
+from capsa.api.view.drive import DriveView, ExpectedVersion, expect_unchanged
 from capsa.api.view.gateway_client import GatewayClient
 from capsa.api.view.tree import Item
 from capsa.core.files.names import SEPARATOR
@@ -170,7 +170,7 @@ class Call:
         """
         if stored_path not in self._conditional_paths or (facts is not None and facts.is_folder):
             return None
-        return as_seen(None if facts is None else facts.item)
+        return expect_unchanged(None if facts is None else facts.item)
 
     # --- locks
 

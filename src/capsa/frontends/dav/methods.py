@@ -12,7 +12,7 @@ from urllib.parse import quote
 
 from starlette.responses import PlainTextResponse, Response, StreamingResponse
 
-from capsa.api.view.drive import as_seen, properties_of
+from capsa.api.view.drive import expect_unchanged, properties_of
 from capsa.core.files.names import is_under
 from capsa.errors import ChangedError, NotFoundError, SurpriseError
 from capsa.frontends.dav.call import Call, ServerState
@@ -206,7 +206,7 @@ async def copy_or_move(call: Call) -> Response:
     elif is_shallow:
         await drive.copy_empty(facts.item, target, there, exact_name=exact_name)
     else:
-        expected = call.expected(target, found) if may_overwrite else as_seen(None)
+        expected = call.expected(target, found) if may_overwrite else expect_unchanged(None)
         async with _not_found_if_removed(call):
             await drive.carry(facts.item, target, there, move=move, expected=expected, exact_name=exact_name)
         call.share.scratch.files.pop(target, None)
@@ -232,7 +232,10 @@ async def lock(call: Call) -> Response:
         try:
             with suppress(SurpriseError):
                 await call.drive.write(
-                    call.stored_path, _empty_body(), expected=as_seen(None), exact_name=call.exact_name(call.path)
+                    call.stored_path,
+                    _empty_body(),
+                    expected=expect_unchanged(None),
+                    exact_name=call.exact_name(call.path),
                 )
         except BaseException:
             locks.release(new)

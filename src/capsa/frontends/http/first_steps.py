@@ -19,7 +19,7 @@ from starlette.responses import Response
 from capsa.api import AsyncClient
 from capsa.api.desktop.preferences import Size, free_space, set_up, suggest_capacity
 from capsa.api.home.create import check_is_free, found_network, join_network, read_invite, run_in_thread
-from capsa.api.home.recovery_phrase import entropy_of, find_phrase, unknown_places
+from capsa.api.home.recovery_phrase import entropy_of, find_phrase, unknown_word_positions
 from capsa.api.keystore.kit import note_tried
 from capsa.api.members.invite_preview import InviteFacts, is_name_taken, try_card, try_invite
 from capsa.api.recovery import recover
@@ -177,7 +177,7 @@ class FirstSteps:
         try:
             entropy_of(words)
         except UsageError as error:
-            return ReadWords(words, unknown_places(words), error.message, error.hint)
+            return ReadWords(words, unknown_word_positions(words), error.message, error.hint)
         return ReadWords(words, ())
 
     async def make(self, call: Call, body: NewHome) -> Response:

@@ -16,7 +16,7 @@ from msgspec import Struct
 from capsa.api.home.addresses import HttpAddress
 from capsa.api.runtime import SystemClock
 from capsa.api.web.certificates import own_certificate
-from capsa.api.web.endpoint import listen_near
+from capsa.api.web.endpoint import listen_with_fallback_port
 from capsa.core.text.quantities import parse_duration
 from capsa.core.text.times import moment
 from capsa.errors import RefusedError, UsageError
@@ -46,7 +46,7 @@ def open_endpoint(root: Path) -> PhoneEndpoint:
             "This computer is not connected to a local network that a phone could use.", "Connect it, then try again."
         )
     certificate = own_certificate(root, SystemClock())
-    listener, url = listen_near(HttpAddress(host, PORT, tls=True))
+    listener, url = listen_with_fallback_port(HttpAddress(host, PORT, tls=True))
     return PhoneEndpoint(listener, url, make_context(str(certificate.path), None), certificate.fingerprint)
 
 

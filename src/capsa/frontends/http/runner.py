@@ -9,11 +9,11 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from capsa.api import AsyncClient
-from capsa.api.home.running_node import NODE_BESIDE
+from capsa.api.home.running_node import IN_PROCESS_NODE
 from capsa.api.keystore.unlock import only_unlocked
 from capsa.api.open_home import connection_of
 from capsa.api.runtime import SystemEntropy
-from capsa.api.thumbnails.scheduler import keep_thumbnails
+from capsa.api.thumbnails.scheduler import keep_thumbnails_updated
 from capsa.api.view.gateway_client import GatewayClient
 from capsa.errors import IncompleteError
 from capsa.frontends.http.app import make_app
@@ -36,7 +36,7 @@ async def serve(
         GatewayClient(root) as gateway,
         asyncio.TaskGroup() as tasks,
     ):
-        (await connection_of(client, keys=False)).link.shortcut = NODE_BESIDE.get()
+        (await connection_of(client, keys=False)).link.shortcut = IN_PROCESS_NODE.get()
         uploads = Uploads(client, SystemEntropy())
         storing = tasks.create_task(uploads.run())
         site = make_app(root, client, uploads, codes)
@@ -47,7 +47,7 @@ async def serve(
         restoring = tasks.create_task(restorations.run())
         site.app.state.target_jobs = target_jobs = TargetJobs(tasks)
         gateway.thumbnails_due = client.thumbnails_due
-        thumbnails = tasks.create_task(keep_thumbnails(root, client.thumbnails_due))
+        thumbnails = tasks.create_task(keep_thumbnails_updated(root, client.thumbnails_due))
         try:
             await answer(site, listener, tls, end_seconds)
         finally:

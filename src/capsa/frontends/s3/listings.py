@@ -8,7 +8,7 @@ from itertools import islice
 from typing import Final
 from urllib.parse import quote
 
-from capsa.api.view.objects import Listed, id_of
+from capsa.api.view.objects import ListingEntry, id_of
 from capsa.core.catalog.histories import Layer
 from capsa.core.catalog.markers import Marker
 from capsa.frontends.s3.buckets import OWNER
@@ -37,7 +37,7 @@ class Page:
         if self.encoding not in (None, "url"):
             raise S3Error("InvalidArgument", "The only encoding-type is url.")
 
-    async def find(self, call: Call, after: str, *, again: bool = False, history: bool = False) -> list[Listed]:
+    async def find(self, call: Call, after: str, *, again: bool = False, history: bool = False) -> list[ListingEntry]:
         """Return the entries after a key: a few more than fit on a page, so that truncation can be detected.
 
         With `again`, that key itself is included. With `history`, older versions and delete markers are included.
@@ -119,7 +119,7 @@ async def list_versions(call: Call) -> Response:
     )
 
 
-def _objects(call: Call, page: Page, found: Sequence[Listed], asked: str, owner: str) -> Response:
+def _objects(call: Call, page: Page, found: Sequence[ListingEntry], asked: str, owner: str) -> Response:
     shown = found[: page.limit]
     return xml_response(
         "ListBucketResult",
@@ -131,7 +131,7 @@ def _objects(call: Call, page: Page, found: Sequence[Listed], asked: str, owner:
     )
 
 
-def _lines(found: Iterable[Listed], name: str, version: str) -> Iterator[tuple[Listed, Layer | None]]:
+def _lines(found: Iterable[ListingEntry], name: str, version: str) -> Iterator[tuple[ListingEntry, Layer | None]]:
     """Flatten a listing into its versions, delete markers and common prefixes, resuming after a given version.
 
     A common prefix is paired with None. If the version no longer exists, all versions of its object are yielded.
@@ -142,7 +142,7 @@ def _lines(found: Iterable[Listed], name: str, version: str) -> Iterator[tuple[L
         yield from ((one, layer) for layer in one.layers[listed_before:]) if one.layers else [(one, None)]
 
 
-def _version(page: Page, listed: Listed, layer: Layer) -> str:
+def _version(page: Page, listed: ListingEntry, layer: Layer) -> str:
     about = fields(VersionId=id_of(layer), IsLatest=layer is listed.layers[0])
     return element(
         "DeleteMarker" if isinstance(layer, Marker) else "Version", _facts(page, listed.name, layer), about, _OWNER

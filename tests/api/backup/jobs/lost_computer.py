@@ -66,14 +66,16 @@ class Computer:
         async with self.connected() as connection:
             settings = read_settings(self.root)
             order = RunOrder(str(self.root), settings.keep[0], history or FolderHistory(), 0.0, True, KeepRules())
-            return await run.keep_folder(connection, order)
+            return await run.run_scheduled_backup(connection, order)
 
     async def next_run(self):
         """A run as the node orders it, after those before."""
         async with self.connected() as connection:
             [rule], now = read_settings(self.root).keep, time.time()
             snapshot = may_snapshot(rule, self.history, now, watched=1)
-            done = await run.keep_folder(connection, RunOrder(str(self.root), rule, self.history, 0.0, snapshot))
+            done = await run.run_scheduled_backup(
+                connection, RunOrder(str(self.root), rule, self.history, 0.0, snapshot)
+            )
         self.history = done.after(self.history, now)
         return done
 

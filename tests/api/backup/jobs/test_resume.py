@@ -517,7 +517,7 @@ async def test_a_computer_that_is_lost_in_its_first_night_is_covered(house, monk
         raise OSError("lost")
 
     with monkeypatch.context() as patch, pytest.raises(OSError, match="lost"):
-        patch.setattr("capsa.api.backup.pipeline._Ending.compare", lost)
+        patch.setattr("capsa.api.backup.pipeline._FinalSteps.compare", lost)
         await laptop.night()
     async with laptop.client() as client:
         await client.wait()

@@ -9,7 +9,7 @@ import os
 from capsa.api.home.connection import connect_home
 from capsa.api.home.settings import read_settings
 from capsa.api.keystore.unlock import unlock_with
-from capsa.api.schedule.run import keep_folder
+from capsa.api.schedule.run import run_scheduled_backup
 from capsa.client.scan import sources
 from capsa.core.backup.history import FolderHistory
 from capsa.core.schedule import RunOrder
@@ -46,7 +46,9 @@ def store_changes(ann):
 
     async def store():
         async with connect_home(ann.home, unlock=unlock_with(None)) as connection:
-            await keep_folder(connection, RunOrder("", read_settings(ann.home).keep[0], FolderHistory(kept=1.0), 0.0))
+            await run_scheduled_backup(
+                connection, RunOrder("", read_settings(ann.home).keep[0], FolderHistory(kept=1.0), 0.0)
+            )
 
     asyncio.run(store())
 

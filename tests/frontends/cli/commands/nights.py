@@ -19,7 +19,7 @@ MANY = {f"many/{number}": str(number) for number in range(40)}
 def night(ann, quiet_s=0.0, **more):
     """Run the one schedule as the node does."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("capsa.api.schedule.run.watch_node", connect_home)  # none runs
+        patch.setattr("capsa.api.schedule.run.connect_running_node", connect_home)  # none runs
         patch.setenv("HOME", str(ann.folder))
         for name, value in more.items():
             patch.setenv(name, value)

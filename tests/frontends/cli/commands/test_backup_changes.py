@@ -14,7 +14,7 @@ from capsa.api.home.connection import connect_home
 from capsa.api.home.settings import read_settings
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.mount.volume import open_volume
-from capsa.api.schedule.run import keep_folder
+from capsa.api.schedule.run import run_scheduled_backup
 from capsa.core.backup.history import FolderHistory
 from capsa.core.schedule import RunOrder
 from tests.frontends.cli.commands.backing import ann, deny, on_opening, read, write
@@ -124,7 +124,7 @@ def test_restore_and_the_mount_include_what_a_watched_folder_stored_since_its_sn
     async def store_and_look():
         async with connect_home(ann.home, unlock=unlock_with(None)) as connection:
             order = RunOrder(str(ann.home), read_settings(ann.home).keep[0], FolderHistory(kept=1.0), 0.0)
-            assert not (await keep_folder(connection, order)).snapshot
+            assert not (await run_scheduled_backup(connection, order)).snapshot
             async with open_volume(connection) as volume:
                 return [bool(await volume.stat(f"/snapshots/latest/docs/{name}")) for name in ("new/file", "b")]
 

@@ -19,7 +19,7 @@ from capsa.api.keystore.unlock import unlock_with
 from capsa.api.restore import run as restore
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import find_snapshots
-from capsa.api.snapshots.notes import is_taken, lock_of
+from capsa.api.snapshots.notes import is_lock_held, lock_of
 from capsa.client.gets import target_file
 from capsa.core.files.attributes import ACCESS_ACL, DEFAULT_ACL
 from tests.core.files.sample_attributes import acl
@@ -121,7 +121,7 @@ def test_a_file_that_changes_after_the_question_stays_and_no_backup_runs_meanwhi
 
     def late(*args, **named):
         write(ann.docs, {"b": "B"})
-        locked.append(is_taken(ann.home, lock_of("docs")))
+        locked.append(is_lock_held(ann.home, lock_of("docs")))
         return real(*args, **named)
 
     monkeypatch.setattr(restore, "get_folder", late)

@@ -14,7 +14,7 @@ from capsa.api.copies.local_copy import note_choice
 from capsa.api.files.sources import is_folder
 from capsa.api.home.backup_settings import KEEP_SETTINGS, folder_table
 from capsa.api.home.connection import CommandContext
-from capsa.api.home.places import abbreviated, entered, find_place, without_links
+from capsa.api.home.places import abbreviated, find_source_folder, normalize_typed_path, without_links
 from capsa.api.home.settings import add_folder, change_folder, read_settings
 from capsa.api.keystore.unattended import check_unattended
 from capsa.api.results import Resumption
@@ -81,14 +81,14 @@ def find_job(root: Path, text: str, stored_path: str | None) -> tuple[Path, str,
     """
     if not text:  # to the file system it would be the folder that we are in
         raise UsageError("A path is empty.", "Write . for the current folder.")
-    jobs, path = read_schedules(root), entered(text)
+    jobs, path = read_schedules(root), normalize_typed_path(text)
     named = next((job for job in jobs if job.key == text.rstrip("/")), None)
     path = Path(named.folder) if named and not os.path.lexists(path) else path
     stored_path = None if stored_path is None else typed_new_path(stored_path, folder=True)
     for job in jobs:
         if stored_path in (None, job.key) and without_links(Path(job.folder)) == without_links(path):
             return Path(job.folder), job.key, job
-    noted = find_place(root, path)
+    noted = find_source_folder(root, path)
     stored_path = stored_path or (noted[1] if noted and noted[0] == path else own_part(path))
     if not stored_path:
         raise UsageError(f"{path} has no name to be stored under.", at_terminal("Give it one with --as."))

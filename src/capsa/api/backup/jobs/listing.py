@@ -25,7 +25,7 @@ from capsa.api.backup.jobs.status import (
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.folder import DataDirectory
 from capsa.api.home.node_status import ask_peers
-from capsa.api.home.places import doubt_about, local
+from capsa.api.home.places import explain_unsafe_path, local
 from capsa.api.home.settings import read_settings, settings_or_defaults
 from capsa.api.results import Backup, Backups, moment_if
 from capsa.api.snapshots.file_warnings import note_warnings_elsewhere
@@ -240,7 +240,7 @@ class _Computers(Struct, frozen=True):
         own_path = next((one.folder for one in self.records[self.home.node].folders if one.key == stored_path), "")
         restored = find_restored(root, record, stored_path, made[0].id) if made and not own_path else None
         target = restored or local(own_path or path)
-        doubt = doubt_about(target, root) if state == "paused" and not restored else ""
+        doubt = explain_unsafe_path(target, root) if state == "paused" and not restored else ""
         other_place = _suggest_place(stored_path, root) if doubt or not (known or _place_of(run)) else ""
 
         pinned = [(one.id[:ID_SHOWN], show_moment(one.created)) for one in made if one.name == PINNED]
@@ -304,7 +304,7 @@ def _place_of(run: RunRecord | None) -> str:
 def _suggest_place(stored_path: str, root: Path) -> str:
     """Return a harmless place for a folder whose old place is refused or unknown, or else a placeholder."""
     place = local(f"~/{last_part(stored_path)}")
-    return "PATH" if doubt_about(place, root) else str(place)
+    return "PATH" if explain_unsafe_path(place, root) else str(place)
 
 
 def advise_naming_place(stored_path: str) -> Advice:

@@ -25,29 +25,29 @@ from capsa.api.backup.jobs.listing import (
     store_settings,
 )
 from capsa.api.backup.jobs.restored import note_restored
-from capsa.api.backup.jobs.status import kept_histories, read_records, write_records
+from capsa.api.backup.jobs.status import job_histories, read_records, write_records
 from capsa.api.backup.overlaps import find_overlaps
 from capsa.api.backup.targets import store_targets
 from capsa.api.files.get import get_folder
 from capsa.api.home.backup_settings import forget_table
 from capsa.api.home.connection import CommandContext
-from capsa.api.home.places import doubt_about, local, without_links
+from capsa.api.home.places import explain_unsafe_path, local, without_links
 from capsa.api.home.settings import add_folder
 from capsa.api.keystore.unattended import can_open_unattended
 from capsa.api.restore.choice import (
     NAMED_MAX,
-    Later,
+    LaterChanges,
     describe_diverged,
     describe_flaws,
     describe_readable,
     describe_unasked,
     describe_unreadable,
     find_diverged,
-    find_later,
+    find_last_complete,
+    find_later_changes,
     find_readable,
     find_unasked,
     is_after,
-    last_whole,
     rank_backups,
     with_later_files,
 )
@@ -97,7 +97,7 @@ from capsa.runtime import Lane
 
 _Result = TypeVar("_Result", Restoration, Resumption)
 
-_COARSE_NS: Final = 2 * 10**9
+_TIME_RESOLUTION_NS: Final = 2 * 10**9
 """The tolerance for comparing file times. Some file systems have a resolution of only two seconds."""
 
 
@@ -107,7 +107,7 @@ class _WholeBackup(Struct, frozen=True):
     snapshot: StoredSnapshot | None
     """The snapshot to restore; None if the folder's last stored state is restored instead."""
     contents: CatalogView
-    later: Later
+    later: LaterChanges
     """The changes that were stored after the chosen snapshot or checkpoint."""
     is_outdated: bool = False
     """Whether a later run has finished, and cannot be read in full."""
@@ -293,7 +293,7 @@ async def resume_backup(
     async with named_lock(root, RESUME_LOCK):
         is_of_backup = not job.caches or job.local_copy != "yes"  # earlier releases had neither setting
         used = None if backup.is_unscheduled else add_folder(root, job, rules, {"movable": is_of_backup}).forget
-        await _settle(connection, found, is_taken_over=backup.is_unscheduled)
+        await _mark_handled(connection, found, is_taken_over=backup.is_unscheduled)
     for begun in read_unfinished(root):  # the folder is complete, or the owner does without the rest
         if begun.affects(stored_path, str(place)):
             note_finished(root, begun)
@@ -324,7 +324,7 @@ async def resume_backup(
 
 def _note_inherited_backup(root: Path, stored_path: str, made: float, now: float) -> None:
     """Record the time of a resumed folder's last backup, so that the status does not report it as never backed up."""
-    for job, history in kept_histories(root, now):
+    for job, history in job_histories(root, now):
         if job.key == stored_path and not history.kept:
             records = read_records(root)
             write_records(
@@ -368,7 +368,7 @@ async def dismiss_backup(connection: CommandContext, stored_path: str) -> None:
         await _find(connection, stored_path, "paused", "stopped"),
         await find_current_targets(connection),
     )
-    await _settle(connection, found)
+    await _mark_handled(connection, found)
     await copy_settings(connection, current_targets)
 
 
@@ -410,7 +410,9 @@ async def _find(connection: CommandContext, stored_path: str, *states: str, devi
     raise RefusedError(f"{stored_path} is a backup of {computer}, which this computer has not replaced.", hint)
 
 
-async def _settle(connection: CommandContext, found: Sequence[FoundBackup], *, is_taken_over: bool = False) -> None:
+async def _mark_handled(
+    connection: CommandContext, found: Sequence[FoundBackup], *, is_taken_over: bool = False
+) -> None:
     """Record that a revoked computer's backup of a folder is dealt with, so that it is no longer offered.
 
     If `is_taken_over` is true, the folder is also recorded as belonging to this computer.
@@ -425,12 +427,12 @@ async def _settle(connection: CommandContext, found: Sequence[FoundBackup], *, i
 def _may_read(file: Path, folder: Path, root: Path) -> bool:
     if is_share(file):  # looking it up would contact a computer that only the record names
         return file.is_relative_to(folder) and ".." not in file.parts
-    return without_links(file).is_relative_to(without_links(folder)) or not doubt_about(file, root)
+    return without_links(file).is_relative_to(without_links(folder)) or not explain_unsafe_path(file, root)
 
 
 def refuse_place(backup: Backup, root: Path) -> RefusedError | None:
     """Return an error if a backup's recorded path is unsafe to restore to without confirmation; otherwise None."""
-    doubt = "" if backup.restored else doubt_about(Path(backup.target), root)
+    doubt = "" if backup.restored else explain_unsafe_path(Path(backup.target), root)
     return RefusedError(f"{doubt}.", advise_naming_place(backup.key)) if doubt else None
 
 
@@ -457,19 +459,21 @@ async def _choose(connection: CommandContext, backup: FoundBackup) -> _WholeBack
     link, stored_path, catalog = connection.link, backup.shown.key, await connection.contents()
     begun = {one.snapshot for one in read_unfinished(connection.home.root) if one.in_place and one.key == stored_path}
     snapshot = next((one for one in backup.snapshots if one.id in begun), None)
-    snapshot = snapshot or await last_whole(connection, backup.snapshots)
+    snapshot = snapshot or await find_last_complete(connection, backup.snapshots)
     if snapshot is None:
-        return _WholeBackup(None, catalog, await find_later(connection, stored_path, None, catalog))
+        return _WholeBackup(None, catalog, await find_later_changes(connection, stored_path, None, catalog))
     newest, before = backup.snapshots[0], open_snapshot(link, snapshot)
     is_outdated = snapshot is not newest
     if _has_watch_runs(backup):
         # The newest snapshot may have been passed over because its listing cannot be read.
         with unless_unreadable() if is_outdated else nullcontext():
             finished = await with_later_files(connection, open_snapshot(link, newest), [newest])
-            if finished.made and not (await find_later(connection, stored_path, before, finished)).lost:
-                return _WholeBackup(None, finished, await find_later(connection, stored_path, finished, catalog))
+            if finished.made and not (await find_later_changes(connection, stored_path, before, finished)).lost:
+                return _WholeBackup(
+                    None, finished, await find_later_changes(connection, stored_path, finished, catalog)
+                )
             is_outdated |= bool(finished.made)
-    later = await find_later(connection, stored_path, before, catalog)
+    later = await find_later_changes(connection, stored_path, before, catalog)
     lacks_checkpoints = (backup.folder.watch or not backup.record.written) and not _has_watch_runs(backup)
     if lacks_checkpoints and not later.lost and (later.readable or later.removed):
         return _WholeBackup(None, catalog, later)
@@ -509,7 +513,7 @@ def _listed(stored_paths: Sequence[str], count: int) -> str:
     return ", ".join(stored_paths[:NAMED_MAX]) + (", …" if count > NAMED_MAX else "")
 
 
-async def _drop_lost(connection: CommandContext, later: Later) -> list[Hint]:
+async def _drop_lost(connection: CommandContext, later: LaterChanges) -> list[Hint]:
     """Remove the file versions that were lost with their computer, and return messages about them.
 
     Otherwise no later snapshot could be complete. Nothing is removed unless the loss is certain.
@@ -535,7 +539,7 @@ async def _check_restored(
     order = RestoreOptions(Selection(stored_path), real.parent, False, lambda _: None, name=real.name)
 
     def lacking(versions: Sequence[VersionEntry]) -> list[str]:
-        return [one.key for one in versions if one.key not in lost and _lacks(order, one)]
+        return [one.key for one in versions if one.key not in lost and _needs_restore(order, one)]
 
     async for some in abatched(order.versions(contents), LIST_MAX):
         stored_paths = await connection.workers.run(Lane.SEAL, lacking, some)
@@ -555,13 +559,13 @@ async def _check_restored(
         raise RefusedError(f"{place} is missing {count_of(count, 'file')} of its backup, such as {first}.", hint)
 
 
-def _lacks(order: RestoreOptions, version: VersionEntry) -> bool:
+def _needs_restore(order: RestoreOptions, version: VersionEntry) -> bool:
     """Whether a local file still needs restoring, because it is missing, emptied or older than the stored version."""
     with suppress(OSError, CapsaError):
         found = read_status(path := order.target / str(order.place(version)), follow=False)
         if version.kind is Kind.FOLDER:
             stored = read_attributes(version)
             return is_unfinished(path, stat.S_IMODE(found.st_mode)) and (stored and stored.mode) != UNFINISHED
-        is_older = found.st_mtime_ns < version.mtime_ns - _COARSE_NS
+        is_older = found.st_mtime_ns < version.mtime_ns - _TIME_RESOLUTION_NS
         return version.kind is Kind.FILE and (is_older or found.st_size == 0 < version.size)
     return not version.is_folder_metadata  # its files are counted

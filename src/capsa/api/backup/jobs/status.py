@@ -120,7 +120,7 @@ def _write(path: Path, value: object) -> None:
         _log.warning("%s cannot be written: %s", path.name, error.strerror)
 
 
-def kept_histories(root: Path, now: float) -> list[tuple[BackupSettings, FolderHistory]]:
+def job_histories(root: Path, now: float) -> list[tuple[BackupSettings, FolderHistory]]:
     """Return each scheduled backup in `capsa.toml` with the results of its last runs."""
     from capsa.api.home.settings import (  # here: all clients load this module, few ask for it
         SETTINGS_FILE,
@@ -150,7 +150,7 @@ def kept_folders(root: Path, now: float) -> list[KeptFolder]:
             as_note(f"{history.problem}. {history.advice}") if history.advice else history.problem,
             slower.get(job.key, "") if job.watch else "",
         )
-        for job, history in kept_histories(root, now)
+        for job, history in job_histories(root, now)
     ]
 
 

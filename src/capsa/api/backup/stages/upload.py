@@ -11,7 +11,7 @@ from capsa.api.files.put import make_put_options, put_sources
 from capsa.api.files.put_run import BeforeRemoval, PlannedFile, PutResult, StoredDetails
 from capsa.api.files.sources import is_folder
 from capsa.api.home.connection import CommandContext
-from capsa.api.home.places import note_place
+from capsa.api.home.places import record_source_folder
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile, remote_copies
 from capsa.client.needs.offload import ask_room
 from capsa.client.scan.jobs import PutOptions
@@ -31,7 +31,7 @@ async def store_changes(
     settings, sources, errors = request.settings, changes.sources, list[CapsaError]()
     options = await _options_for(connection, request, changes)
     if not options.local_copy:
-        await _make_room(connection, settings.key, changes.size or 0)
+        await _free_local_space(connection, settings.key, changes.size or 0)
     unchanged = await changes.check_unchanged(local_copy=options.local_copy)
     summary = BackupSummary(
         settings.key, settings.folder, files=unchanged.files, remote=unchanged.remote, size=unchanged.size
@@ -73,11 +73,11 @@ async def store_changes(
     if errors and (isinstance(errors[0], NoSpaceError) or (request.policy.defers_errors and not summary.files)):
         raise errors[0]
     if not request.dry_run and not settings.stdin_from:
-        note_place(connection.home.root, settings.folder, settings.key)
+        record_source_folder(connection.home.root, settings.folder, settings.key)
     return summary
 
 
-async def _make_room(connection: CommandContext, stored_path: str, size: int) -> None:
+async def _free_local_space(connection: CommandContext, stored_path: str, size: int) -> None:
     """Drop a folder's unwanted local copy before `size` bytes are stored, if the disk might refuse those.
 
     Otherwise a full disk would end the backup at its first new file, before it gets to the stored ones.

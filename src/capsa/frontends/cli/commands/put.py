@@ -28,7 +28,7 @@ from capsa.api.files.after_put import finish_put
 from capsa.api.files.put import PutOptions, put_sources
 from capsa.api.files.sources import InputStream, PutSources, is_folder, make_sources
 from capsa.api.home.connection import CommandContext
-from capsa.api.home.places import entered, find_place, note_place
+from capsa.api.home.places import find_source_folder, normalize_typed_path, record_source_folder
 from capsa.api.keystore.unlock import ask_unlocked_seconds, must_borrow_keys, unlock_with
 from capsa.api.pipes import CommandOutput, Stdin
 from capsa.api.results import FailedFile, StoredFile
@@ -250,8 +250,12 @@ async def _note_folders(connection: CommandContext, options: Namespace, sources:
 
             if clash := await find_clash(connection, path, stored_path):
                 screen.note(one_line(f"{clash.message} This put mixes the two; --as NAME keeps them apart."))
-        if options.key is None and not options.dry_run and find_place(connection.home.root, entered(path)) is None:
-            note_place(connection.home.root, path, stored_path)
+        if (
+            options.key is None
+            and not options.dry_run
+            and find_source_folder(connection.home.root, normalize_typed_path(path)) is None
+        ):
+            record_source_folder(connection.home.root, path, stored_path)
 
 
 async def _put_once(

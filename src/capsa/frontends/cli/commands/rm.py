@@ -13,7 +13,7 @@ from typing import Final
 
 from capsa.api.files.remove import Removal
 from capsa.api.results import FailedFile, RemovedFile
-from capsa.api.snapshots.forget import ShownPaths
+from capsa.api.snapshots.forget import ContainingSnapshots
 from capsa.core.snapshots.record import SHARED
 from capsa.core.text.quantities import count_of, show_size
 from capsa.core.text.times import show_moment
@@ -82,7 +82,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
     return report.exit
 
 
-def _note_snapshots(screen: Screen, options: Namespace, shown: ShownPaths, *, done: bool) -> None:
+def _note_snapshots(screen: Screen, options: Namespace, shown: ContainingSnapshots, *, done: bool) -> None:
     """Print which snapshots still contain the removed files, or from which `--from-snapshots` has removed them.
 
     `done` says whether all removals succeeded. If not, the snapshots still contain the files.

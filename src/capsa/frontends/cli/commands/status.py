@@ -58,7 +58,7 @@ from msgspec.structs import asdict, astuple
 
 from capsa.api.health.status import BucketUsage, RepairWork, SlowedMember, Status, StatusReport, read_report
 from capsa.api.home.addresses import is_loopback
-from capsa.api.home.node_status import NodeCare
+from capsa.api.home.node_status import NodeMaintenance
 from capsa.api.home.router import Router
 from capsa.api.results import KeptFolder, KeysState, NamedNode, WatchedFolder, moment_if
 from capsa.core.health.diagnosis.network import check_router, describe_copies, has_misplaced_files
@@ -258,7 +258,7 @@ def _copies(report: StatusReport) -> str:
     return "; ".join(facts) or ("complete" if report.status.safety == "safe" else "")
 
 
-def _bin(care: NodeCare) -> str:
+def _bin(care: NodeMaintenance) -> str:
     if not care.binned_size:
         return "empty"
     held = f"; nothing is deleted now, because {care.hindrance}" if care.hindrance else ""
@@ -269,7 +269,7 @@ def _bin_period(days: int | None) -> str:
     return f"removed files can be restored for {count_of(days, 'day')}" if days else ""
 
 
-def _scrub(care: NodeCare, now: datetime) -> str:
+def _scrub(care: NodeMaintenance, now: datetime) -> str:
     """Describe the progress of the scrub, which rereads all stored blocks to find damage."""
     if not care.scrub_since:
         return "nothing yet"

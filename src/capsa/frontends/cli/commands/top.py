@@ -18,7 +18,7 @@ from functools import partial
 from typing import Final
 
 from capsa.api.health.figures import Sample, Sampler
-from capsa.api.home.connection import watch_node
+from capsa.api.home.connection import connect_running_node
 from capsa.core.text.quantities import parse_duration
 from capsa.core.text.times import rfc3339
 from capsa.errors import UnreachableError, UsageError
@@ -54,7 +54,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     count = None if options.count is None else whole_number(options.count, "--count")
     if count == 0:
         raise UsageError("--count takes at least 1.", "Leave it out to keep watching until you press q.")
-    async with watch_node(home_root(options), report_unresponsive_node) as context:
+    async with connect_running_node(home_root(options), report_unresponsive_node) as context:
         sampler = Sampler(context)
         over = asyncio.Event()
         terminal = None if screen.json else Terminal.on(sys.stdout)

@@ -23,12 +23,12 @@ from capsa.api.home.builds import this_build
 from capsa.api.home.connection import connect_home
 from capsa.api.home.folder import DataDirectory
 from capsa.api.home.node_status import (
-    NodeCare,
+    NodeMaintenance,
     NodeStatus,
     NodeTransfers,
     PeerLine,
     UnfinishedWork,
-    ask_care,
+    ask_maintenance,
     ask_peers,
     ask_status,
     ask_transfers,
@@ -66,7 +66,7 @@ class NodeDiagnostics(Struct, frozen=True):
     """The status information that the local node reports for a support bundle."""
 
     status: NodeStatus | None = None
-    care: NodeCare | None = None
+    care: NodeMaintenance | None = None
     unfinished: UnfinishedWork | None = None
     transfers: tuple[NodeTransfers, ...] = ()
     peers: tuple[PeerLine, ...] = ()
@@ -112,7 +112,7 @@ async def _ask(root: Path) -> NodeDiagnostics:
             link = context.link
             return NodeDiagnostics(
                 status=await ask_status(link),
-                care=await ask_care(link),
+                care=await ask_maintenance(link),
                 unfinished=await ask_unfinished(link),
                 transfers=tuple(await ask_transfers(link)),
                 peers=tuple(await ask_peers(link)),

@@ -25,7 +25,7 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.home.settings import SETTINGS_FILE, read_settings
 from capsa.api.restore.run import dismiss_restore
 from capsa.api.results import FailedFile, RemovedFile, StoredFile
-from capsa.api.schedule.run import keep_folder
+from capsa.api.schedule.run import run_scheduled_backup
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.api.snapshots.restores import check_restores
@@ -179,7 +179,7 @@ class Backups:
             before = await self._runs(connection, how.home)
             try:
                 async with self._with_rules(connection, how.home):
-                    run = await keep_folder(connection, order)
+                    run = await run_scheduled_backup(connection, order)
             except CapsaError as error:
                 run = Run(problem=error.message)
             write_records(root, KeptRecords({job.key: run.after(history, began)}))

@@ -17,7 +17,7 @@ from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.api.view.access_keys import AccessKeys
-from capsa.api.view.guard import BackedUpFolders, Guard, Sight
+from capsa.api.view.guard import BackedUpFolders, CatalogContext, Guard
 from capsa.api.view.objects import ObjectView
 from capsa.client.catalog.current import CatalogLostError
 from capsa.client.encode.intake import IntakeBuffers
@@ -172,8 +172,8 @@ class Files:
 
 
 async def _object_view(connection: CommandContext) -> ObjectView:
-    async def look() -> Sight:
-        return Sight(connection, await connection.contents())
+    async def look() -> CatalogContext:
+        return CatalogContext(connection, await connection.contents())
 
     root = connection.home.root
     if not (keys := AccessKeys(root)).all():
