@@ -69,8 +69,9 @@ class GatewayClient(AsyncClient):
         return Guard(key, self.access_keys, self._backed_up, self.clock)
 
     async def _context_at(self, at: When | None, path: str) -> CommandContext:
-        """Return a connection for reading as of a time, limited to the owner's files: access keys exclude published
-        folders.
+        """Return a connection that reads the owner's files as of a given time.
+
+        Other members' published folders are hidden, because access keys do not cover them.
         """
         connection = await super()._context_at(at, path)
         return replace(connection, view=await connection.shown()) if SIGN in path else connection
