@@ -120,7 +120,7 @@ def test_authorities_are_found_where_another_system_keeps_them(tmp_path, monkeyp
     (tmp_path / "empty").mkdir()
     known = ssl.get_default_verify_paths()._replace(cafile=None, capath=str(tmp_path / folder))
     monkeypatch.setattr(ssl, "get_default_verify_paths", lambda: known)
-    monkeypatch.setattr("capsa.net.tls.authority_bundles", lambda: (str(tmp_path / "none"), files.authorities))
+    monkeypatch.setattr("capsa.net.tls.ca_bundle_paths", lambda: (str(tmp_path / "none"), files.authorities))
     monkeypatch.delenv("SSL_CERT_FILE", raising=False)
     monkeypatch.delenv("SSL_CERT_DIR", raising=False)
     shake_hands(server_context(files, ""), client_context(TlsFiles()))

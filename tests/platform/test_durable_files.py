@@ -64,7 +64,7 @@ def test_cache_hints_do_not_change_the_content(descriptor):
     data = random.Random(0).randbytes(LARGE + 9)
     write_at(descriptor, 0, [data])
     durable_files.sync_file(descriptor)
-    durable_files.forget_cached(descriptor, 0, LARGE)
+    durable_files.drop_cached_range(descriptor, 0, LARGE)
     assert durable_files.UncachedReader().read(descriptor, 9, LARGE) in (b"", data[9:])
     assert read_at(descriptor, 0, len(data)) == data
 
@@ -75,7 +75,7 @@ def test_folders_and_files_that_are_open_for_reading_can_be_synced(tmp_path, mod
     (tmp_path / "file").chmod(mode)
     with os.fdopen(open_file(tmp_path / "file"), "rb") as file:
         durable_files.sync_file(file.fileno())
-        durable_files.sync_whole(file.fileno())
+        durable_files.sync_with_metadata(file.fileno())
     durable_files.sync_folder(tmp_path)
     with pytest.raises(FileNotFoundError):
         durable_files.sync_folder(tmp_path / "missing")

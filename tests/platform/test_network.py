@@ -77,9 +77,9 @@ def test_the_tables_of_this_system_can_be_read():
 
 
 def test_authorities_come_from_files_or_from_a_store_but_never_from_both():
-    stored = network.stored_authorities()
-    assert bool(network.authority_bundles()) == (sys.platform != "win32")
-    assert not (stored and network.authority_bundles())
+    stored = network.system_ca_certificates()
+    assert bool(network.ca_bundle_paths()) == (sys.platform != "win32")
+    assert not (stored and network.ca_bundle_paths())
     if stored:
         ssl.create_default_context(cadata=stored.decode())
 

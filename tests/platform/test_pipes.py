@@ -12,7 +12,14 @@ from pathlib import Path
 import pytest
 
 from capsa.platform.files import open_file
-from capsa.platform.pipes import Wakeable, copy_inherited, descriptor_of, is_reader_gone, is_text_pipe, open_device
+from capsa.platform.pipes import (
+    InterruptibleReader,
+    copy_inherited,
+    descriptor_of,
+    is_reader_gone,
+    is_text_pipe,
+    open_device,
+)
 from capsa.platform.terminal import is_null_device, is_terminal
 
 BINARY = b"a\r\nb\n\x1ac"
@@ -26,7 +33,7 @@ def pipe():
 
 
 def test_a_pipe_is_read_to_its_end(pipe):
-    source = Wakeable(pipe[0].fileno())
+    source = InterruptibleReader(pipe[0].fileno())
     assert not source.is_ready(0)
     pipe[1].write(BINARY)
     assert source.is_ready(600)
@@ -37,7 +44,7 @@ def test_a_pipe_is_read_to_its_end(pipe):
 
 
 def test_a_waiting_read_and_all_later_ones_are_woken(pipe):
-    source = Wakeable(pipe[0].fileno())
+    source = InterruptibleReader(pipe[0].fileno())
     with ThreadPoolExecutor(1) as threads:
         waiting = threads.submit(source.read, 100)
         with pytest.raises(TimeoutError):
@@ -51,7 +58,7 @@ def test_a_waiting_read_and_all_later_ones_are_woken(pipe):
 def test_a_file_is_always_ready_and_is_not_inherited(tmp_path):
     (tmp_path / "file").write_bytes(BINARY)
     with os.fdopen(open_file(tmp_path / "file"), "rb") as file:
-        source = Wakeable(file.fileno())
+        source = InterruptibleReader(file.fileno())
         assert source.is_ready(0)
         assert source.read(100) == BINARY
         with pytest.raises(OSError, match=os.strerror(errno.EBADF)):
@@ -80,8 +87,8 @@ def test_piped_text_is_utf_8_without_escapes_and_bytes_are_not_translated():
     code = (
         "import os, sys; from capsa.platform import pipes, terminal; terminal.prepare_streams()\n"
         "for stream in (sys.stdout, sys.stderr): print('\\u65e5\\u672c', file=stream, flush=True)\n"
-        "os.write(pipes.copy_inherited(1), pipes.Wakeable(0).read(100))\n"
-        "terminal.forget(sys.stdout); print('forgotten')"
+        "os.write(pipes.copy_inherited(1), pipes.InterruptibleReader(0).read(100))\n"
+        "terminal.discard_output(sys.stdout); print('forgotten')"
     )
     environment = {name: value for name, value in os.environ.items() if name not in ("PYTHONUTF8", "PYTHONIOENCODING")}
     done = subprocess.run([sys.executable, "-c", code], input=BINARY, capture_output=True, check=True, env=environment)

@@ -8,7 +8,7 @@ import struct
 
 import pytest
 
-from capsa.platform.durable_files import sync_whole
+from capsa.platform.durable_files import sync_with_metadata
 from capsa.platform.files import open_file, open_folder
 from capsa.platform.folders import list_folder
 from capsa.platform.windows import durable_files, folders, handles, listing
@@ -82,7 +82,7 @@ def test_a_file_that_cannot_be_flushed_is_an_error(tmp_path, monkeypatch):
     (tmp_path / "file").touch()
     descriptor = open_file(tmp_path / "file")
     with pytest.raises(OSError, check=lambda error: error.winerror == INVALID_FUNCTION):
-        sync_whole(descriptor)
+        sync_with_metadata(descriptor)
     os.close(descriptor)
 
 

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from capsa.advice import at_terminal
 from capsa.errors import CapsaError, UsageError, from_os_error
-from capsa.platform.pipes import Wakeable
+from capsa.platform.pipes import InterruptibleReader
 from capsa.platform.processes import start_command, terminate
 
 _ENDING_SECONDS: Final = 1.0
@@ -37,7 +37,7 @@ class Stdin:
         """Raise `UsageError` if the process has no stdin."""
         if sys.stdin is None:
             raise UsageError("Stdin is closed.", "Name a file, or use a pipe.")
-        stdin = Wakeable(sys.stdin.fileno())
+        stdin = InterruptibleReader(sys.stdin.fileno())
         self.read, self.close = stdin.read, stdin.wake
 
 
@@ -59,7 +59,7 @@ class CommandOutput:
             hint = "It runs without a shell: write each argument as its own word, or use sh -c '…'."
             raise from_os_error(error, f"{self._name} cannot be run", hint) from None
         assert self._process.stdout is not None
-        self._output = Wakeable(self._process.stdout.fileno())
+        self._output = InterruptibleReader(self._process.stdout.fileno())
 
     def read(self, size: int, /) -> bytes:
         """Block until output is available, and return up to `size` bytes; empty at the end of the output."""

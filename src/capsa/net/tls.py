@@ -15,7 +15,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.errors import UsageError
-from capsa.platform.machine.network import authority_bundles, stored_authorities
+from capsa.platform.machine.network import ca_bundle_paths, system_ca_certificates
 
 HANDSHAKE_SECONDS: Final = 10.0
 """The timeout for a TLS handshake, and for a TLS shutdown."""
@@ -95,7 +95,7 @@ def _fallback_bundle() -> str:
     is_set = known.openssl_cafile_env in os.environ or known.openssl_capath_env in os.environ
     if is_set or known.cafile or _hashed_certificates(known.capath):
         return ""
-    return next((path for path in authority_bundles() if _version(path)), "")
+    return next((path for path in ca_bundle_paths() if _version(path)), "")
 
 
 def _hashed_certificates(folder: str | None) -> list[Path]:
@@ -151,7 +151,7 @@ def read_authorities(files: TlsFiles) -> bytes:
     paths = [Path(bundle)] if bundle else _hashed_certificates(known.capath)
     if files.authorities:
         paths.append(Path(files.authorities))
-    read = [stored] if (stored := stored_authorities()) else []
+    read = [stored] if (stored := system_ca_certificates()) else []
     for path in paths:
         # Some systems keep dangling links to certificates that were removed.
         with suppress(OSError):

@@ -28,6 +28,6 @@ async def dial_control(path: Path, protocol: asyncio.BaseProtocol) -> None:
     await system.dial(path, protocol)
 
 
-def widen(transport: asyncio.BaseTransport) -> None:
+def enlarge_send_buffer(transport: asyncio.BaseTransport) -> None:
     """Enlarge a control connection's send buffer, so that each iteration of the event loop transfers more data."""
-    system.widen(transport)
+    system.enlarge_send_buffer(transport)

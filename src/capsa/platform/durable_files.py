@@ -95,7 +95,7 @@ def sync_file(descriptor: int) -> None:
         os.fdatasync(descriptor)
 
 
-def sync_whole(descriptor: int) -> None:
+def sync_with_metadata(descriptor: int) -> None:
     """Make a file with its times and permissions, or the names in a folder, survive power loss."""
     if sys.platform == "win32":
         windows.sync(descriptor)
@@ -120,7 +120,7 @@ def sync_to_drive(descriptor: int) -> None:
         with _folder_may_refuse(descriptor):
             os.fsync(descriptor)
     else:
-        sync_whole(descriptor)
+        sync_with_metadata(descriptor)
 
 
 def flush_drives(descriptors: Iterable[int]) -> None:
@@ -131,7 +131,7 @@ def flush_drives(descriptors: Iterable[int]) -> None:
                 _sync_on_macos(descriptor)
 
 
-def sync_names(folder: int) -> None:
+def sync_entries(folder: int) -> None:
     """Sync an open folder's entries like `sync_to_drive`, even if Linux opened it without read permission."""
     try:
         sync_to_drive(folder)
@@ -142,7 +142,7 @@ def sync_names(folder: int) -> None:
             raise
 
 
-def begin_writing(descriptor: int, size: int = 0) -> None:
+def start_writeback(descriptor: int, size: int = 0) -> None:
     """Start to write a file's first `size` bytes, or all, and drop those that are on the disk from the cache.
 
     This is a hint, which only Linux takes. It does not wait.
@@ -164,7 +164,7 @@ def sync_folder(path: Path) -> None:
 def sync_open_folder(descriptor: int) -> None:
     """Make the changes to an open folder's entries survive power loss, as far as its file system can."""
     try:
-        sync_whole(descriptor)
+        sync_with_metadata(descriptor)
     except OSError as error:
         if error.errno not in _UNSUPPORTED:  # on Windows, a refusal with an unknown code arrives as EINVAL
             raise
@@ -192,7 +192,7 @@ def truncate(descriptor: int, size: int) -> None:
         os.ftruncate(descriptor, size)
 
 
-def forget_cached(descriptor: int, start: int, stop: int) -> None:
+def drop_cached_range(descriptor: int, start: int, stop: int) -> None:
     """Release the memory that caches a synced range of a file. This is a hint, which only Linux takes."""
     if sys.platform == "linux" and start < stop:
         start, stop = start // _CACHE_UNIT_SIZE * _CACHE_UNIT_SIZE, -(-stop // _CACHE_UNIT_SIZE) * _CACHE_UNIT_SIZE
@@ -213,7 +213,7 @@ def read_from_drive(descriptor: int, offset: int, size: int) -> bytes:
 
             evict(descriptor, offset + size)
         else:
-            forget_cached(descriptor, offset, offset + size)
+            drop_cached_range(descriptor, offset, offset + size)
         return read_at(descriptor, offset, size)
 
 

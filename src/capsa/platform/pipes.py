@@ -21,10 +21,10 @@ _DESCRIPTOR: Final = re.compile(r"/(?:dev|proc/(?:self|thread-self))/fd/([0-9]{1
 if sys.platform == "win32":
     from capsa.platform.windows import pipes as windows
 
-    Wakeable = windows.Wakeable
+    InterruptibleReader = windows.InterruptibleReader
 else:
 
-    class Wakeable:
+    class InterruptibleReader:
         """Reads a descriptor, and can be told, on another thread, to stop waiting for it."""
 
         def __init__(self, descriptor: int) -> None:
@@ -52,7 +52,7 @@ else:
 def has_parent_ended(seconds: float) -> bool:
     """Wait up to `seconds` for the end of stdin, a pipe to which the parent writes no more; return whether it came."""
     if sys.platform == "win32":
-        return Wakeable(0).is_ready(seconds)
+        return InterruptibleReader(0).is_ready(seconds)
     else:
         return bool(select.select([0], [], [], seconds)[0])  # not `sys.stdin`, for which the end of Python would wait
 

@@ -142,7 +142,7 @@ def prepare_streams() -> None:
                 stream.reconfigure(encoding=encoding, errors=stream.errors, newline="\n")
 
 
-def forget(stream: TextIO) -> None:
+def discard_output(stream: TextIO) -> None:
     """Redirect a stream to the null device, so that Python's flush at exit discards any buffered output."""
     _redirect_to_null(stream.fileno())
 

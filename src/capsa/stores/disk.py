@@ -23,7 +23,7 @@ from capsa.errors import DiskError
 from capsa.platform.durable_files import (
     UncachedReader,
     allocate,
-    forget_cached,
+    drop_cached_range,
     read_at,
     remove_file,
     replace_file,
@@ -222,7 +222,7 @@ class SystemFile:
         allocate(self._descriptor, size)
 
     def forget(self, start: int, stop: int) -> None:
-        forget_cached(self._descriptor, start, stop)
+        drop_cached_range(self._descriptor, start, stop)
 
     def truncate(self, size: int) -> None:
         self._check_writable()

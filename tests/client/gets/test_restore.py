@@ -572,6 +572,6 @@ async def test_files_fail_if_their_names_cannot_be_made_durable(tmp_path, monkey
         if os.path.samestat(os.fstat(folder), (tmp_path / "t").stat()):
             raise OSError(errno.EIO, os.strerror(errno.EIO))
 
-    monkeypatch.setattr(batch, "sync_names", fail_below_top)
+    monkeypatch.setattr(batch, "sync_entries", fail_below_top)
     outcomes = await vault.restore(tmp_path, "t")
     assert isinstance(outcomes["t/small"].error, CapsaError) and outcomes["t/a/large"].error is None

@@ -23,8 +23,8 @@ def test_only_the_refusal_of_a_folder_is_ignored(tmp_path, monkeypatch, system, 
     monkeypatch.setattr(durable_files, "sys", SimpleNamespace(platform=system))
     monkeypatch.setattr(durable_files, "fcntl", SimpleNamespace(fcntl=refuse))
     monkeypatch.setattr(os, "fsync", refuse)
-    syncs = [durable_files.sync_whole, durable_files.sync_to_drive]
-    syncs += [durable_files.sync_names, durable_files.sync_open_folder] if name == "." else []
+    syncs = [durable_files.sync_with_metadata, durable_files.sync_to_drive]
+    syncs += [durable_files.sync_entries, durable_files.sync_open_folder] if name == "." else []
     syncs += [lambda one: durable_files.flush_drives([one])] if system == "darwin" else []
     descriptor = os.open(tmp_path / name, os.O_RDONLY)
     for sync in syncs:

@@ -27,7 +27,7 @@ async def test_objects_are_written_read_listed_and_deleted_without_modes_links_o
 ):
     for name in ("chmod", "fchmod", "link", "symlink", "utime"):
         monkeypatch.setattr(os, name, failing(errno.EOPNOTSUPP), raising=False)
-    monkeypatch.setattr("capsa.platform.durable_files.sync_whole", failing(errno.EINVAL))
+    monkeypatch.setattr("capsa.platform.durable_files.sync_with_metadata", failing(errno.EINVAL))
     bucket = DirectoryBucket(tmp_path)
     bucket.page_size = 2
     for name in "cab":

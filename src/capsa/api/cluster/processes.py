@@ -13,7 +13,7 @@ from types import TracebackType
 from typing import Any, Final, Self
 
 from capsa.errors import CapsaError, DeadlineError
-from capsa.platform.pipes import Wakeable
+from capsa.platform.pipes import InterruptibleReader
 from capsa.platform.processes import start_detached
 from capsa.platform.signals import ask_to_stop
 
@@ -84,7 +84,7 @@ class NodeProcess:
     def has_output(self) -> bool:
         """Whether the node has printed something or has ended, so that `wait_ready` need not wait."""
         assert self._process.stdout is not None
-        return Wakeable(self._process.stdout.fileno()).is_ready(0.0)
+        return InterruptibleReader(self._process.stdout.fileno()).is_ready(0.0)
 
     def timeout_error(self, seconds: float) -> DeadlineError:
         """Return the error for a node that has printed nothing for this long."""
@@ -93,7 +93,7 @@ class NodeProcess:
     def _first_line(self, timeout: float) -> bytes:
         assert self._process.stdout is not None
         give_up = time.monotonic() + timeout
-        line, output = b"", Wakeable(self._process.stdout.fileno())
+        line, output = b"", InterruptibleReader(self._process.stdout.fileno())
         while not line.endswith(b"\n"):
             if not output.is_ready(max(0.0, give_up - time.monotonic())):
                 raise self.timeout_error(timeout)

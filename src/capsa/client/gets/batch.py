@@ -34,7 +34,7 @@ from capsa.core.files.pages import Kind, PackedRoot, PieceRef, Root, Shape
 from capsa.core.files.restore_paths import RestorePath, check_link
 from capsa.core.ids import BlockId
 from capsa.errors import CapsaError, ChangedError, IntegrityError, RefusedError, from_os_error
-from capsa.platform.durable_files import flush_drives, sync_names
+from capsa.platform.durable_files import flush_drives, sync_entries
 from capsa.platform.folders import HAS_WINDOWS_NAMES, has_name, open_files_max
 from capsa.platform.status import Status, is_same_file
 
@@ -301,7 +301,7 @@ def _sync_folders(folders: Mapping[tuple[str, ...], OpenFolder], files: Sequence
     """Make the new names durable; the files of a folder that cannot be synced fail."""
     for names, folder in folders.items():
         try:
-            sync_names(folder.descriptor)
+            sync_entries(folder.descriptor)
         except OSError as error:
             for file in (one for one in files if one.place.folders == names):
                 file.error = file.error or from_os_error(error, f"{folder.path / file.place.name} cannot be written")

@@ -28,10 +28,10 @@ from capsa.errors import CapsaError, NoSpaceError, NotFoundError, RefusedError, 
 from capsa.platform.accounts import own_account
 from capsa.platform.durable_files import (
     TAKES_CACHE_HINTS,
-    begin_writing,
     flush_drives,
     read_into,
-    sync_names,
+    start_writeback,
+    sync_entries,
     sync_to_drive,
     write_at,
 )
@@ -107,7 +107,7 @@ class OpenTarget(ABC):
 
     def start_writing(self) -> None:
         """Ask the kernel to begin writing, without waiting: it then allocates space for many files at once."""
-        begin_writing(self._descriptor)
+        start_writeback(self._descriptor)
 
     def sync(self) -> None:
         """Sync the file to the drive, whose cache `flush_all` then flushes. On failure, truncate the unsynced bytes."""
@@ -286,7 +286,7 @@ class PartFile(OpenTarget):
         """
         if TAKES_CACHE_HINTS and self._size > _CACHED_TAIL_SIZE:
             self.sync()
-            begin_writing(self._descriptor, self._synced - _CACHED_TAIL_SIZE)
+            start_writeback(self._descriptor, self._synced - _CACHED_TAIL_SIZE)
 
     def finish(self, *, mtime_ns: int, mode: int) -> None:
         """Set the file's time and permission bits, sync it, rename it to its final name, and close it.
@@ -299,7 +299,7 @@ class PartFile(OpenTarget):
             raise failure
         self.take_name()
         try:
-            sync_names(self._folder)
+            sync_entries(self._folder)
             flush_drives([self._folder])
         except OSError as error:
             raise self._failed(error) from error

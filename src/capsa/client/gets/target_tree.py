@@ -26,7 +26,7 @@ from capsa.core.files.restore_paths import UNFINISHED, UNFINISHED_MARK, RestoreP
 from capsa.core.hash_set import HashSet
 from capsa.errors import CapsaError, NotFoundError, RefusedError, from_os_error
 from capsa.platform import files
-from capsa.platform.durable_files import flush_drives, read_into, sync_names, sync_whole
+from capsa.platform.durable_files import flush_drives, read_into, sync_entries, sync_with_metadata
 from capsa.platform.folders import (
     HAS_MODES,
     HAS_WINDOWS_NAMES,
@@ -246,7 +246,7 @@ class TargetTree:
         try:
             if is_empty(folder) or overwrite:
                 metadata.apply_to(folder)
-                sync_whole(folder)
+                sync_with_metadata(folder)
         except OSError as error:
             raise _write_error(error, self.path_of(place)) from error
         self.touch(place)
@@ -333,7 +333,7 @@ class TargetTree:
             while self._unsynced:
                 folders, descriptor = self._unsynced.popitem()
                 synced.append(descriptor)
-                sync_names(descriptor)
+                sync_entries(descriptor)
             flush_drives(synced)
         except OSError as error:
             raise _write_error(error, self.root.joinpath(*folders)) from error
@@ -366,7 +366,7 @@ class TargetTree:
         for path in missing:
             descriptor = open_parent(path.parent)
             try:
-                sync_names(descriptor)
+                sync_entries(descriptor)
                 flush_drives([descriptor])
             finally:
                 os.close(descriptor)

@@ -15,7 +15,7 @@ from capsa.frontends.cli.loader import load
 from capsa.frontends.cli.options import VersionAsked
 from capsa.frontends.cli.output import OutputClosedError, Screen, conceal, escape_unknown_characters
 from capsa.frontends.cli.parser import NoCommandError, parse
-from capsa.platform.terminal import forget, prepare_streams
+from capsa.platform.terminal import discard_output, prepare_streams
 from capsa.shell import expand_tildes, quoting_hint
 
 
@@ -29,7 +29,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         code = _run(words, screen)
         screen.flush()
     except (OutputClosedError, BrokenPipeError):
-        forget(sys.stdout)
+        discard_output(sys.stdout)
         return Exit.FAILED
     except (Exception, KeyboardInterrupt) as error:  # noqa: BLE001 - the last resort: a sentence, no traceback
         return _failed(error, screen, quoting_hint(words))
@@ -92,5 +92,5 @@ def _failed(error: BaseException, screen: Screen, hint: str) -> int:
         if hint and not screen.json:
             screen.note(hint)
     except (OutputClosedError, OSError):
-        forget(sys.stdout)
+        discard_output(sys.stdout)
     return exit_of(explained)

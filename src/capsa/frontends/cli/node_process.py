@@ -30,7 +30,7 @@ from capsa.platform.privacy import how_to_make_private, is_readable_by_others
 from capsa.platform.processes import restart
 from capsa.platform.signals import on_stop, report_ready
 from capsa.platform.space import available_space
-from capsa.platform.terminal import forget
+from capsa.platform.terminal import discard_output
 
 END_SECONDS: Final = 4.0
 """The timeout for a clean shutdown. Including the flushing of its log, the process exits within five seconds."""
@@ -210,5 +210,5 @@ def _ready(ready: Ready, root: Path, options: HomeSettings, screen: Screen, urls
             if url := frontend_urls[frontend.name]:
                 screen.say(f"It serves {frontend.title} at {url}: 'capsa access add' creates an access key.")
     except (OutputClosedError, OSError):
-        forget(sys.stdout)
+        discard_output(sys.stdout)
     report_ready()

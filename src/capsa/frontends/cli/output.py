@@ -201,7 +201,7 @@ def remark(line: str) -> None:
     try:
         print(line, file=sys.stderr, flush=True)
     except OSError:
-        terminal.forget(sys.stderr)
+        terminal.discard_output(sys.stderr)
 
 
 def _encoded(value: Json) -> str:

@@ -8,7 +8,7 @@ from typing import Final
 from capsa.errors import RefusedError, UnreachableError, UsageError
 from capsa.net.base import Connection, Listener, Receiver, ReceiverFactory
 from capsa.net.transports.stream import StreamConnection, StreamListener
-from capsa.platform.control import dial_control, listen_control, widen
+from capsa.platform.control import dial_control, enlarge_send_buffer, listen_control
 
 _SCHEME: Final = "unix:"
 
@@ -27,13 +27,15 @@ class UnixTransport:
 
     async def listen(self, address: str, accept: ReceiverFactory) -> Listener:
         try:
-            stop = await listen_control(_parse(address), lambda: StreamConnection(accept(), lambda _: address, widen))
+            stop = await listen_control(
+                _parse(address), lambda: StreamConnection(accept(), lambda _: address, enlarge_send_buffer)
+            )
         except OSError as error:
             raise RefusedError(f"Cannot listen on {address}: {error}.", "Is a node running there already?") from error
         return StreamListener(address, stop)
 
     async def dial(self, address: str, receiver: Receiver) -> Connection:
-        connection = StreamConnection(receiver, lambda _: address, widen)
+        connection = StreamConnection(receiver, lambda _: address, enlarge_send_buffer)
         try:
             await dial_control(_parse(address), connection)
         except OSError as error:

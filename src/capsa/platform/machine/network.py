@@ -144,12 +144,12 @@ def local_network_hint() -> str:
     return hint if sys.platform == "darwin" else ""
 
 
-def authority_bundles() -> tuple[str, ...]:
+def ca_bundle_paths() -> tuple[str, ...]:
     """Return the possible paths of the system's CA bundle; none on Windows, where any user could create them."""
     return () if sys.platform == "win32" else _BUNDLES
 
 
-def stored_authorities() -> bytes:
+def system_ca_certificates() -> bytes:
     """Return, in PEM format, the authorities that are not kept in files: the certificate store of Windows."""
     certificates = ssl.create_default_context().get_ca_certs(binary_form=True) if sys.platform == "win32" else []
     return "".join(map(ssl.DER_cert_to_PEM_cert, certificates)).encode()

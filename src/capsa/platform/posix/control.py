@@ -172,7 +172,7 @@ def _remove_stale(path: Path) -> None:
             return
 
 
-def widen(transport: asyncio.BaseTransport) -> None:
+def enlarge_send_buffer(transport: asyncio.BaseTransport) -> None:
     """Enlarge the send buffer of a control connection's socket."""
     transport.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, _SOCKET_BUFFER_SIZE)
 

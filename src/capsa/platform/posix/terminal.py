@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Final
 
-from capsa.platform.pipes import Wakeable
+from capsa.platform.pipes import InterruptibleReader
 
 _LOCAL_FLAGS: Final = 3
 """The index of the flags for echo and line editing in the result of `tcgetattr`."""
@@ -23,7 +23,7 @@ _KEYS: Final = 6
 _KEYS_MAX: Final = 64
 
 
-class TtyDialogue(Wakeable):
+class TtyDialogue(InterruptibleReader):
     """A `capsa.platform.terminal.Dialogue` at the controlling terminal."""
 
     def __init__(self) -> None:

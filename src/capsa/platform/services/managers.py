@@ -25,9 +25,9 @@ from capsa.platform.services.unit_files import (
     MARK,
     Service,
     launchd_plist,
-    renewed_unit,
     supervisor_file,
     systemd_unit,
+    upgraded_unit,
 )
 
 if sys.platform == "win32":
@@ -188,8 +188,8 @@ class Systemd:
         """Correct the file that an earlier capsa wrote; one that cannot be changed still starts the node."""
         with suppress(OSError, UnicodeError, RefusedError):
             text = self.file.read_text("utf-8")
-            if renewed_unit(text) != text:
-                _write(self.file, renewed_unit(text))
+            if upgraded_unit(text) != text:
+                _write(self.file, upgraded_unit(text))
                 self._systemctl("daemon-reload")
 
     def _linger(self) -> tuple[bool, str]:

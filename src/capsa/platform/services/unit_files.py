@@ -78,7 +78,7 @@ def systemd_unit(service: Service, *, lingering: bool = False) -> str:
     return "\n".join(lines) + "\n"
 
 
-def renewed_unit(text: str) -> str:
+def upgraded_unit(text: str) -> str:
     """Return a unit file without the lines that keep `on_problem` from sending mail, if capsa wrote it."""
     return text.replace(_RESTRICTIONS, "") if MARK in text else text
 

@@ -152,5 +152,5 @@ async def _open(name: str, tries: int) -> PipeHandle:
     raise OSError(errno.EBUSY, "The pipe stays busy")
 
 
-def widen(transport: asyncio.BaseTransport) -> None:
+def enlarge_send_buffer(transport: asyncio.BaseTransport) -> None:
     """Do nothing: the buffers of a pipe are sized when it is created."""

@@ -37,7 +37,7 @@ _QueryFullProcessImageNameW = declare(
 )
 
 
-class Wakeable:
+class InterruptibleReader:
     """A blocking reader of a descriptor, whose wait another thread can interrupt."""
 
     def __init__(self, descriptor: int) -> None:

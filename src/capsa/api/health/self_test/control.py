@@ -6,7 +6,7 @@ import asyncio
 from pathlib import Path
 
 from capsa.api.health.self_test.assertions import raises
-from capsa.platform.control import dial_control, listen_control, widen
+from capsa.platform.control import dial_control, enlarge_send_buffer, listen_control
 
 
 class Greeter(asyncio.Protocol):
@@ -56,7 +56,7 @@ async def check_the_channel_is_found_by_another_spelling_of_its_folder(place: Pa
     client, served = Receiver(), Receiver()
     stop = await listen_control(place / "control.sock", lambda: served)
     await dial_control(place / "inner" / ".." / "control.sock", client)
-    widen(client.transport)
+    enlarge_send_buffer(client.transport)
     client.transport.write(bytes(10**6))
     client.transport.close()
     assert await served.heard == bytes(10**6)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from capsa.api.health.self_test.assertions import closing, raises
 from capsa.platform import folders
-from capsa.platform.durable_files import begin_writing, flush_drives, sync_names, sync_to_drive
+from capsa.platform.durable_files import flush_drives, start_writeback, sync_entries, sync_to_drive
 from capsa.platform.files import open_file
 from capsa.platform.status import is_same_file, read_status
 
@@ -75,8 +75,8 @@ def check_files_and_their_names_are_synced_together(place: Path) -> None:
         assert folders.open_files_max() >= 64
         with (place / "file").open("wb", buffering=0) as file:
             file.write(b"text")
-            begin_writing(file.fileno())
+            start_writeback(file.fileno())
             sync_to_drive(file.fileno())
-            sync_names(folder)
+            sync_entries(folder)
             flush_drives([file.fileno(), folder])
         assert contents(place) == {"file": b"text"}

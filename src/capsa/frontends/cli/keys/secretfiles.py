@@ -18,7 +18,7 @@ from capsa.errors import NotFoundError, UsageError, from_os_error
 from capsa.frontends.cli.inputs import STDIN
 from capsa.frontends.cli.output import Screen
 from capsa.platform.files import open_file
-from capsa.platform.pipes import Wakeable
+from capsa.platform.pipes import InterruptibleReader
 from capsa.platform.privacy import how_to_make_private, is_readable_by_others
 from capsa.runtime import Lane, Workers
 
@@ -57,7 +57,7 @@ async def read_passphrases(path: str, screen: Screen, workers: Workers) -> tuple
 
 
 async def _read_all(descriptor: int, workers: Workers) -> bytes:
-    source = Wakeable(descriptor)
+    source = InterruptibleReader(descriptor)
     try:
         return await workers.run(Lane.READ, _read, source, descriptor)
     except asyncio.CancelledError:
@@ -65,7 +65,7 @@ async def _read_all(descriptor: int, workers: Workers) -> bytes:
         raise
 
 
-def _read(source: Wakeable, descriptor: int) -> bytes:
+def _read(source: InterruptibleReader, descriptor: int) -> bytes:
     """Read a passphrase file up to one byte beyond its size limit, and close the descriptor."""
     data = b""
     try:
