@@ -99,8 +99,10 @@ class Maintenance(Component):
             if is_daily and is_collected:
                 await self._save_value(_MAINTAINED, done := replace(done, collected=now))
         if is_upkeep_due(now, done.scrubbed):
-            await self._save_value(_MAINTAINED, replace(done, scrubbed=now))  # first, so that a failure is not repeated
-            if not self._storage.was_empty:  # otherwise this command has written and checked every block
+            # The time is saved before the scrub, so that a failing scrub is not repeated by every command.
+            await self._save_value(_MAINTAINED, replace(done, scrubbed=now))
+            # A store that was empty needs no scrub, because this command has just written and checked all its blocks.
+            if not self._storage.was_empty:
                 await self.scrubber.scrub_until(loop_time() + _SCRUB_SECONDS)
             await self._repairer.mend()
 

@@ -162,7 +162,8 @@ class PeerHandlers(Component):
             work = Work.RELEASES if isinstance(message, Release) else Work.REQUESTS
             await self._members.floods.wait(self._members.roster.owner_of(session.peer.node), work)
         if session.peer.admitted and self._members.roster.owner_of(session.peer.node) is None:
-            session.retire()  # it may have begun when the node was a member's
+            # The session may have been opened before the node was revoked.
+            session.retire()
             raise NotMemberError("This node belongs to no member of the network.")
         self._gossiper.prober.heard(session)
         return await handler(session, message, payload)
@@ -175,7 +176,8 @@ class PeerHandlers(Component):
 
     async def _admit(self, session: Session, message: Admit, payload: memoryview) -> Answer:
         admitted, news = await self._admissions.admit(session.peer, message)
-        self._gossiper.pass_on(news, None)  # before another member admits somebody else on the same invite
+        # The admission is spread at once, before another member admits somebody else with the same invite.
+        self._gossiper.pass_on(news, None)
         return admitted, ()
 
     async def _find_name(self, session: Session, message: FindName, payload: memoryview) -> Answer:
@@ -231,8 +233,10 @@ class PeerHandlers(Component):
         blocks = [BlockId(block) for block in message.ids]
         held = await self._held(blocks)
         proofs, damaged, size = dict[BlockId, bytes](), set[BlockId](), 0
-        due = loop_time() + self._timing.transfer / 2  # a bucket takes long for many small blocks
-        async with self._reading_whole:  # a small request costs much: others keep their share of the disk
+        # The reply is limited in time as well as in size, because a bucket takes long to read many small blocks.
+        due = loop_time() + self._timing.transfer / 2
+        # These requests are expensive, so they run one at a time, which leaves the disk available for other work.
+        async with self._reading_whole:
             for block in dict.fromkeys(blocks):
                 data: Buffer = b""
                 try:
@@ -265,7 +269,8 @@ class PeerHandlers(Component):
         return proof(nonce, self._config.node, block, sample, length)
 
     async def _claim(self, session: Session, message: Claim, payload: memoryview) -> Answer:
-        if self._owner_of(session) != self._config.owner:  # its owner may claim what is here, as for a snapshot
+        # Even a node that stores nothing for others accepts its owner's claims on its blocks, as for a snapshot.
+        if self._owner_of(session) != self._config.owner:
             self._check_stores()
         part = ClaimPart.parse(message.part, self._config.network)
         self._rebalancer.check_not_evicted(part.owner)
@@ -292,7 +297,8 @@ class PeerHandlers(Component):
         return Claimed(receipt, missing), ()
 
     async def _release(self, session: Session, message: Release, payload: memoryview) -> Answer:
-        self._pause.check_accepts()  # it must not drop an old catalog while it refuses the new one
+        # A paused node refuses the pages of a new catalog, so it must not release those of the old catalog either.
+        self._pause.check_accepts()
         note = ReleaseNote.parse(message.release, self._config.network)
         if not self._members.roster.is_member(note.owner):
             raise NotMemberError("The owner of this release is not a member of the network.")
@@ -344,7 +350,8 @@ class PeerHandlers(Component):
         return Pong(), ()
 
     async def _get_old_heads(self, session: Session, message: GetOldHeads, payload: memoryview) -> Answer:
-        async with self._reading_heads:  # as for whole blocks
+        # These requests are expensive, so they run one at a time.
+        async with self._reading_heads:
             found = await self._on_disk(self._state.old_heads.before, self._owner_of(session), message.before)
         return OldHeads(*found), ()
 

@@ -27,13 +27,16 @@ class Ticks:
 
     def note_change(self) -> None:
         """Have all jobs run at their next tick."""
-        with suppress(RuntimeError):  # without an event loop, no job is running
+        # Without an event loop there is no time to record, but there is no running job either.
+        with suppress(RuntimeError):
             self._changed_at = loop_time()
         self._changed.set()
         self._changed.clear()
 
     async def wait(self, deadline: float = math.inf) -> None:
-        """Wait for the first tick that follows a change, or a `deadline` in the loop's time; for some seconds at most.
+        """Sleep until the first tick after a change or after `deadline`, but for some seconds at most.
+
+        `deadline` is in the event loop's time.
 
         A change during the last tick counts too, because the caller may have been busy then.
         """

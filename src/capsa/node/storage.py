@@ -91,7 +91,8 @@ class Storage:
 
         in_bucket = None
         if bucket is not None:
-            from capsa.stores.bucket.store import BucketStore  # here, since most nodes have none
+            # This is imported late, because most nodes have no bucket.
+            from capsa.stores.bucket.store import BucketStore
 
             in_bucket = BucketStore(
                 disk,
@@ -178,7 +179,8 @@ class Storage:
 
     async def is_full(self) -> bool:
         """Whether the disk takes no new blocks."""
-        with suppress(CapsaError):  # a disk that cannot be asked now is as it was
+        # If the free space cannot be read now, the last known state is returned.
+        with suppress(CapsaError):
             await self.store.look()
         return self.store.full
 

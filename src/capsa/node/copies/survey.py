@@ -280,7 +280,8 @@ class Survey(Component):
                 here.discard(block)
         try:
             held, _ = await self._read_by(node, blocks)
-        except CapsaError:  # it may be too old for this
+        except CapsaError:
+            # The node may be too old for this request. It is then believed only where the local copy was at fault.
             return {index for index, block in enumerate(blocks) if block not in here}
         return held
 

@@ -315,7 +315,7 @@ class Gossiper(Component):
             self._news.put_nowait((learned.news(), source))
 
     def _end_revoked(self) -> None:
-        """End the sessions with nodes that are no member's any more."""
+        """Close the sessions with nodes that no longer belong to a member."""
         for node, session in list(self._pool.sessions.items()):
             if self._members.roster.owner_of(node) is None:
                 _log.warning("node %s no longer belongs to a member: its session ends", node.hex()[:8])
@@ -413,7 +413,8 @@ class Gossiper(Component):
             else:
                 session.close()
         except CapsaError as error:
-            if isinstance(error, NotMemberError):  # a revoked device is not to learn where this one is, day after day
+            # The address is not dialled again, because a revoked device there would keep learning this node's location.
+            if isinstance(error, NotMemberError):
                 self._leads.discard(address)
             _log.debug("no member of the network answers at %s: %s", address, error.message)
         finally:

@@ -160,7 +160,8 @@ class PublicationExchange(Component):
     async def _save_or_warn(self) -> None:
         try:
             await self._save()
-        except (NoSpaceError, DiskError) as error:  # others have it, too
+        except (NoSpaceError, DiskError) as error:
+            # Nothing is lost, because other nodes store the publications too, and send them again after a restart.
             _log.warning("could not store what members publish: %s", error.message)
 
     # --- other nodes
@@ -247,7 +248,8 @@ class PublicationExchange(Component):
     # --- local commands
 
     async def _list(self, session: Session, message: ListPublications, payload: memoryview) -> Answer:
-        if not await wait_at_most(self._timing.ask, self._heard):  # for what the connected nodes keep
+        # Wait for the first exchange with newly connected nodes, so that the list includes their publications.
+        if not await wait_at_most(self._timing.ask, self._heard):
             self._heard.set()
         found = [
             one

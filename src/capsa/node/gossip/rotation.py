@@ -73,7 +73,8 @@ class SecretExchange(Component):
     async def _save_confirmed(self) -> None:
         try:
             await self._secrets.save_confirmed()
-        except CapsaError as error:  # it is still remembered
+        except CapsaError as error:
+            # The secret stays in memory, and the next round tries to save it again.
             _log.warning("cannot keep the network's new secret: %s", error.message)
 
     def _end_sessions(self) -> None:
@@ -121,7 +122,8 @@ class SecretExchange(Component):
             if change is None or (message.secret and commit(self._config.network, message.secret) != change.commitment):
                 raise RefusedError("This is no change of the network's secret.")
             if message.secret:
-                await self._secrets.keep([message.secret])  # before any other node can know of it
+                # The secret is saved before the change is announced, so that a crash cannot lose an announced secret.
+                await self._secrets.keep([message.secret])
             await self._members.learn(statements=[message.statement])
             await self._gossiper.publish([message.statement])
             self._end_sessions()

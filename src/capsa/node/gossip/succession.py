@@ -49,7 +49,8 @@ class TakeoverWitness(Component):
             if reason:
                 _log.info("does not confirm that an owner takes over: %s", reason)
                 continue
-            # The takeover's own time makes a repeat, as after a restart, the same statement.
+            # The confirmation carries the takeover's time, so that signing it again after a restart gives the same
+            # statement.
             signed = confirm(
                 self._config.device, self._config.network, takeover=takeover.digest, created=takeover.body.created
             )

@@ -47,7 +47,8 @@ class Admissions(Component):
     def opened(self, session: Session) -> None:
         """Queue an incoming session from a member, so that this node can use it to request its admission."""
         if session.peer.admitted and not session.dialled and not self._members.admitted:
-            with suppress(asyncio.QueueFull):  # members dial again
+            # If the queue is full, the session is ignored, because members connect again later.
+            with suppress(asyncio.QueueFull):
                 self._callers.put_nowait(session)
 
     async def admit(self, peer: Peer, message: Admit) -> tuple[Admitted, Learned]:
@@ -55,7 +56,8 @@ class Admissions(Component):
 
         A repeated request gets the original admission.
         """
-        async with self._one_at_a_time:  # the second user of an invite must see the first
+        # Requests are handled one at a time, so that a second use of an invite sees the first admission.
+        async with self._one_at_a_time:
             statements = [decode_signed(blob) for blob in message.statements]
             now = int(self._clock.now())
             roster = self._members.roster
@@ -130,7 +132,8 @@ class Admissions(Component):
         while left and not self._members.admitted:
             try:
                 address, session = await race(tuple(left), dial)
-            except CapsaError:  # noted, as those of all others
+            except CapsaError:
+                # All addresses have failed, and `_dial` has recorded their errors.
                 return
             left.remove(address)
             try:
@@ -158,7 +161,8 @@ class Admissions(Component):
         """Open a session to an address, and record the reason if that fails."""
         try:
             return await pool.dial(address, turn=turn)
-        except NotMemberError as error:  # a stranger has no say in this
+        except NotMemberError as error:
+            # This does not count as a refusal, because only a member can refuse admission.
             _log.warning("no member of the network answers at %s: %s", address, error.message)
             raise
         except CapsaError as error:
@@ -175,7 +179,9 @@ class Admissions(Component):
                 else "A member refused this node: the invite may have expired, or was used before."
             )
             _log.warning("not admitted by %s: it ended the connection", address)
-        elif isinstance(error, RefusedError) and not isinstance(error, OwnAddressError):  # houses use equal addresses
+        elif isinstance(error, RefusedError) and not isinstance(error, OwnAddressError):
+            # Reaching this node itself is no refusal, because different households often use the same private
+            # addresses.
             self.refusal = error
             _log.warning("not admitted by %s: %s", address, error.message)
         else:
@@ -198,7 +204,8 @@ class Admissions(Component):
                 raise ProtocolError("A member sent an unexpected answer to a request for admission.")
             await self._members.absorb(Sync(statements=reply.body.statements))
         finally:
-            session.close()  # it serves admission only: the next one proves membership
+            # This session is valid only for admission. The next session's handshake proves the new membership.
+            session.close()
 
     async def _learn_membership(self, session: Session) -> None:
         """Receive a member's gossip until it proves that this node's owner is a member. The session stays open."""

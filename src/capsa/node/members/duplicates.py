@@ -103,7 +103,8 @@ class Duplicates:
         try:
             await self._exchange_proofs(node, old, new)
             self._keep_beside(node, old)
-        except CapsaError as error:  # it was a restart, as a rule
+        except CapsaError as error:
+            # The old process usually fails to answer because the node was merely restarted.
             _log.debug("node %s has no duplicate: %s", node.hex()[:8], error.message)
             old.abort()
         finally:

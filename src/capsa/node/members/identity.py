@@ -150,7 +150,8 @@ class Identity(Component):
         """
         try:
             return Roster.evaluate(self._config.network, statements).owner_of(node)
-        except NotMemberError:  # the founding is missing
+        except NotMemberError:
+            # The statements do not include the network's founding statement.
             return None
 
     def _certifier(self, node: NodeId, statements: list[Signed]) -> OwnerId | None:

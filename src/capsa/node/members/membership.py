@@ -337,7 +337,8 @@ class Members(Component):
     def orders(self) -> Orders:
         """Return the block placement ranking over all nodes, except those that are long absent without announcement."""
         absent = self.table.absent()
-        if absent:  # those who are away still hold what they have
+        # Nodes that have announced their absence stay in the placement, because they still hold their blocks.
+        if absent:
             absent = {node for node in absent if not self.away_until(node)}
         if self._orders is None or self._orders[0] != absent:
             present = (record for node, record in self.records_by_node().items() if node not in absent)
@@ -436,7 +437,8 @@ class Members(Component):
         """Save any gossip that is only in memory, because of a handshake, a cancelled exchange or a full disk."""
         try:
             await self._keep(Learned())
-        except (NoSpaceError, DiskError) as error:  # which keeps no node from ending well
+        except (NoSpaceError, DiskError) as error:
+            # A full or failing disk must not prevent a clean shutdown.
             _log.warning("could not store what was learnt of the members: %s", error.message)
 
     async def _keep(self, learned: Learned) -> Learned:
@@ -489,8 +491,10 @@ class Members(Component):
             self._revoked = self._homes = None
             self.on_change()
         elif any(self.roster.has_rejoined(record.node) for record in learned.records):
-            self.on_change()  # only with its record is the node among the `others`
-        # Only our own owner signs what its devices have seen: no other member can raise these, or make them many.
+            # A rejoined node appears in `others` only once its record has arrived, so that counts as a change too.
+            self.on_change()
+        # Only this owner's heads are used, so that no other member can raise the recorded sequence numbers, or add an
+        # unlimited number of them.
         self._floors = self._floors.raised(head for head in learned.heads if head.owner == self._config.owner)
         for name in learned.gone:
             self.table.forget(NodeId(name))

@@ -47,7 +47,8 @@ class CatalogChainStore(Component):
         mine = [head for head in heads if head.chain == (self._config.owner, self._config.node)]
         newest = self._state.value(NEWEST)
         own = OwnChain(self._config.node, tip=next((head for head in mine if head.digest == newest), None))
-        if forked(mine):  # under a version that could not join forks
+        if forked(mine):
+            # The history has forked under an earlier release, which could not merge forks.
             own = own.hear(mine)
         since = max((head.sequence for head in mine), default=0)
         self.own = OwnChain(own.device, tip=own.tip, others=own.others, since=since)
@@ -64,7 +65,8 @@ class CatalogChainStore(Component):
             self.foreign |= {head.digest.hex() for head in foreign if head.sequence > self.own.since}
             try:
                 await self._on_disk(self._write, self.own)
-            except (NoSpaceError, DiskError) as error:  # it is kept with the next head
+            except (NoSpaceError, DiskError) as error:
+                # The state stays in memory, and is saved with the next catalog head.
                 _log.warning("could not note a head of another copy of this data directory: %s", error.message)
 
     def _foreign(self, heads: Sequence[Head]) -> list[Head]:

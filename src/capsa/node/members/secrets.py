@@ -67,7 +67,8 @@ class NetworkSecrets(Component):
     @property
     def held(self) -> tuple[bytes, ...]:
         """Return the saved network secrets, newest first."""
-        assert self.order is not None  # looks at statements that came since
+        # Reading `order` sorts the secrets again if new statements have arrived.
+        assert self.order is not None
         return self._sorted
 
     def known(self, commitments: Iterable[bytes]) -> list[bytes]:

@@ -50,8 +50,10 @@ class AddressBookStore(Component):
         self._changed.clear()
         try:
             await self._save_value(_ADDRESSES, self.memory.book.all())
-        except (NoSpaceError, DiskError) as error:  # they are in memory, and stored with the next change
+        except (NoSpaceError, DiskError) as error:
+            # The addresses stay in memory, and are saved with the next change.
             _log.warning("could not store the addresses of other nodes: %s", error.message)
-        except asyncio.CancelledError:  # the job may have been left out
+        except asyncio.CancelledError:
+            # The write may not have happened, so it is repeated at shutdown.
             self._changed.set()
             raise

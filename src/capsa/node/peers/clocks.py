@@ -77,7 +77,9 @@ class Clocks(Component):
         if isinstance(reply.body, Hello):
             self._note(node, reply.body)
             if HAS_NEWER in reply.body.features:
-                session.retire()  # after a change of the secret, capsa 0.2.0 and 0.3.0 now refuse all requests on it
+                # Once capsa 0.2.0 or 0.3.0 has reported a newer network secret, it refuses all requests on that
+                # session.
+                session.retire()
 
     def allowance(self, now: float) -> Allowance:
         """Return what garbage collection may delete, given how well other owners confirm the local time `now`.

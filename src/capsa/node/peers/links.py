@@ -46,7 +46,8 @@ class Links:
                 group.create_task(self._redial(await self._to_redial.get()))
 
     async def _redial(self, node: NodeId) -> None:
-        with suppress(CapsaError):  # the prober tries again
+        # If this fails, the prober dials the node again later.
+        with suppress(CapsaError):
             await self.session(node)
 
     async def session(self, node: NodeId) -> Session:
@@ -110,11 +111,12 @@ class Links:
         for node, session in list(self._pool.sessions.items()):
             if self._members.roster.owner_of(node) in owners:
                 session.retire()
-                if session.dialled:  # the other node may be unable to dial, and would count this one as offline
+                # This node dials again, because the peer may be unable to, and would then count this node as offline.
+                if session.dialled:
                     self._to_redial.put_nowait(node)
 
     def distrust(self, node: NodeId) -> None:
-        """Ask other nodes first for a while: this one gave wrong bytes, or no answer."""
+        """Rank a node last for downloads for a while, because it sent wrong bytes or did not answer."""
         self._distrusted[node] = loop_time() + DISTRUST_SECONDS
 
     def distrusted(self, node: NodeId) -> bool:

@@ -140,7 +140,7 @@ class Listeners(Component):
         if not self._members.admitted:
             return
         try:
-            # First: an invite made now has to say where we listen.
+            # The addresses are announced before the features, because an invite that is made now needs them.
             if await self.tell() is not None or self._owes_features:
                 self._owes_features = True
                 await self._tell_features()

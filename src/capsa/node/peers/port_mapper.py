@@ -140,8 +140,11 @@ class PortMapper(Component):
         stored = await self._store(self._stored or _Stored(self._entropy.take(NONCE_SIZE)))
         self._mapped_at, ipv4, ipv6 = gateway.identity, gateway.ipv4, gateway.ipv6
         port6 = await self._listen_at(ipv6)
-        addresses = [_url(ipv6.local, port6)] if ipv6 and port6 else []  # its router may need no pinhole
-        if ip_address(ipv4.local).is_global:  # the router is the provider's
+        # The IPv6 address is announced in any case, because the router may let connections in without a firewall
+        # pinhole.
+        addresses = [_url(ipv6.local, port6)] if ipv6 and port6 else []
+        if ip_address(ipv4.local).is_global:
+            # This computer has a public address, so the router belongs to the provider, and no mapping is needed.
             return Outcome.PUBLIC, [_url(ipv4.local, port), *addresses]
         request = Request(ipv4, port, stored.outer_port or port, stored.nonce, has_public_host=bool(self._host))
         forward = self._ipv4.refresh(request, ipv4)
@@ -157,7 +160,8 @@ class PortMapper(Component):
     async def _store(self, stored: _Stored) -> _Stored:
         if stored != self._stored:
             self._stored = stored
-            with suppress(NoSpaceError, DiskError):  # the mapping works without
+            # The mapping works even if its state cannot be saved.
+            with suppress(NoSpaceError, DiskError):
                 await self._save_value(_KEY, stored)
         return stored
 

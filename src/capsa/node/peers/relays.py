@@ -32,7 +32,7 @@ FAILURES_MAX: Final = 4096
 
 
 class Relays(TaskOwner):
-    """This node's own relayed connections, and those that it passes on for others."""
+    """Manages relayed connections: those of this node, and those that it forwards between other nodes."""
 
     def __init__(self, here: NodeId, *, limit: int, pool: Callable[[], Pool], entropy: Entropy) -> None:
         """Set up relaying for the local node `here`.
@@ -102,13 +102,15 @@ class Relays(TaskOwner):
         return Pong(), ()
 
     def _note_failure(self, address: RelayAddress) -> None:
-        self._failed_at.pop(address, None)  # so that the oldest comes first
+        # The entry is removed and inserted again, so that the dictionary stays ordered from oldest to newest.
+        self._failed_at.pop(address, None)
         self._failed_at[address] = loop_time()
         if len(self._failed_at) > FAILURES_MAX:
             del self._failed_at[next(iter(self._failed_at))]
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
         if self._tasks is None:
-            work.close()  # this node is stopping
+            # The node is stopping, so the coroutine is closed without being run.
+            work.close()
         else:
             self._tasks.create_task(work)

@@ -63,7 +63,8 @@ class Reputations(Component):
         if after != before:
             await self._keep(node, after)
         if missing:
-            with suppress(CapsaError):  # it is too old to be told, or gone
+            # The node may be too old to know this message, or may have gone offline.
+            with suppress(CapsaError):
                 await links.ask(node, Missed(missing))
 
     async def try_again(self, node: NodeId) -> None:
@@ -84,7 +85,8 @@ class Reputations(Component):
         if len(self._reports) >= LIST_MAX and node not in self._reports:
             return
         before, _ = self._reports.get(node, (-math.inf, 0))
-        if loop_time() - before > _REPORT_SECONDS:  # a member may say so all the time
+        # Repeated reports are not logged, so that a member cannot flood the log.
+        if loop_time() - before > _REPORT_SECONDS:
             _log.warning("node %s misses %d blocks that this node had confirmed", node.hex()[:8], missing)
         self._reports[node] = (loop_time(), missing)
 

@@ -144,9 +144,11 @@ class Routes(Component):
             return _SILENT, f"No answer from {address} within {PROBE_SECONDS:g} seconds."
         except OwnAddressError as error:
             return _EXPECTED if node == self._config.node else _OTHER, error.message
-        except LostConnectionError as error:  # a program answered, and ended the connection
+        except LostConnectionError as error:
+            # Some program has accepted the connection, and then closed it.
             return _OTHER, error.message
-        except (UnreachableError, UsageError) as error:  # without its transport, the address was not even dialled
+        except (UnreachableError, UsageError) as error:
+            # A `UsageError` means that the address was not even dialled, because its transport is not available.
             return _SILENT, error.message
         except CapsaError as error:
             return _OTHER, error.message

@@ -83,7 +83,7 @@ class BufferedTable:
             self._merge()
 
     def _merge(self) -> None:
-        # The log goes last, so a merge that is interrupted is simply repeated.
+        # The log is deleted last, so that an interrupted merge is simply repeated.
         for rows in batched(sorted(self._logged.items()), _MERGED_TOGETHER):
             self._database.write(partial(self._insert, self._table, rows))
         self._database.write(partial(self._database.script, f"DELETE FROM {self._log}"))

@@ -131,7 +131,7 @@ class CopyRecords:
         self._asking: set[PendingQuery] = set()
         self._rule = CopyRule()
 
-    # --- what a part is known by
+    # --- which claim parts are tracked
 
     def are_counted(self) -> bool:
         """Whether all of this node's claims have copy records, including those stored before copies were tracked."""
@@ -235,7 +235,7 @@ class CopyRecords:
         """Record that all claim parts have been recounted for the new replication setting."""
         self.database.set_value(_RULE, _mark_of(self._rule))
 
-    # --- who has it
+    # --- holders and their receipts
 
     def held(self, digest: bytes) -> dict[NodeId, int]:
         """Return the recorded holders of a claim part, each with a bitmask of the blocks that it holds."""
@@ -267,7 +267,8 @@ class CopyRecords:
         `now` is the Unix time of the answers, or 0 if they are only assumptions.
         """
         if not (number := self._number(digest)):
-            return {}  # its claims were released meanwhile
+            # The claim part is no longer tracked, because its claims were released meanwhile.
+            return {}
         known = self._held(number) if answers else {}
         for node, answer in answers.items():
             outdated = answer.asking.noted[digest, node] if answer.asking else 0

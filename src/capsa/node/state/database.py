@@ -110,7 +110,8 @@ class Database:
             return outcome
         finally:
             self._writing = False
-            if self._connection.in_transaction:  # SQLite itself has rolled back where the disk is full, or failed
+            # After a full or failing disk, SQLite may already have rolled the transaction back.
+            if self._connection.in_transaction:
                 with _own_errors():
                     self._connection.execute("ROLLBACK")
 

@@ -69,7 +69,9 @@ class OldHeads:
     def _last(self, device: str, times: list[int]) -> list[bytes]:
         """Return up to `TOLD_MAX` of a device's catalog heads from the latest given arrival times, newest first."""
         keys = [_keys(device, at)[0] for at in reversed(times[-TOLD_MAX:])]
-        if times:  # only of the last second: the other places go to older heads, whose pages had more time
+        # The second-last head is included only for the latest second. The remaining places go to older heads, whose
+        # pages have had more time to reach the holders.
+        if times:
             keys.insert(1, _keys(device, times[-1])[1])
         return [signed for key in keys if (signed := self._database.value(key))][:TOLD_MAX]
 

@@ -55,7 +55,8 @@ class PieceTable:
     def close(self) -> None:
         """Close the file; a later use opens it again."""
         if self._table is not None:
-            with suppress(CapsaError):  # the rows stay in the log
+            # If the merge fails, the rows stay in the table's log, and are not lost.
+            with suppress(CapsaError):
                 self._table.flush()
         self._disconnect()
 
@@ -65,7 +66,8 @@ class PieceTable:
             connection.close(force=True)
 
     def _open(self) -> BufferedTable:
-        if file_status(self._disk, _NAME) is None:  # its owner may delete it at any time
+        # The user may delete this cache at any time. Its connection and its journal files must then go too.
+        if file_status(self._disk, _NAME) is None:
             self._remove()
         if self._table is None:
             self._connection = self._disk.database(_NAME, durable=False)

@@ -120,7 +120,8 @@ class State:
             raise DiskError(f"The data directory's state.db cannot be opened ({error}).", "Check the disk.") from error
 
     def close(self) -> None:
-        with suppress(CapsaError):  # the rows stay in the log
+        # If the merge fails, the rows stay in the table's log, and are not lost.
+        with suppress(CapsaError):
             self._stamps.flush()
         self.database.close()
 
@@ -240,7 +241,7 @@ class State:
         lines = [(node, seen.absent_s, seen.at) for node, seen in changed.items()]
         self.database.each("INSERT OR REPLACE INTO presence VALUES(?,?,?)", lines)
 
-    # --- what files looked like
+    # --- fingerprints of files
 
     def recall(self, names: Sequence[bytes], fingerprints: Sequence[bytes]) -> list[int]:
         """Return the indexes of the unchanged files: those whose saved fingerprint equals the given one."""
