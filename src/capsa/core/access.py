@@ -87,7 +87,8 @@ class AccessKey:
     def check_lock(self, until: float, now: float) -> None:
         """Raise `DeniedError` unless the access key may protect a file from removal until the given Unix time."""
         self.need(Right.LOCK)
-        if until > now + self.longest_lock + 1:  # the end of a retention is rounded up to a second
+        # One more second is allowed, because the end of a retention is rounded up to a whole second.
+        if until > now + self.longest_lock + 1:
             raise DeniedError(f"The key {self.name} may lock files for {show_seconds(self.longest_lock)} at most.")
 
 

@@ -173,7 +173,7 @@ def counted_claims(random: ClaimId) -> Iterator[ClaimId]:
 
 
 def page_claim(random: ClaimId) -> ClaimId:
-    """Return the id of a claim on a catalog page, made from a random one."""
+    """Turn a random claim id into one for a catalog page, by replacing its first bytes with `PAGE_MARK`."""
     return ClaimId(PAGE_MARK + random[len(PAGE_MARK) :])
 
 
@@ -207,9 +207,7 @@ def make_release(key: SigningKey, network: NetworkId, claims: Sequence[ClaimId])
 def make_receipt(
     key: SigningKey, network: NetworkId, part_digest: bytes, ids: Sequence[BlockId], nonce: bytes
 ) -> bytes:
-    """Sign a receipt with a holder's device key, confirming that it durably stores a claim part and the given
-    blocks.
-    """
+    """Sign a holder's receipt, which confirms that it durably stores a claim part and the given blocks."""
     return _seal(key, _KIND_RECEIPT, network, _ReceiptBody(1, part_digest, ids_digest(ids), nonce))
 
 

@@ -99,7 +99,7 @@ def _highest(times: Iterable[tuple[bytes, int]]) -> Vector:
 
 
 def _writer(view: PathView, version: VersionEntry) -> bytes:
-    # Only the removals of a joined fork have the time 0, and they come last.
+    # Only merging a fork creates removals with the Lamport time 0, and these sort last.
     has_forked = bool(view.removals) and not view.removals[-1].lamport
     return (writer_of(version, view.removals) if has_forked else version.dot.device)[:_WRITER_SIZE]
 

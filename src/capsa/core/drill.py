@@ -138,7 +138,8 @@ class Sample:
         self._size = self._left = size
         self._suspects = dict(suspects)
         self._again: dict[tuple[VersionEntry, VersionEntry], list[range]] = {}
-        self._part_size = min(_PART_SIZE_MAX, 1 << (size // 8).bit_length())  # a power of two, as chunks are
+        # The size is a power of two, so that the sampled ranges align with chunks.
+        self._part_size = min(_PART_SIZE_MAX, 1 << (size // 8).bit_length())
         self._chosen: list[tuple[int, int, range, VersionEntry, VersionEntry]] = []
         self._count = 0
 
@@ -220,9 +221,7 @@ class DrillHistory(Struct, frozen=True):
         return bool(self.problem) or not 0 <= now - self.passed < _MONTH
 
     def trying(self, now: float, seed: bytes) -> DrillHistory:
-        """Return the history at the start of an attempt, which continues the current drill or begins one with this
-        seed.
-        """
+        """Return the history at the start of an attempt, which continues the drill or begins one with this seed."""
         if self.tries and 0 <= now - self.began < (_WEEK if self.problem else _MONTH):
             return replace(self, tries=self.tries + 1, tried=now)
         return replace(self, began=now, seed=seed, tries=1, tried=now)
@@ -246,7 +245,7 @@ class DrillHistory(Struct, frozen=True):
                 f"{what} could not be recovered",
                 dict(islice({**self.suspects, **lost}.items(), NAMED_MAX)),
             )
-            # What is newly lost may have come back in an earlier try, which then must not count.
+            # A new loss starts a new drill, because an earlier attempt may have recorded that data as recovered.
             tries = self.tries if (problem, suspects) == (self.problem, self.suspects) else 0
             return replace(self, failed=now, problem=problem, suspects=suspects, tries=tries)
         if not self.problem and self.tries >= _TRIES_MIN and now - self.began >= _WEEK:

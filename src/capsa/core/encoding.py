@@ -50,7 +50,8 @@ def decode(kind: type[T], data: Buffer, *, size_max: int, grows: bool = False, g
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise FormatError(f"A stored value is malformed: {error}.") from None
     known = _encoder.encode(value)
-    if known == bytes(data):  # a memoryview would be compared item by item, fifty times as slowly
+    # The data is converted to bytes, because comparing a memoryview is fifty times slower.
+    if known == bytes(data):
         return value
     if not (grows or grown) or not _agrees(bytes(data), known, longer=grows, shorter=grown):
         raise FormatError("A stored value is not in its canonical form.")

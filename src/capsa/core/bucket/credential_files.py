@@ -93,7 +93,8 @@ def _in_profiles(typed: Sequence[str]) -> list[KeyFields]:
         elif found := _in_line(line, following, is_script=is_script):
             fields = profiles.setdefault(profile, {})
             if "=" not in line and "key_id" in found and fields.get("key_id", found["key_id"]) != found["key_id"]:
-                return [fields, found]  # unlike a later assignment, a second label does not replace the first
+                # A later assignment replaces a key, but a second labelled id means that the file has several keys.
+                return [fields, found]
             fields.update(found)
     if len(profiles) > 1 and "default" not in profiles:
         raise UsageError(

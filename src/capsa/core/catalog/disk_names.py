@@ -19,7 +19,8 @@ def exact_names(version: VersionEntry) -> list[bytes]:
     The list has several names if that component is the abbreviation of an overlong path.
     """
     part, stored = last_part(version.key), name_in(attributes_of(version))
-    if stored and b"\0" not in stored and (is_shortened(part) or spell(stored) == part):  # else it was renamed since
+    # A recorded name that does not match the path is outdated, because the file was renamed since.
+    if stored and b"\0" not in stored and (is_shortened(part) or spell(stored) == part):
         return stored.split(b"/")
     return [unspell(part)]
 

@@ -177,7 +177,7 @@ StoredEntry: TypeAlias = Entry | NewerEntry
 
 
 class _Named(msgspec.Struct, frozen=True, array_like=True):
-    """The fields that every entry begins with, whichever version wrote it."""
+    """The leading fields that all catalog entries share, whichever release of capsa has written them."""
 
     tag: Annotated[int, Meta(ge=0, le=2**63 - 1)]
     key: str
@@ -185,7 +185,7 @@ class _Named(msgspec.Struct, frozen=True, array_like=True):
 
 
 class _Kinded(_Named, frozen=True, array_like=True):
-    """The fields that every version of a file begins with."""
+    """The leading fields of a file version's catalog entry, up to its kind, which a newer release may have extended."""
 
     lamport: Count
     kind: Annotated[int, Meta(ge=0, le=2**63 - 1)]
@@ -231,7 +231,8 @@ def read_entry(written: bytes) -> StoredEntry:
 def _read_packed(written: bytes) -> VersionEntry | None:
     try:
         return unless_packed(_read(PackedVersion, written))
-    except FormatError:  # it has no further field, or one of another meaning
+    # The entry is not packed: a newer release may have put a different field in that position.
+    except FormatError:
         return None
 
 

@@ -48,7 +48,8 @@ def can_be_taken(entry: StoredEntry) -> bool:
     """
     try:
         return not isinstance(entry, NewerEntry) and check_path(entry.key) == entry.key
-    except UsageError:  # it is too long in its normal form
+    # The path has become too long through Unicode normalization.
+    except UsageError:
         return False
 
 

@@ -151,7 +151,8 @@ def delete(view: PathView, keeping: Keeping, marker: Marker, now: float) -> Edit
     """Decide which versions the deletion of a path removes, and whether the delete marker is added to hide the rest."""
     if keeping is not Keeping.NOTHING:
         return Edit(overwrite(view, keeping, now, folder=marker.on_folder).ended, marker)
-    if view.current is None:  # what is hidden already was kept on purpose
+    # The path is already deleted, and any versions behind its delete marker were kept on purpose.
+    if view.current is None:
         return Edit()
     ended = tuple(_removable(view, now, folder=marker.on_folder))
     return Edit(ended, marker if current_without(view, ended) else None)

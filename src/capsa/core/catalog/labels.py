@@ -114,7 +114,8 @@ def labels_of(version: VersionEntry) -> Labels:
 def with_labels(version: VersionEntry, labels: Labels) -> VersionEntry:
     """Return the version with S3 or WebDAV metadata in place of its attributes. Raises `UsageError` if too large."""
     fields = [_TAG, *astuple(labels)]
-    if labels.filing is None:  # the last field: without it, the labels of S3 keep the bytes of their vectors
+    # The unused last field is omitted, so that S3 labels keep the encoding that their test vectors have frozen.
+    if labels.filing is None:
         fields.pop()
     else:
         fields[-1] = without_added(labels.filing, 1)
@@ -127,7 +128,8 @@ def listed_name(version: VersionEntry) -> bytes:
     """Return a version's name within its folder, in the Unicode form in which a WebDAV client has sent it."""
     part = last_part(version.key)
     filing = labels_of(version).filing
-    if filing and filing.name_form and spell(filing.name_form) == part:  # otherwise the file was renamed since
+    # A recorded name that does not match the path is outdated, because the file was renamed since.
+    if filing and filing.name_form and spell(filing.name_form) == part:
         return filing.name_form
     return unspell(part)
 

@@ -32,9 +32,7 @@ class PathStatus(Struct, frozen=True):
         return self.view.metadata
 
     def clash(self, kind: Kind) -> str | None:
-        """Return a stored path that prevents storing this kind of entry here, as a file cannot also be a folder; or
-        None.
-        """
+        """Return the stored path that would have to be both a file and a folder for such an entry here, or None."""
         return self.above if self.above is not None or kind is Kind.FOLDER else self.below
 
 
@@ -49,7 +47,8 @@ def survey(roots: Iterable[PageRef | None], paths: Iterable[str]) -> Steps[dict[
     currents: dict[str, VersionEntry] = {}
     views: dict[str, PathView] = {}
     below: dict[str, str] = {}
-    # No key ends with a separator, so a place that does stands for the keys below it. All come in order.
+    # No stored path ends with a separator, so `path/` can stand for everything below that path. The lookups are sorted
+    # because the cursor only moves forward.
     for place in sorted(asked | folders | {path + SEPARATOR for path in asked}):
         if ahead.is_beyond(place):
             continue
@@ -89,16 +88,13 @@ class _Ahead:
         """The histories of requested paths that the cursor has already passed because they have no current version."""
 
     def is_beyond(self, place: str) -> bool:
-        """Whether the cursor's position proves that nothing is stored at a path, as for most paths of a first
-        backup.
-        """
+        """Whether the cursor's position proves that nothing is stored at a path, as is usual in a first backup."""
         if place in self._passed:
             return False
         return self._has_ended if self._view is None else self._view.path[: len(place)] > place
 
     def first_in(self, paths: PathRange) -> Steps[PathView | None]:
-        """Return the history of the first existing path in a range, or of the range's lower bound if that has any
-        entries.
+        """Return the history of the first existing path in a range. Its lower bound counts even if it was deleted.
 
         The range must not begin lower than in earlier calls. Nothing is read beyond the range, however many paths were
         removed.

@@ -108,7 +108,7 @@ def plan_step(route: Route, view: PathView, target: PathStatus, now: float, *, l
             f"{view.path} cannot be moved: it was renamed {RENAMES_MAX} times.",
             "Copy it and remove the original, which invalidates the caps that you have shared.",
         )
-    # Of two folders that are merged, the target keeps its time and permissions.
+    # When two folders are merged, the destination keeps its own time and permissions.
     is_free = not target.metadata and target.above is None and _is_folder(target.current)
     metadata = view.metadata[:1] if is_free and route.version is None else ()
     ended = (*view.versions, *(one for one in view.metadata if one.retain_until <= now)) if route.move else ()
@@ -186,7 +186,8 @@ def displaced_shares(view: PathView) -> dict[VersionEntry, VersionEntry]:
     lineage = Lineage((*view.versions, *view.removed), view.removals)
     ended = lineage.ended()
     last = [*view.versions, *(one for one in view.removed if one.dot in ended)]
-    for one in last:  # these kept their caps for as long as they were stored here
+    # A cap is not displaced if it belongs to a version that is still stored, or stayed valid until its removal.
+    for one in last:
         candidates.pop(one.cap, None)
     kept = [one for one in reversed(last) if one.dot not in ended or view.has_moved(one)]
     return {old: new for old in candidates.values() for new in kept if new.dot in lineage.successors([old.dot])}

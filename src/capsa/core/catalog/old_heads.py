@@ -55,8 +55,7 @@ def by_device(heads: Iterable[Head]) -> list[list[Head]]:
 def find_forgotten(
     old: Sequence[Head], current: Iterable[Head], added: Mapping[NodeId, int], *, before: float, ripe: float
 ) -> list[NodeId]:
-    """Return the devices whose catalog as of the Unix time `before` has since changed and is missing from the old
-    heads.
+    """Return the devices whose catalog as of the Unix time `before` was superseded, and is not among the old heads.
 
     A device without an old head may simply have stored nothing until then. That is ruled out if another old head has
     seen one of its heads. It is also not assumed if the device was added earlier and the heads of that time have
@@ -76,7 +75,7 @@ def find_replaced(old: Iterable[Head], later: Iterable[Head]) -> list[Head]:
 
 
 def fitting(devices: Iterable[Sequence[bytes]]) -> tuple[bytes, ...]:
-    """Return the signed heads that fit into an answer: the first of each device, then the second, and so on."""
+    """Select the signed catalog heads that fit into one reply: each device's first, then its second, and so on."""
     taken, room = list[bytes](), _ANSWER_SIZE_MAX
     for signed in (signed for rank in zip_longest(*devices) for signed in rank if signed):
         if len(signed) <= room and len(taken) < LIST_MAX:

@@ -170,7 +170,8 @@ def parse_page(padded: Buffer) -> Page:
 
 
 def _parse(encoded: bytes) -> Page:
-    page = _parse_known(encoded) or _parse_any(encoded)  # entry by entry, which takes far longer
+    # The general parser is only a fallback, because decoding entry by entry takes far longer.
+    page = _parse_known(encoded) or _parse_any(encoded)
     places = [(item.key, item.dot) for item in page.items]
     if any(map(ge, places, places[1:])):
         raise FormatError("The entries of a catalog page are out of order.")
@@ -195,7 +196,8 @@ def _parse_any(encoded: bytes) -> Leaf:
     try:
         written = decode(_AnyFrame, encoded, size_max=PAGE_SIZE_MAX).page.items
     except FormatError:
-        decode(_Frame, encoded, size_max=PAGE_SIZE_MAX)  # tells better what is wrong with an inner page
+        # If this is an inner page, decoding it as such raises a more precise error.
+        decode(_Frame, encoded, size_max=PAGE_SIZE_MAX)
         raise
     return Leaf(tuple(read_entry(bytes(entry)) for entry in written))
 
@@ -227,7 +229,7 @@ def seal_page(page: Page, secret: bytes, claim: ClaimId, compressor: Compressor 
 
 
 def open_page(ref: PageRef, block: Buffer) -> Page:
-    """Decrypt a block that was checked against `ref.id`; `IntegrityError` if it does not open or is no page."""
+    """Decrypt and parse a catalog page whose block id was already verified. Raises `IntegrityError` if that fails."""
     padded = unseal(ref.key, Label.SEAL_CATALOG_PAGE, block)
     if block[0] != SUITE_COMPRESSED:
         return parse_page(padded)

@@ -31,9 +31,7 @@ class PathRange(Struct, frozen=True):
 
     @classmethod
     def under(cls, prefix: str) -> PathRange:
-        """Return the range of paths with a prefix: `photos/` selects a folder, while `photos` also finds
-        `photos2/a`.
-        """
+        """Return the range of paths with a prefix. `photos/` selects a folder, but `photos` also finds `photos2`."""
         stem = prefix.rstrip(_CHARACTER_LAST)
         return cls(prefix, stem[:-1] + chr(ord(stem[-1]) + 1) if stem else None)
 
@@ -86,7 +84,8 @@ class Cursor:
         """Create the cursor. `root` is None for an empty tree, and `without` has the page ids of subtrees to skip."""
         self._paths = paths
         self._without = without
-        self._ahead: list[Place | PageRef] = [] if root is None else [root]  # the next one last
+        self._ahead: list[Place | PageRef] = [] if root is None else [root]
+        """The stack of catalog pages that remain to be read, with the next page at its end."""
 
     def next_leaf(self) -> Steps[tuple[StoredEntry, ...]]:
         """Return the range's entries in the next leaf that has any, in order; nothing at the end.

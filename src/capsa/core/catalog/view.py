@@ -54,7 +54,8 @@ class PathView(Struct, frozen=True):
     def of(cls, path: str, entries: Iterable[StoredEntry]) -> PathView:
         """Build a path's history from its entries in all catalogs, which may be in any order and have duplicates."""
         entries = tuple(entries)
-        if (only := _only_version(entries)) is not None:  # as nearly all keys have it
+        # Nearly all paths have a single version, so that case has a fast path.
+        if (only := _only_version(entries)) is not None:
             if only.is_folder_metadata:
                 return cls(path, (), (), only.lamport, metadata=(only,))
             if only.is_snapshot:
@@ -82,7 +83,8 @@ class PathView(Struct, frozen=True):
         if removals and len(versions) > 1:
             removals = set(map(Lineage(versions, removals).extend, removals))
         ended = {dot for removal in removals for dot in removal.removes}
-        # Only a fork gives one dot to two versions; their bytes then keep the order the same everywhere.
+        # After a fork, two versions may have the same dot. Their encodings then break the tie, so that all computers
+        # get the same order.
         newest_first = sorted(versions, key=_age, reverse=True)
         files = [entry for entry in newest_first if not (entry.is_folder_metadata or entry.is_snapshot)]
         folders = [entry for entry in newest_first if entry.is_folder_metadata]
@@ -174,7 +176,8 @@ class UnionCursor:
         for source in self._sources:
             while source.ahead and source.ahead[0].key == path:
                 entries.append(source.ahead.popleft())
-                if not source.ahead:  # the rest of this key may be in the next leaf
+                # The entries of this path may continue in the next leaf.
+                if not source.ahead:
                     yield from source.fill()
         return path, entries
 

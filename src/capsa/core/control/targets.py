@@ -170,9 +170,7 @@ class AddTarget(Message, frozen=True, array_like=True):
 
 
 class TargetAdded(Message, frozen=True, array_like=True):
-    """The reply to `AddTarget`: the target, whether this computer did not know it, and the size of its files in
-    bytes.
-    """
+    """The reply to `AddTarget`: the target, whether it is new to this computer, and its files' size in bytes."""
 
     code = 303
     line: TargetLine
@@ -201,9 +199,7 @@ class Task(IntEnum):
     ABANDON = 6
     """Stop using the target, and accept the loss of the blocks that exist only there."""
     DROP_UNLISTED = 7
-    """Do what `COLLECT` does, and at once delete released data that none of the target's state files has ever
-    listed.
-    """
+    """Collect garbage like `COLLECT`, and at once delete released data that no state file has ever listed."""
     EMPTY = 8
     """Update the target, and delete all released data from it without waiting for the bin's period."""
 

@@ -29,9 +29,7 @@ class Leave(Message, frozen=True, array_like=True):
     code = 216
     step: LeaveStep = LeaveStep.ASK
     revocation: Annotated[bytes, Meta(max_length=48 * 1024)] = b""
-    """For the last step: the signed revocation of this device, which the node stores and sends to all reachable
-    nodes.
-    """
+    """For the last step: this device's signed revocation, which the node stores and sends to the other nodes."""
 
 
 class LeaveReply(Message, frozen=True, array_like=True):

@@ -86,9 +86,7 @@ class Replication(Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def has_enough_places(self) -> bool:
-        """Whether reports show the claim as fully copied: on enough nodes, or on targets if these stand in for
-        members.
-        """
+        """Whether reports show the claim as fully copied: on enough nodes, or on targets that stand in for them."""
         if self.has_enough_targets is None:
             return self.has_enough
         return self.has_enough_targets and not self.is_lost_at_nodes
@@ -178,9 +176,7 @@ def grade_other(
 
 
 def rest_after(seconds: float) -> float:
-    """Return how long to pause after a file count or search of this duration, so that these use about 5 % of the
-    time.
-    """
+    """Return the pause after a file count or search of this duration that limits such work to 5 % of the time."""
     return 20 * seconds if seconds > _QUICK_SECONDS else 0.0
 
 
@@ -369,9 +365,7 @@ class GradeSummary(Message, frozen=True, array_like=True):
 
     @property
     def is_loss_outdated(self) -> bool:
-        """Whether the last file count found data missing, which the catalog may no longer need because it has
-        changed.
-        """
+        """Whether the last file count found data missing, but the catalog has changed and may no longer need it."""
         return (
             self.count is not None and self.count.worst >= Grade.UNKNOWN and self.count.marks.heads != self.marks.heads
         )

@@ -110,7 +110,8 @@ def count_copies(
     present = [bits for node, bits in held.items() if statuses.get(node) is HolderStatus.PRESENT]
     left = present + [bits for node, bits in held.items() if statuses.get(node) is HolderStatus.OFFLINE]
     away = [bits for node, bits in held.items() if statuses.get(node) is HolderStatus.AWAY]
-    changes = 0  # the indexes that have other holders than the one before
+    # This bit mask marks each block whose holders differ from those of the previous block.
+    changes = 0
     for bits in held.values():
         changes |= bits ^ bits << 1
     found: dict[ClaimId, CopyStatus] = {}
@@ -143,7 +144,8 @@ def _least(holders: Iterable[int], claim: ClaimRange) -> int:
     if claim.blocks == 1:
         return sum(bits >> claim.first & 1 for bits in holders)
     every = (1 << claim.blocks) - 1
-    on_at_least: list[int] = []  # blocks that are on 1, 2, … of the holders looked at
+    # Entry n is a bit mask of the blocks that at least n + 1 of the holders seen so far have.
+    on_at_least: list[int] = []
     for bits in holders:
         carried = bits >> claim.first & every
         for place, blocks in enumerate(on_at_least):

@@ -106,7 +106,8 @@ def grade_with_targets(at_nodes: Replication, targets: tuple[str, ...], rule: Ta
     single = tuple(one for one in targets if one != TOGETHER)
     grade, is_only_on_targets = at_nodes.grade, bool(single) and at_nodes.grade is Grade.LOST
     if is_only_on_targets:
-        grade = Grade.UNKNOWN  # it is not lost, but nothing has read it from the target since the nodes lost it
+        # The claim is not lost, but its copy on the target has not been read since the nodes lost theirs.
+        grade = Grade.UNKNOWN
     elif rule.replace_members and grade < Grade.UNKNOWN and rule.has_independent(targets):
         grade = Grade.SAFE
     goal = at_nodes.goal - at_nodes.waived

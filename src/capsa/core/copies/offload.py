@@ -19,7 +19,8 @@ from capsa.core.ids import BlockId, ClaimId
 from capsa.core.members.named_nodes import Away
 from capsa.core.messages import Claim16, Count, Indexes, Message
 
-if TYPE_CHECKING:  # every command imports the messages here, and few need claims
+# These modules are not imported at run time, because every command loads this module, and few need claims.
+if TYPE_CHECKING:
     from capsa.core.claims import ClaimPart
     from capsa.core.copies.redundancy import Redundancy
 
@@ -46,7 +47,7 @@ class OffloadStep(IntEnum):
     DROP_LOCAL_COPY = 3
     """Verify the remote copies and delete the local copy, without making an additional remote copy.
 
-    If too few nodes prove their copies, the node deletes the local copy later.
+    If too few holders prove that they have their copies, the node deletes the local copy later.
     """
 
 

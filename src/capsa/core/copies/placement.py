@@ -26,8 +26,10 @@ ORDERS_KEPT_MAX: Final = 4096
 _LABEL: Final = Label.PLACEMENT.encode()
 _HASH_BITS: Final = 64
 _FRACTION_BITS: Final = 32
-_WEIGHT_TO_MEDIAN_LOG2_MAX: Final = 2  # at most 4 x the median
-_DOUBT: Final = 2.0**-24  # `_log2` is off by less than 2^-31, a double by less than 2^-44
+_WEIGHT_TO_MEDIAN_LOG2_MAX: Final = 2
+"""Limits a node's placement weight to four times the median weight, given as a base-2 logarithm."""
+_DOUBT: Final = 2.0**-24
+"""A safe bound on a placement score's rounding error. `_log2` errs by under 2^-31, and a float by under 2^-44."""
 _first = itemgetter(0)
 
 
@@ -150,7 +152,8 @@ def _log2(value: int) -> int:
     mantissa keeps 64 fractional bits, cut after each squaring, which is part of the definition.
     """
     exponent = value.bit_length() - 1
-    mantissa = value << (_HASH_BITS - exponent)  # in [1, 2), times 2^64
+    # The mantissa is a fixed-point number in [1, 2) with 64 fractional bits.
+    mantissa = value << (_HASH_BITS - exponent)
     result = exponent
     for _ in range(_FRACTION_BITS):
         mantissa = mantissa * mantissa >> _HASH_BITS

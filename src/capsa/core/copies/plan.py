@@ -22,9 +22,7 @@ Plan: TypeAlias = dict[NodeId, list[int]]
 
 
 class Need(Struct, frozen=True, gc=False):
-    """The replication state of one block: its wanted remote copies, its holders, and the candidate nodes, best
-    first.
-    """
+    """One block's replication: its number of wanted remote copies, its holders, and its ranked candidate nodes."""
 
     wanted: int
     holders: Collection[NodeId]

@@ -61,9 +61,7 @@ class Redundancy(Struct, frozen=True, gc=False):
         return max(1, self.elsewhere)
 
     def may_drop(self, proven: int) -> bool:
-        """Whether a node may delete its copy, given how many other nodes, not counting the owner's, have proved
-        theirs.
-        """
+        """Whether a node may delete its copy. `proven` counts the verified copies elsewhere, except the owner's."""
         return proven >= self.before_drop
 
     def status(self, holders: int, online: int) -> CopyStatus:

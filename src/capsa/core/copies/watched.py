@@ -69,12 +69,16 @@ class WatchedPart(Struct):
             if node not in silent:
                 continue
             known = self.held.pop(node, 0)
-            self.sums.pop(node, None)  # so that the node is asked itself when it is back
+            # Without its checksum, the node is asked directly once it is back online.
+            self.sums.pop(node, None)
             if bits := _unpack(packed) | (0 if is_from_home else known):
                 self.held[node] = bits
 
     def assume_no_local_copy(self) -> None:
-        """Assume that the storing computer lacks blocks on purpose, because it is online but sends no report."""
+        """Assume that the computer which stored this claim part has dropped its missing blocks on purpose.
+
+        This is for a computer that answers, but sends no report.
+        """
         self.receipts.clear()
         self.offloaded = self.without_local_copy = sum(self.claimed.values()) & ~self.held.get(self.home, 0)
 
