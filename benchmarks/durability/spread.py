@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from random import Random
 from typing import Final
 
-from capsa.core.copies.placement import GROUP_BITS, Candidate, Orders, picks
+from capsa.core.copies.placement import GROUP_BITS, Candidate, NodeRankings, picks
 from capsa.core.ids import NodeId, OwnerId
 
 PATTERN: Final = (
@@ -31,7 +31,7 @@ class Spread:
 
     def __init__(self, nodes: int, rng: Random, groups: int = 1 << GROUP_BITS) -> None:
         self.nodes = [_node(number, rng) for number in range(nodes)]
-        orders = Orders(self.nodes)
+        orders = NodeRankings(self.nodes)
         self._orders = [orders.of_group(group)[:_FIRST] for group in range(groups)]
 
     @property

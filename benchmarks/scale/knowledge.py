@@ -9,7 +9,7 @@ from typing import Final
 from blake3 import blake3
 from msgspec import Struct
 
-from capsa.core.copies.placement import Candidate, Orders, picks
+from capsa.core.copies.placement import Candidate, NodeRankings, picks
 from capsa.core.gossip.sync import Gossip
 from capsa.core.gossip.values import Record, Value, read_value
 from capsa.core.ids import NodeId, OwnerId
@@ -25,7 +25,7 @@ from capsa.core.members.statements import (
     join,
     network_id,
     record,
-    say_features,
+    sign_features,
 )
 from capsa.core.messages import Message, Sync
 from capsa.core.signatures import Signed, encode_signed
@@ -95,7 +95,7 @@ class Knowledge:
     @cached_property
     def holders(self) -> tuple[tuple[NodeId, ...], ...]:
         """The nodes that hold the blocks of some groups, by these records."""
-        orders = Orders(
+        orders = NodeRankings(
             Candidate(one.node, OwnerId(one.values.owner), one.values.zone, one.values.capacity)
             for one in self.gossip.records()
         )
@@ -145,7 +145,7 @@ class Library:
 
     def remark(self, member: Member, number: int) -> bytes:
         """Return a statement of a member that it did not make before."""
-        return encode_signed(say_features(member.device, self.network, names=(), created=_NOW + number))
+        return encode_signed(sign_features(member.device, self.network, names=(), created=_NOW + number))
 
     def record_of(self, member: Member) -> NodeRecord:
         """Return a node's description of itself."""
@@ -201,7 +201,7 @@ class Library:
     def _seat(self, member: Member) -> list[bytes]:
         said = (
             certify(member.owner_key, member.device, self.network, created=_NOW),
-            say_features(member.device, self.network, names=("growth",), created=_NOW),
+            sign_features(member.device, self.network, names=("growth",), created=_NOW),
             record(member.device, self.network, self.record_of(member)),
         )
         return [encode_signed(one) for one in said]

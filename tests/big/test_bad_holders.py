@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.core.peers.reputation import BROKEN_MAX
+from capsa.core.peers.reputation import FAILED_AUDITS_MAX
 from tests.big.large_files import check_pieces, write_pieces
 from tests.big.members import Members, members
 
@@ -77,7 +77,7 @@ def test_a_holder_that_lies_is_found_out_and_replaced(room: Path) -> None:
         network.meet()
         put(network, room)
         assert network.stored("eve") == 0
-        for audits in range(BROKEN_MAX):
+        for audits in range(FAILED_AUDITS_MAX):
             network.wait("ann", "status", lambda told: not told["underreplicated"])  # eve took them again, she says
             network.restart("ann")
             wait_audited(network, "eve", audits + 1)

@@ -22,7 +22,7 @@ from capsa.core.files.tree import Metadata, inline_root
 from capsa.core.files.tree import seal_page as seal_file_page
 from capsa.core.ids import Buffer
 from capsa.core.keys import Label
-from capsa.core.keystore.key_file import Hardness, OpenKeystore, SealedKeystore, parse_keystore
+from capsa.core.keystore.key_file import KdfCost, OpenKeystore, SealedKeystore, parse_keystore
 from capsa.core.members.cards import format_card, format_invite, parse_card, parse_invite
 from capsa.core.members.duplicates import prove_presence, verify_presence
 from capsa.errors import CapsaError, IntegrityError
@@ -35,7 +35,7 @@ CHUNK, CHUNK_KEY = seal(SECRET, Label.SEAL_CHUNK, b"the sea, the sea", SUITE_CHA
 ROOT = seal_file_page(SECRET, inline_root(Metadata("sea.txt", "text/plain", 0, 0o644), b"the sea"))
 CATALOG, CATALOG_PAGE = seal_page(Leaf((version("beach/sea.jpg"),)), SECRET, CLAIMS[0])
 SEALED_KEYSTORE = SealedKeystore.seal(
-    ENTROPY, "open sesame", owner=KEYS.owner, salt=bytes(16), hardness=Hardness(memory_kib=8, passes=1, lanes=1)
+    ENTROPY, "open sesame", owner=KEYS.owner, salt=bytes(16), hardness=KdfCost(memory_kib=8, passes=1, lanes=1)
 )
 BOOTS = {"boot": bytes(16), "other": NONCE}
 SMALL = 300

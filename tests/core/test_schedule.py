@@ -17,7 +17,7 @@ from capsa.core.backup.history import (
     history_of,
 )
 from capsa.core.backup.settings import DAY, BackupSettings
-from capsa.core.schedule import BUSY_S, QUIET_S, Pace, is_due, is_overdue, may_snapshot, next_time
+from capsa.core.schedule import BUSY_S, QUIET_S, BackupTimers, is_due, is_overdue, may_snapshot, next_time
 
 BERLIN = ZoneInfo("Europe/Berlin")
 HOUR = 3600
@@ -55,7 +55,7 @@ def test_what_was_missed_is_done_once_and_a_clock_that_jumps_neither_floods_nor_
 
 
 def test_a_folder_is_read_when_it_is_quiet_and_one_that_never_is_now_and_then() -> None:
-    pace = Pace()
+    pace = BackupTimers()
     assert pace.next_run() is None
     pace = pace.changed(100.0).changed(103.0)
     assert pace.next_run() == 103.0 + QUIET_S
@@ -66,12 +66,12 @@ def test_a_folder_is_read_when_it_is_quiet_and_one_that_never_is_now_and_then() 
 
 
 def test_what_changes_during_a_run_is_for_the_next_which_leaves_time_for_others() -> None:
-    pace = Pace().changed(0.0).begun().changed(12.0).ended(10.0, 20.0, busy=False)
+    pace = BackupTimers().changed(0.0).begun().changed(12.0).ended(10.0, 20.0, busy=False)
     assert pace.next_run() == 70.0
 
 
 def test_a_file_that_never_stops_changing_is_read_after_an_hour() -> None:
-    pace, now = Pace(), 0.0
+    pace, now = BackupTimers(), 0.0
     while pace.quiet_s(now):
         assert now <= BUSY_S + 60
         pace = pace.begun().ended(now, now + 1, busy=True)
@@ -83,7 +83,7 @@ def test_a_file_that_never_stops_changing_is_read_after_an_hour() -> None:
 
 
 def test_a_failure_is_tried_again_ever_less_often() -> None:
-    pace, now, tries = Pace(), 0.0, 0
+    pace, now, tries = BackupTimers(), 0.0, 0
     while now < DAY:
         pace, tries = pace.begun().failed(now), tries + 1
         now = pace.next_run() or 0.0

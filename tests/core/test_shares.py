@@ -62,7 +62,7 @@ def test_at_the_cap_nobody_else_is_refused_and_who_floods_is_named_and_revoked(m
     for inviter, joiner in (("c", "new"), ("b", "guest")):  # even who floods still lets others in
         tell(gossip, later.bring(inviter, joiner))
     assert gossip.roster.members == {HONEST.owner(name) for name in ("new", "guest", *"abcdef")}
-    works = gossip.roster.works_of(HONEST.owner("b"))
+    works = gossip.roster.statements_to_keep(HONEST.owner("b"))
     tell(gossip, [revoke(HONEST.key("a"), HONEST.network, subject=HONEST.owner("b"), created=NOW, keeps=works)])
     assert gossip.roster.members == {HONEST.owner(name) for name in ("new", "guest", *"acdef")}
     assert not gossip.flooding()

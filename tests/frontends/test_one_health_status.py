@@ -16,7 +16,7 @@ from capsa.api.drill.record import change_drills
 from capsa.api.health.alarms import Alarms
 from capsa.api.runtime import ThreadWorkers
 from capsa.core.drill import DrillHistory
-from capsa.core.health.alarms import Problem, Trouble
+from capsa.core.health.alarms import Problem, ProblemHistory
 from capsa.core.text.times import show_day
 from capsa.frontends.cli.demo.processes import NodeProcess
 from tests.frontends.cli.inprocess import run, run_well
@@ -30,7 +30,7 @@ async def told_to_command(home):
     """What `on_problem` gets with the news that an earlier problem is over."""
     told = home.parent / "told"
     told.unlink(missing_ok=True)
-    write_troubles(home, {Problem.DISK: Trouble(1.0, "", 1.0, gone_s=86400.0, told=1.0, heard=True)})
+    write_troubles(home, {Problem.DISK: ProblemHistory(1.0, "", 1.0, gone_s=86400.0, told=1.0, heard=True)})
     with closing(ThreadWorkers()) as workers:
         alarms = Alarms(home, ["sh", "-c", f'cat > "{told}.new" && mv "{told}.new" "{told}"'], workers)
         async with asyncio.timeout(PATIENCE_SECONDS), asyncio.TaskGroup() as group:

@@ -107,7 +107,7 @@ async def test_who_cannot_read_newer_forms_is_named_until_it_says_that_it_can(tm
         await until(for_nobody)
         async with lying(network, "eve") as eve:  # her hello names no features, as that of capsa 0.1.0
             assert await waited_for() == ["eve"]
-            signed = st.say_features(eve.config.device, eve.config.network, names=FEATURES, created=2**40)
+            signed = st.sign_features(eve.config.device, eve.config.network, names=FEATURES, created=2**40)
             await eve.ask("ann", Sync(statements=(encode_signed(signed),)), Sync)
             assert await waited_for() == ["eve"]  # who is there has the last word
         await until(for_nobody)

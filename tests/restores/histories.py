@@ -26,7 +26,7 @@ from capsa.api.schedule.run import run_scheduled_backup
 from capsa.client.files.disk_paths import as_text, encode_name
 from capsa.client.scan import sources
 from capsa.core.backup.history import FolderHistory
-from capsa.core.files.filenames import spell, spell_exactly
+from capsa.core.files.filenames import escape_filename, escape_non_ascii
 from capsa.core.files.long_paths import shorten
 from capsa.core.files.windows_names import describe_renamed
 from capsa.core.schedule import RunOrder
@@ -240,7 +240,7 @@ class Reports:
         spellings = {"tree"}
         for name in (encode_name(os.fsdecode(name)) for name in path.split(b"/")[1:]):
             may_have_twin = len(name) < 5 and not unicodedata.is_normalized("NFC", as_text(name))
-            parts = {spell(name), spell_exactly(name)} if may_have_twin else {spell(name)}
+            parts = {escape_filename(name), escape_non_ascii(name)} if may_have_twin else {escape_filename(name)}
             spellings = {f"{folder}/{part}" for folder in spellings for part in parts}
             if not itself and stored_paths & {*spellings, *map(shorten, spellings)}:
                 return True

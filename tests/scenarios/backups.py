@@ -19,7 +19,7 @@ from capsa.client.scan.sources import Fingerprint
 from capsa.core.backup.settings import BackupSettings
 from capsa.core.catalog.pages import NewPage
 from capsa.core.control.commands import BinEmptied, EmptyBin
-from capsa.core.files.mirror import ALL_MAY_GO
+from capsa.core.files.mirror import NO_MIRROR_LIMIT
 from capsa.core.ids import block_id
 from capsa.core.snapshots.rules import KeepRules
 from capsa.testing.world.world import simulate
@@ -40,7 +40,7 @@ class Backups(Friends):
 
     async def back_up(self, *, by_hand=True, **rule):
         order = BackupRequest(
-            BackupSettings(str(self.docs), "docs", mirror=ALL_MAY_GO, movable=True, **rule),
+            BackupSettings(str(self.docs), "docs", mirror=NO_MIRROR_LIMIT, movable=True, **rule),
             MANUAL if by_hand else SCHEDULED,
             acknowledged=True,
         )

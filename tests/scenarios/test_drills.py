@@ -27,7 +27,7 @@ from capsa.core.control.commands import Greet, Greeted, KeepKeys, KeysKept
 from capsa.core.drill import Miss, Outcome
 from capsa.core.ids import format_id
 from capsa.core.keys import OwnerKeys
-from capsa.core.keystore.key_file import Hardness, SealedKeystore
+from capsa.core.keystore.key_file import KdfCost, SealedKeystore
 from capsa.core.messages import Get, Sync
 from capsa.errors import CapsaError, IntegrityError, LockedError, UnreachableError
 from capsa.node.members.membership import Members
@@ -544,7 +544,7 @@ def test_the_node_ends_its_try_when_the_keys_are_locked(family, monkeypatch):
 
     async def work(connection):
         entropy = entropies[0]
-        light = Hardness(memory_kib=8, passes=1, lanes=1)
+        light = KdfCost(memory_kib=8, passes=1, lanes=1)
         sealed = SealedKeystore.seal(entropy, "secret", owner=connection.home.owner, salt=bytes(16), hardness=light)
         monkeypatch.setattr(DataDirectory, "keystore", lambda home: sealed)
         await connection.link.ask(KeepKeys(entropy, HOUR), KeysKept)

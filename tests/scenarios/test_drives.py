@@ -17,7 +17,7 @@ from capsa.api.mount.watchdog import STALL_SECONDS
 from capsa.api.view.drive import DriveView
 from capsa.api.view.objects import ObjectView
 from capsa.client.link import ControlClient
-from capsa.core.catalog.labels import Filing
+from capsa.core.catalog.labels import DavMetadata
 from capsa.core.files.safe_saves import FRESH_SECONDS, SafeSaves
 from capsa.errors import CapsaError, DeadlineError, IntegrityError, RefusedError
 from capsa.runtime import loop_time
@@ -244,7 +244,9 @@ def test_a_name_of_release_0_4_0_accepts_any_unicode_form_until_one_is_recorded(
     path, decomposed = "b/\u00e9", "e\u0301".encode()
 
     async def work(program):
-        with mock.patch("capsa.api.view.drive.Filing", lambda stored, properties, _: Filing(stored, properties)):
+        with mock.patch(
+            "capsa.api.view.drive.DavMetadata", lambda stored, properties, _: DavMetadata(stored, properties)
+        ):
             await Editor(program).put(path, b"1")
         await Editor(program).put("b/draft", b"twin")
         drive, late = [DriveView(await program.view(), SafeSaves()) for _ in range(2)]

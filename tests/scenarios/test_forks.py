@@ -360,7 +360,7 @@ def test_another_device_gives_versions_that_share_a_dot_new_ones_and_a_revocatio
         assert len(await grid.run("desk", dots)) == 2
         assert await forks_known(grid, *OTHERS) == [1] * 3
         ann = grid.members["ann"]
-        keeps = (await grid.run("desk", lambda client: read_roster(client.link, grid.network))).works_of(
+        keeps = (await grid.run("desk", lambda client: read_roster(client.link, grid.network))).statements_to_keep(
             ann.device.node
         )
         statement = revoke(ann.keys.signing, grid.network, subject=ann.device.node, created=int(START), keeps=keeps)

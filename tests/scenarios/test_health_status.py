@@ -399,7 +399,9 @@ async def lose_with_the_computer(ann, *blocks):
         await ann.grid.run("new", lambda client: read_roster(client.link, old.config.network)),
         old.device.node,
     )
-    statement = revoke(old.keys.signing, roster.network, subject=node, created=int(START), keeps=roster.works_of(node))
+    statement = revoke(
+        old.keys.signing, roster.network, subject=node, created=int(START), keeps=roster.statements_to_keep(node)
+    )
     await ann.grid.run("new", lambda client: publish(client.link, [statement]))
     await asyncio.sleep(NOTICED_SECONDS)
 
@@ -436,7 +438,7 @@ def test_a_lost_file_that_is_removed_is_not_missed_while_the_node_rests(story, m
     async def main(ann):
         stored = await ann.grid.put("ann", {"a": b"stays", "b": b"is lost"})
         await lose_with_the_computer(ann, stored["b"].cap.root)
-        monkeypatch.setattr("capsa.node.control.grades.rest_after", lambda _: 600.0)
+        monkeypatch.setattr("capsa.node.control.grades.pause_after_count", lambda _: 600.0)
         await ann.says("new", "lost")
         await ann.grid.run("new", lambda client: anext(client.files.remover.remove(["b"])))
         await ann.says("new", "safe", "Your file is safe")

@@ -70,7 +70,9 @@ class Estate:
         await self.grid.cut_power(name)
         subject, key = self.grid.members[name].device.node, self.grid.members[at].keys.signing
         roster = await self.grid.run(at, lambda client: read_roster(client.link, self.grid.network))
-        statement = revoke(key, roster.network, subject=subject, created=int(START), keeps=roster.works_of(subject))
+        statement = revoke(
+            key, roster.network, subject=subject, created=int(START), keeps=roster.statements_to_keep(subject)
+        )
         await self.grid.run(at, lambda client: publish(client.link, [statement]))
         await self.grid.run(at, lambda client: wait_for_inheritance(client.link))
 

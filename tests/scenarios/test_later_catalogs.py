@@ -9,7 +9,7 @@ from capsa.client.catalog.contents import CatalogView
 from capsa.client.commit import recorder
 from capsa.client.commit.folds import MergeBatch
 from capsa.core.catalog.entries import NewerEntry, StoredEntry, read_entry
-from capsa.core.catalog.folds import Fold
+from capsa.core.catalog.folds import MergeProgress
 from capsa.core.catalog.scan import Cursor, PathRange
 from capsa.core.control.commands import HeadLockTaken
 from capsa.core.encoding import encode
@@ -31,7 +31,7 @@ async def writes_later_values(before: CatalogView, taken: HeadLockTaken, own: No
         fields = msgspec.msgpack.decode(encode(view.current))
         fields[2] = [own, taken.sequence, 2**31]
         entries.append(read_entry(msgspec.msgpack.encode([*fields, "more", None])))
-    return [MergeBatch(Fold(bytes(32), 0), tuple(sorted(entries, key=lambda entry: (entry.key, entry.dot))))]
+    return [MergeBatch(MergeProgress(bytes(32), 0), tuple(sorted(entries, key=lambda entry: (entry.key, entry.dot))))]
 
 
 async def kept(grid: Grid, name: str) -> list[bytes]:

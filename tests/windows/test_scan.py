@@ -16,7 +16,7 @@ from capsa.client.scan.scanner import Scan
 from capsa.client.scan.sources import FileLockedError, FileSource
 from capsa.client.scan.walk import ListedFolders, walk
 from capsa.core.files.attributes import NO_OWNER, Attributes
-from capsa.core.files.filenames import spell
+from capsa.core.files.filenames import escape_filename
 
 FILES = {"a.TMP", "Old [2019]/x", "Sub/Ärger.txt", "Sub/b"}
 
@@ -70,7 +70,7 @@ def test_a_further_walk_reaches_a_folder_that_changed_deep_down(top):
 @pytest.mark.parametrize("name", [b"10:30.txt", b"nul", b"dot.", b"a\\b", b"caf\xe9"])
 def test_an_escaped_name_is_stored_as_the_original(tmp_path, name):
     (tmp_path / decode_name(name)).touch()
-    assert files(str(tmp_path)).keys() == {spell(name)}
+    assert files(str(tmp_path)).keys() == {escape_filename(name)}
 
 
 def test_a_path_may_be_longer_than_260_characters(tmp_path):

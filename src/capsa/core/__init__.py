@@ -10,5 +10,5 @@
   parses the requests of S3 and WebDAV.
 - For people: `keystore` protects the owner's keys, `health` diagnoses problems, and `text` parses and formats.
 - Used by all: `ids`, `keys`, `signatures`, `encryption`, `compression`, `encoding`, `batches`, `meters`, `time_left`
-  and `lots`.
+  and `seeded_random`.
 """

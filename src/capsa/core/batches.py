@@ -59,6 +59,6 @@ On a connection of 100 Mbit/s, blocks are therefore sent one at a time.
 MEASURED_SECONDS: Final = 1.0
 
 
-def batch_at(rate: float, batch_rate: int = BATCH_RATE) -> int:
+def batch_size_for_rate(rate: float, batch_rate: int = BATCH_RATE) -> int:
     """Return how many blocks to send in one message at an upload rate in bytes per second: 1 to `BATCH_MAX`."""
     return max(1, min(BATCH_MAX, int(rate / batch_rate)))

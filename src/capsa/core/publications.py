@@ -19,7 +19,7 @@ from msgspec import Meta, Struct
 from capsa.core.batches import batched
 from capsa.core.catalog.pages import PageRef
 from capsa.core.encoding import decode, encode
-from capsa.core.files.names import PATH_SIZE_MAX, SEPARATOR, is_sound
+from capsa.core.files.names import PATH_SIZE_MAX, SEPARATOR, is_valid_path
 from capsa.core.ids import NetworkId, NodeId, OwnerId
 from capsa.core.keys import Label, SigningKey, length_prefixed, verify
 from capsa.core.messages import Count, Id, Ids, Message
@@ -128,12 +128,12 @@ def _check(publication: Publication) -> None:
     ascending = all(a < b for a, b in pairwise(names)) and all(a < b for a, b in pairwise(devices))
     if not ascending or publication.device in devices:
         raise FormatError("The parts of a publication are out of order.")
-    if not all(_is_name(folder.name) and is_sound(folder.key) for folder in publication.folders):
+    if not all(_is_name(folder.name) and is_valid_path(folder.key) for folder in publication.folders):
         raise FormatError("A publication has an invalid name.")
 
 
 def _is_name(name: str) -> bool:
-    return is_sound(name) and SEPARATOR not in name
+    return is_valid_path(name) and SEPARATOR not in name
 
 
 def _message(network: NetworkId, body: bytes) -> bytes:

@@ -17,11 +17,11 @@ from capsa.core.snapshots.rules import KeepRules
 
 QUIET_S: Final = 5.0
 """The seconds for which a folder or file must be unchanged before it is read, in case it is half written."""
-_RESTLESS_S: Final = 600.0
+_DEBOUNCE_S_MAX: Final = 600.0
 """The longest delay, in seconds, before a watched folder that keeps changing is backed up anyway."""
 BUSY_S: Final = 3600.0
 """The seconds after which `put --watch` stores a file that never stops changing, such as a log, as it is."""
-LOOK_THROUGH_S: Final = 2700.0
+RESCAN_S: Final = 2700.0
 """The interval, in seconds, of full scans of a watched folder, since no system reports every change.
 
 It leaves the rest of an hour for waiting and storing.
@@ -108,7 +108,7 @@ class RunOrder(Struct, frozen=True):
     """The keep rules to apply afterwards, unless the backup has its own."""
 
 
-class Pace(Struct, frozen=True):
+class BackupTimers(Struct, frozen=True):
     """The debounce and retry timers that decide when a folder is next backed up. Times are monotonic seconds."""
 
     first_change: float | None = None
@@ -122,38 +122,36 @@ class Pace(Struct, frozen=True):
     look_at: float = math.inf
     """The time of the next full scan of a watched folder, even if no change was noticed."""
 
-    def changed(self, now: float) -> Pace:
+    def changed(self, now: float) -> BackupTimers:
         """Return the timers after a change was noticed in the folder."""
         return replace(self, first_change=now if self.first_change is None else self.first_change, last_change=now)
 
-    def returned(self, now: float) -> Pace:
+    def returned(self, now: float) -> BackupTimers:
         """Return the timers after watching has resumed. Failed runs are retried at once, as the folder may be back."""
         return (replace(self, rest_until=now) if self.failures else self).changed(now)
 
-    def begun(self) -> Pace:
+    def begun(self) -> BackupTimers:
         """Return the timers at the start of a run, which covers all changes so far."""
         return replace(self, first_change=None, last_change=None)
 
-    def ended(self, began: float, now: float, *, busy: bool) -> Pace:
+    def ended(self, began: float, now: float, *, busy: bool) -> BackupTimers:
         """Return the timers after a successful run. `busy` says that it skipped files which were still changing."""
-        rest = min(max(QUIET_S, _REST_FACTOR * (now - began)), _RESTLESS_S)
+        rest = min(max(QUIET_S, _REST_FACTOR * (now - began)), _DEBOUNCE_S_MAX)
         since = (now if self.busy_since is None else self.busy_since) if busy else None
-        look_at = max(began + LOOK_THROUGH_S, now + rest)
+        look_at = max(began + RESCAN_S, now + rest)
         after = replace(self, busy_since=since, rest_until=now + rest, failures=0, look_at=look_at)
         return after.changed(now) if busy else after
 
-    def failed(self, now: float) -> Pace:
+    def failed(self, now: float) -> BackupTimers:
         """Return the timers after a failed or incomplete run, which is retried with exponential backoff."""
         rest = min(_RETRY_S * 2 ** min(self.failures, 10), _RETRY_S_MAX)
-        return replace(
-            self.changed(now), rest_until=now + rest, failures=self.failures + 1, look_at=now + LOOK_THROUGH_S
-        )
+        return replace(self.changed(now), rest_until=now + rest, failures=self.failures + 1, look_at=now + RESCAN_S)
 
     def next_run(self) -> float | None:
         """Return when the folder is to be read because of changes; None if there were none."""
         if self.first_change is None or self.last_change is None:
             return None
-        return max(self.rest_until, min(self.last_change + QUIET_S, self.first_change + _RESTLESS_S))
+        return max(self.rest_until, min(self.last_change + QUIET_S, self.first_change + _DEBOUNCE_S_MAX))
 
     def next_look(self) -> float:
         """Return when a watched folder is to be read: because of changes, or because some may not have been noticed."""

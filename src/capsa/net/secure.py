@@ -20,7 +20,7 @@ from capsa.core.wire.records import (
     LENGTH_SIZE,
     PLAINTEXT_SIZE_MAX,
     RECORD_SIZE_MAX,
-    RECORDS_WORN,
+    RECORDS_BEFORE_RENEWAL,
     TAG_SIZE,
     NoiseOpener,
     NoiseSealer,
@@ -128,7 +128,7 @@ class SecureChannel(Channel):
             self._read_handshake(self._handshake)
         elif (inbound := self._inbound) is not None:
             inbound.landed(size)
-            if inbound.opener.used >= RECORDS_WORN:
+            if inbound.opener.used >= RECORDS_BEFORE_RENEWAL:
                 self._owner.worn()
 
     def _next_bytes(self) -> memoryview:
@@ -136,7 +136,7 @@ class SecureChannel(Channel):
         if (outbound := self._outbound) is None:
             return memoryview(b"")
         data = outbound.next(self._loop.time())
-        if outbound.sealer.used >= RECORDS_WORN:
+        if outbound.sealer.used >= RECORDS_BEFORE_RENEWAL:
             self._owner.worn()
         return data
 

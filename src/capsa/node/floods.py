@@ -1,4 +1,4 @@
-"""Slow down members who ask too much of this node, and remember who they are (`capsa.core.peers.floods`)."""
+"""Slow down members who ask too much of this node, and remember who they are (`capsa.core.peers.rate_limits`)."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from capsa.core.catalog.heads import Head
 from capsa.core.gossip.values import Record
 from capsa.core.ids import OwnerId
-from capsa.core.peers.floods import RATES, Floods, Work
+from capsa.core.peers.rate_limits import RATES, MemberRateLimiter, Work
 from capsa.runtime import loop_time
 
 _log = logging.getLogger(__name__)
@@ -22,7 +22,7 @@ class FloodGuard:
         """Create the guard. `own` is this node's owner, and `name_of` looks up a member's name for log messages."""
         self._own = own
         self._name_of = name_of
-        self._floods = Floods(RATES)
+        self._floods = MemberRateLimiter(RATES)
         self._logged: set[OwnerId] = set()
 
     def admits(self, value: Record | Head) -> bool:

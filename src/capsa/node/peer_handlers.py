@@ -61,7 +61,7 @@ from capsa.core.messages import (
     ReviewClaims,
     Sync,
 )
-from capsa.core.peers.floods import Work
+from capsa.core.peers.rate_limits import Work
 from capsa.core.peers.relays import RELAY_MESSAGES
 from capsa.core.peers.rumours import ProbeFor, ProbePing
 from capsa.core.publications import ComparePublications, TradePublications

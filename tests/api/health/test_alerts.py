@@ -17,7 +17,7 @@ from capsa.api.health.alerts import Destinations, check_alerts, send_test
 from capsa.api.home.folder import DataDirectory
 from capsa.api.home.settings import HomeSettings, read_settings, write_settings
 from capsa.api.node_runner import run_home
-from capsa.core.health.alarms import Alarm, AlarmEvent, Problem, Trouble
+from capsa.core.health.alarms import Alarm, AlarmEvent, Problem, ProblemHistory
 from capsa.core.health.alerts import Service, alert_of
 from capsa.core.health.files import Safety
 from capsa.core.health.status import HealthStatus
@@ -77,7 +77,7 @@ async def test_a_friend_who_is_away_stops_no_ping_until_that_lasts_but_a_risk_do
     await look(home, {Problem.COPIES: "Ben is away."})
     await look(home, {Problem.BACKUP: "It failed."}, Safety.RISK)
     write_troubles(
-        home.root, {Problem.COPIES: Trouble(time.time() - 4 * 86400, "", time.time(), 10**4)}, "alerted.json"
+        home.root, {Problem.COPIES: ProblemHistory(time.time() - 4 * 86400, "", time.time(), 10**4)}, "alerted.json"
     )
     write_settings(home.root, HomeSettings(ntfy_url=""))
     await look(home, {Problem.COPIES: "Ben is away."})

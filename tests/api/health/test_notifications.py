@@ -17,7 +17,7 @@ from capsa.api.health.notifications import check_in_subprocess, notification, no
 from capsa.api.home.settings import HomeSettings
 from capsa.api.node_runner import run_home
 from capsa.api.web.endpoint import read_local_secret
-from capsa.core.health.alarms import Alarm, AlarmEvent, Problem, Trouble
+from capsa.core.health.alarms import Alarm, AlarmEvent, Problem, ProblemHistory
 from capsa.node.app import Node
 from capsa.node.targets import keeper
 from tests.api.household import household
@@ -56,7 +56,7 @@ async def test_a_backup_that_has_failed_for_days_is_shown_once(tmp_path, program
         (folder := tmp_path / "Pictures").mkdir()
         await add_backup(ann := await house.connect("ann"), str(folder))
         folder.rmdir()
-        old = Trouble(time.time() - 3 * 86400, "", time.time(), ran_s=3000)
+        old = ProblemHistory(time.time() - 3 * 86400, "", time.time(), ran_s=3000)
         write_troubles(ann.home.root, {Problem.BACKUP: old}, "notified.json")
         for _ in range(2):
             await check_in_subprocess(ann.home.root, program, 900.0)

@@ -17,7 +17,7 @@ import pytest
 from capsa.api.home.folder import DataDirectory
 from capsa.core.ids import to_base32
 from capsa.core.keys import DeviceKey, OwnerKeys
-from capsa.core.keystore.key_file import Hardness, SealedKeystore
+from capsa.core.keystore.key_file import KdfCost, SealedKeystore
 from capsa.errors import CapsaError, HomeError, HomeInUseError, LockedError, RefusedError
 from capsa.platform.durable_files import sync_file
 from capsa.stores.disk import SystemDisk
@@ -153,7 +153,7 @@ def test_a_keystore_sealed_otherwise_is_locked(tmp_path: Path) -> None:
         owner_keys(home)
 
 
-LIGHT = Hardness(memory_kib=8, passes=1, lanes=1)
+LIGHT = KdfCost(memory_kib=8, passes=1, lanes=1)
 
 
 def sealed_under(passphrase: str) -> SealedKeystore:

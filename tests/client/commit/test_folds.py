@@ -12,8 +12,8 @@ from capsa.client.catalog.contents import CatalogView
 from capsa.client.commit import recorder
 from capsa.client.commit.folds import MergeBatch
 from capsa.core.catalog.entries import StoredEntry
-from capsa.core.catalog.entry_copy import EntryShare
-from capsa.core.catalog.folds import KEPT_APART, Fold
+from capsa.core.catalog.entry_copy import EntryBatch
+from capsa.core.catalog.folds import NOT_MERGEABLE, MergeProgress
 from capsa.core.catalog.pages import Steps
 from capsa.core.control import commands as c
 from capsa.core.ids import NodeId
@@ -24,7 +24,7 @@ from tests.core.catalog.samples import later, version
 from tests.node.network import Client, live, noise, write
 
 M = TypeVar("M", bound=Message)
-GOOD, BAD = Fold(bytes(32), 1), Fold(b"\1" * 32, 1)
+GOOD, BAD = MergeProgress(bytes(32), 1), MergeProgress(b"\1" * 32, 1)
 
 
 def published(client: Client, monkeypatch: pytest.MonkeyPatch) -> list[c.PublishHead]:
@@ -59,7 +59,7 @@ async def test_a_catalog_that_has_forked_is_kept_apart(
         monkeypatch.setattr(recorder, "find_entries_to_merge", contradicting)
         told = published(ann, monkeypatch)
         assert (await ann.put(source, "c")).error is None
-        assert [head.folds for head in told] == [(GOOD,) if others else (Fold(BAD.head, KEPT_APART),)]
+        assert [head.folds for head in told] == [(GOOD,) if others else (MergeProgress(BAD.head, NOT_MERGEABLE),)]
         contents = await ann.files.catalog.contents()
         assert [view.path async for view in contents.scan()] == ["a", *["b"] * others, "c"]
 
@@ -74,12 +74,12 @@ async def test_what_cannot_be_had_now_is_left_for_later(
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
         await ann.put(source, "a")
 
-        def failing(*_: object) -> Steps[EntryShare]:
+        def failing(*_: object) -> Steps[EntryBatch]:
             yield from ()
             raise error
 
         monkeypatch.setattr("capsa.client.commit.folds.choose", lambda heads, *_, **__: list(heads))
-        monkeypatch.setattr("capsa.client.commit.folds.next_share", failing)
+        monkeypatch.setattr("capsa.client.commit.folds.next_entry_batch", failing)
         told = published(ann, monkeypatch)
         assert (await ann.put(source, "b")).error is None
         assert [head.folds for head in told] == [()]
@@ -95,15 +95,15 @@ async def test_what_the_first_release_cannot_read_stays_where_it_is(
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
         await ann.put(source, "a")
 
-        def share(*_: object) -> Steps[EntryShare]:
+        def share(*_: object) -> Steps[EntryBatch]:
             yield from ()
-            return EntryShare((entry,), 1)
+            return EntryBatch((entry,), 1)
 
         monkeypatch.setattr("capsa.client.commit.folds.choose", lambda heads, *_, **__: list(heads))
-        monkeypatch.setattr("capsa.client.commit.folds.next_share", share)
+        monkeypatch.setattr("capsa.client.commit.folds.next_entry_batch", share)
         told = published(ann, monkeypatch)
         assert (await ann.put(source, "c")).error is None
         [[fold]] = [head.folds for head in told]
-        assert fold.entries == (KEPT_APART if apart else 1)
+        assert fold.entries == (NOT_MERGEABLE if apart else 1)
         contents = await ann.files.catalog.contents()
         assert [view.path async for view in contents.scan()] == ["a", *["b"] * (not apart), "c"]

@@ -139,7 +139,7 @@ async def test_holders_get_batches_of_the_size_that_the_home_asks_for(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, batch: int
 ) -> None:
     """The file has two claim parts, between which a batch may lie."""
-    monkeypatch.setattr(puts, "batch_at", lambda *_: batch)
+    monkeypatch.setattr(puts, "batch_size_for_rate", lambda *_: batch)
     batches: Counter[int] = Counter()
     async with live(tmp_path, "ann", copies=1) as network:
         bob = Counting(network, "bob")

@@ -13,7 +13,7 @@ from capsa.client.scan.exclusions import NO_RULES, Rules
 from capsa.client.scan.jobs import Job
 from capsa.client.scan.mounts import ScanLimits
 from capsa.client.scan.walk import folder_id, walk
-from capsa.core.files.filenames import spell_exactly
+from capsa.core.files.filenames import escape_non_ascii
 from capsa.platform.machine import mounts as mount_table
 
 NFC = "caf\N{LATIN SMALL LETTER E WITH ACUTE}"
@@ -130,7 +130,7 @@ def test_names_are_compared_as_the_walk_spells_them(tmp_path: Path) -> None:
     tree = tmp_path / "t"
     fill(tree, NFC, f"{NFD}/in", os.fsdecode(b"\xff"), "A" + NFD)
     known = places(tree)
-    assert (twin := f"t/{spell_exactly(NFD.encode())}/in") in known
+    assert (twin := f"t/{escape_non_ascii(NFD.encode())}/in") in known
     assert missing(tree, known) == []
     shutil.rmtree(tree / NFD)
     (tree / os.fsdecode(b"\xff")).unlink()

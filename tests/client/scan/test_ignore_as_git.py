@@ -11,7 +11,7 @@ import pytest
 
 from capsa.client.scan.jobs import Job
 from capsa.client.scan.walk import walk
-from capsa.core.files.filenames import unspell
+from capsa.core.files.filenames import unescape_path
 
 pytestmark = pytest.mark.full
 
@@ -84,6 +84,6 @@ def test_the_same_files_are_excluded_as_by_git(tmp_path, seed):
     command = ["git", "check-ignore", "--no-index", "--stdin", "-z"]
     said = subprocess.run(command, input=b"\0".join(files), cwd=top, env=alone, capture_output=True, check=True)
     excluded = set(said.stdout.split(b"\0")) - {b""}
-    found = {unspell(job.path) for job in walk(str(top), "") if isinstance(job, Job)}
+    found = {unescape_path(job.path) for job in walk(str(top), "") if isinstance(job, Job)}
     assert not sorted((files - found) ^ excluded)[:5]
     assert len(files) / 5 < len(excluded) < len(files) * 4 / 5

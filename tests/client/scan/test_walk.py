@@ -18,7 +18,7 @@ from capsa.client.scan.jobs import Job, Stored
 from capsa.client.scan.mounts import ScanLimits, virtual_devices
 from capsa.client.scan.sources import Fingerprint
 from capsa.client.scan.walk import Found, Skipped, folder_id, walk
-from capsa.core.files.filenames import spell_exactly
+from capsa.core.files.filenames import escape_non_ascii
 from capsa.core.files.long_paths import shorten
 from capsa.core.files.names import folders_of
 from capsa.core.files.pages import Kind
@@ -207,7 +207,7 @@ def test_names_that_differ_only_in_how_unicode_writes_them_have_paths_of_their_o
         stored, other = sorted((stored, other))
     for name, is_folder in zip((stored, other), folders, strict=True):
         fill(tree, f"{name}/in" if is_folder else name)
-    plain, exact = unicodedata.normalize("NFC", stored), spell_exactly(other.encode())
+    plain, exact = unicodedata.normalize("NFC", stored), escape_non_ascii(other.encode())
     paths = [
         f"t/{name}/in" if is_folder else f"t/{name}" for name, is_folder in zip((plain, exact), folders, strict=True)
     ]

@@ -17,8 +17,8 @@ from capsa.core.backup.records import (
     choose_for_restore,
     describe_problem,
     describe_schedule,
-    is_delicate,
     is_outdated,
+    is_sensitive_path,
 )
 from capsa.errors import FormatError
 from tests.core.sample_backups import DAY, DOCUMENTS, HOUR, NOW, RECORD
@@ -128,7 +128,7 @@ def test_what_another_computer_makes_of_a_record(fields, days, words):
     ],
 )
 def test_places_that_a_record_alone_may_not_choose(path, home, delicate):
-    assert is_delicate(path, home, "/srv/capsa") is delicate
+    assert is_sensitive_path(path, home, "/srv/capsa") is delicate
 
 
 @pytest.mark.parametrize(

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.core.catalog.chains import CLOSED, KeptChain, OwnChain, closing_heads, leaves, new_chain
+from capsa.core.catalog.chains import CLOSED, OwnChain, StoredChain, closing_heads, leaves, new_chain
 from capsa.core.catalog.heads import Head, forked, keep, make_head, newest
 from capsa.core.encoding import decode, encode
 from capsa.core.gossip.sync import Gossip
 from capsa.core.ids import NetworkId, NodeId
 from capsa.core.keys import OwnerKeys
-from capsa.core.members.features import said_features
+from capsa.core.members.features import latest_features
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import found, network_id
 from capsa.core.signatures import decode_signed, encode_signed
@@ -57,7 +57,7 @@ def test_both_sides_are_remembered_until_a_new_chain_has_them() -> None:
     assert (own.device, own.ended, set(own.left), own.tip) == (FRESH, (HOME,), {OURS, LATER}, None)
     after = own.publish(head(4, device=FRESH), lambda one: one == OURS)
     assert after.left == (LATER,) and after.unsettled
-    assert decode(KeptChain, encode(KeptChain.of(after)), size_max=10_000).open(NETWORK) == after
+    assert decode(StoredChain, encode(StoredChain.of(after)), size_max=10_000).open(NETWORK) == after
     closed = after.publish(head(5, device=FRESH), lambda _: True).close([HOME], 7)
     assert (closed.left, closed.ended, closed.joined, closed.unsettled) == ((), (), 7, False)
 
@@ -85,4 +85,4 @@ def test_a_new_chain_is_the_owners_and_no_node() -> None:
     assert gossip.roster.owner_of(device) == KEYS.owner
     assert not gossip.roster.nodes and not gossip.roster.owners_without(())
     assert decode_signed(statements[1]).signer == device
-    assert said_features(gossip.statements())[device].home == b"h" * 32
+    assert latest_features(gossip.statements())[device].home == b"h" * 32

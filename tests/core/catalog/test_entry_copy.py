@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from capsa.core.catalog.entries import StoredEntry
-from capsa.core.catalog.entry_copy import can_be_taken, next_share
+from capsa.core.catalog.entry_copy import is_mergeable_entry, next_entry_batch
 from capsa.core.catalog.pages import PageRef
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView, UnionCursor
@@ -35,7 +35,7 @@ def test_the_union_stays_the_same_after_each_share(own: set[str], other: set[str
     whole = union(shelf, into, source.root)
     taken = 0
     while taken < source.entries:
-        share = shelf.drive(next_share(into, source.root, taken, leaves))
+        share = shelf.drive(next_entry_batch(into, source.root, taken, leaves))
         assert share.entries and share.leaves <= leaves
         before = into
         into = shelf.insert(into, (), taken=share.entries).root
@@ -44,7 +44,7 @@ def test_the_union_stays_the_same_after_each_share(own: set[str], other: set[str
         assert union(shelf, into, source.root) == whole, "whoever goes on reading both"
         assert union(shelf, before, source.root) == whole
     assert union(shelf, into) == whole
-    assert not shelf.drive(next_share(into, source.root, taken, leaves)).entries
+    assert not shelf.drive(next_entry_batch(into, source.root, taken, leaves)).entries
 
 
 def test_the_work_of_one_share_is_bounded() -> None:
@@ -53,7 +53,7 @@ def test_the_work_of_one_share_is_bounded() -> None:
     into = shelf.insert(None, [version(f"{number:05}") for number in range(4000)]).root
     source = shelf.insert(None, [version(f"{number:05}x", device=DESKTOP) for number in range(0, 4000, 40)]).root
     shelf.forget()
-    share = shelf.drive(next_share(into, source, 0, 4))
+    share = shelf.drive(next_entry_batch(into, source, 0, 4))
     assert len(shelf.asked) < 40
     shelf.forget()
     update = shelf.insert(into, (), taken=share.entries)
@@ -65,7 +65,7 @@ def test_a_share_begins_behind_what_was_taken_without_reading_it() -> None:
     paths = [f"{number:05}" for number in range(3000)]
     source = shelf.insert(None, [version(path) for path in paths]).root
     shelf.forget()
-    share = shelf.drive(next_share(None, source, 2345, 1))
+    share = shelf.drive(next_entry_batch(None, source, 2345, 1))
     assert share.entries[0].key == paths[2345]
     assert len(shelf.asked) < 10
 
@@ -92,4 +92,4 @@ def test_a_fork_is_told_and_not_merged() -> None:
     ids=["a version", "a removal", "another normal form", "too long in its normal form", "a later kind"],
 )
 def test_what_the_first_version_could_not_read_is_not_carried_to_where_it_reads(entry: StoredEntry, good: bool) -> None:
-    assert can_be_taken(entry) == good
+    assert is_mergeable_entry(entry) == good

@@ -7,7 +7,16 @@ from dataclasses import replace
 
 import pytest
 
-from capsa.core.catalog.folds import FOLDS_MAX, KEPT_APART, READ_MAX, SILENT_SECONDS, Fold, Folds, choose, seen_by
+from capsa.core.catalog.folds import (
+    MERGES_MAX,
+    NOT_MERGEABLE,
+    READ_MAX,
+    SILENT_SECONDS,
+    MergedCatalogs,
+    MergeProgress,
+    choose,
+    seen_by,
+)
 from capsa.core.catalog.heads import SEEN_MAX, Head, make_head
 from capsa.core.ids import NetworkId, NodeId
 from capsa.core.keys import OwnerKeys
@@ -39,7 +48,7 @@ def head(number: int, age: float = 0, sequence: int = 1) -> Head:
     return replace(SIGNED, device=node, sequence=sequence, created=NOW - int(age), digest=digest)
 
 
-def chosen(heads: list[Head], folds: Collection[Fold] = (), revoked: Collection[bytes] = ()) -> list[int]:
+def chosen(heads: list[Head], folds: Collection[MergeProgress] = (), revoked: Collection[bytes] = ()) -> list[int]:
     return [int.from_bytes(one.device, "big") for one in choose(heads, folds, own=OWN, revoked=revoked, now=NOW)]
 
 
@@ -54,14 +63,14 @@ def test_silent_and_revoked_devices_are_taken_over_the_oldest_first() -> None:
 
 
 def test_what_was_begun_is_ended_first_and_what_is_kept_apart_stays_so() -> None:
-    assert chosen([SILENT, OLDER], [Fold(SILENT.digest, 7)]) == [2, 3]
-    assert chosen([SILENT, OLDER], [Fold(OLDER.digest, KEPT_APART)]) == [2]
+    assert chosen([SILENT, OLDER], [MergeProgress(SILENT.digest, 7)]) == [2, 3]
+    assert chosen([SILENT, OLDER], [MergeProgress(OLDER.digest, NOT_MERGEABLE)]) == [2]
 
 
 def test_only_so_many_are_read_beside_each_other_for_good() -> None:
     lively = [head(number, age=number) for number in range(1, READ_MAX + 4)]
     assert chosen(lively) == [READ_MAX + 3, READ_MAX + 2, READ_MAX + 1]
-    assert len(chosen([head(number, LONG) for number in range(1, 100)])) == FOLDS_MAX
+    assert len(chosen([head(number, LONG) for number in range(1, 100)])) == MERGES_MAX
 
 
 def test_a_head_names_the_newest_devices_and_no_more_than_fit() -> None:
@@ -71,18 +80,20 @@ def test_a_head_names_the_newest_devices_and_no_more_than_fit() -> None:
     assert seen_by(reversed(heads), OWN) == seen
 
 
-@pytest.mark.parametrize("entries", [0, KEPT_APART, 5])
+@pytest.mark.parametrize("entries", [0, NOT_MERGEABLE, 5])
 def test_a_catalog_is_left_out_only_once_all_of_it_is_here(entries: int) -> None:
-    folds = Folds(b"own", {SILENT.digest: entries})
+    folds = MergedCatalogs(b"own", {SILENT.digest: entries})
     assert folds.whole(b"own", SILENT) == (entries == SILENT.entries)
     assert not folds.whole(b"another", SILENT)
     assert not folds.whole(b"own", head(2, sequence=2)), "the device has spoken again"
-    assert folds.of([LIVELY, SILENT]) == (Fold(SILENT.digest, entries),)
+    assert folds.of([LIVELY, SILENT]) == (MergeProgress(SILENT.digest, entries),)
 
 
 def test_what_was_taken_over_is_forgotten_where_another_took_the_place_of_our_head() -> None:
-    first = Folds().after(Folds().own, b"1", [Fold(SILENT.digest, 3)])
-    then = first.after(b"1", b"2", [Fold(OLDER.digest, 0)])
+    first = MergedCatalogs().after(MergedCatalogs().own, b"1", [MergeProgress(SILENT.digest, 3)])
+    then = first.after(b"1", b"2", [MergeProgress(OLDER.digest, 0)])
     assert (then.own, then.taken) == (b"2", {SILENT.digest: 3, OLDER.digest: 0})
-    assert then.after(b"from elsewhere", b"3", [Fold(OLDER.digest, 1)]) == Folds(b"3", {OLDER.digest: 1})
+    assert then.after(b"from elsewhere", b"3", [MergeProgress(OLDER.digest, 1)]) == MergedCatalogs(
+        b"3", {OLDER.digest: 1}
+    )
     assert then.only({OLDER.digest}).taken == {OLDER.digest: 0}

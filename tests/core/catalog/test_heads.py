@@ -14,10 +14,10 @@ from hypothesis import strategies as st
 from capsa.core.catalog.heads import (
     HEADS_KEPT_MAX,
     SEEN_MAX,
-    Floors,
     Head,
     HeadRef,
     Relation,
+    SequenceFloors,
     compare,
     keep,
     make_head,
@@ -204,7 +204,7 @@ def test_keeping_in_between_loses_nothing(some: Sequence[Head], more: Sequence[H
 
 
 def test_floors_refuse_what_is_older_than_seen() -> None:
-    floors = Floors().raised([head(5), head(4)])
+    floors = SequenceFloors().raised([head(5), head(4)])
     floors.check(head(5))
     floors.check(head(6))
     floors.check(head(1, device=DESKTOP))
@@ -214,11 +214,11 @@ def test_floors_refuse_what_is_older_than_seen() -> None:
 
 
 def test_floors_rise_with_what_other_devices_have_seen() -> None:
-    floors = Floors().raised([head(2, seen={DESKTOP: 7})])
+    floors = SequenceFloors().raised([head(2, seen={DESKTOP: 7})])
     with pytest.raises(IntegrityError):
         floors.check(head(6, device=DESKTOP))
     floors.check(head(6, device=DESKTOP, keys=OTHERS_KEYS))
-    assert Floors(floors.sequences) == floors == floors.raised([])
+    assert SequenceFloors(floors.sequences) == floors == floors.raised([])
 
 
 def test_an_impossible_head_is_not_signed() -> None:

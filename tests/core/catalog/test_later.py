@@ -12,7 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from capsa.core.catalog.entries import NewerEntry, StoredEntry, VersionEntry, encode_entry, order_of, read_entry
-from capsa.core.catalog.live import Siblings
+from capsa.core.catalog.live import PathCompleter
 from capsa.core.catalog.lookup import survey
 from capsa.core.catalog.pages import PAGE_SIZE_MAX, Leaf, Page, PageRef, parse_page, seal_page
 from capsa.core.catalog.scan import PathRange
@@ -83,7 +83,7 @@ def test_putting_and_removing_go_on_at_the_path_of_a_later_entry() -> None:
         later("b", 2, 0, {"x": 1}),
         later("b/c"),
     ]
-    siblings = Siblings([update.root], "")
+    siblings = PathCompleter([update.root], "")
     assert list(iter(lambda: shelf.drive(siblings.next_name()), None)) == ["a", "b"]
 
 

@@ -10,8 +10,8 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.core.catalog.entries import Dot, RemovalEntry, read_entry
-from capsa.core.catalog.histories import Edit, Keeping, delete, history_of, overwrite
-from capsa.core.catalog.labels import NO_LABELS, Labels, Versioning, labels_of, lasting_id, with_labels
+from capsa.core.catalog.histories import Edit, VersionPolicy, delete, history_of, overwrite
+from capsa.core.catalog.labels import NO_LABELS, Labels, Versioning, labels_of, stable_version_id, with_labels
 from capsa.core.catalog.markers import Marker, marker_in
 from capsa.core.catalog.notes import as_entries, attributes_of, describe
 from capsa.core.catalog.view import PathView
@@ -93,7 +93,7 @@ def test_the_history_has_markers_in_their_places():
 
 @pytest.mark.parametrize("versioning", Versioning)
 def test_a_program_that_may_not_delete_ends_nothing(versioning):
-    view, keeping = view_of(stored(1, replaceable=True)), Keeping.of(versioning, may_destroy=False)
+    view, keeping = view_of(stored(1, replaceable=True)), VersionPolicy.of(versioning, may_destroy=False)
     assert overwrite(view, keeping, NOW) == Edit()
     assert delete(view, keeping, marker(2), NOW) == Edit((), marker(2))
 
@@ -101,18 +101,20 @@ def test_a_program_that_may_not_delete_ends_nothing(versioning):
 def test_without_versioning_a_write_replaces_only_what_a_program_stored_so():
     old = stored(3, replaceable=True)
     view = view_of(version("k", 1), stored(2), old, stored(4, replaceable=True, until=NOW + 1))
-    assert overwrite(view, Keeping.NOTHING, NOW) == overwrite(view, Keeping.UNREPLACEABLE, NOW) == Edit((old,))
+    assert (
+        overwrite(view, VersionPolicy.NOTHING, NOW) == overwrite(view, VersionPolicy.UNREPLACEABLE, NOW) == Edit((old,))
+    )
 
 
 def test_without_versioning_a_deletion_brings_no_older_version_to_light():
     plain, retained = version("k", 2), stored(1, until=NOW + 1)
-    assert delete(view_of(plain), Keeping.NOTHING, marker(3), NOW) == Edit((plain,))
-    assert delete(view_of(plain, retained), Keeping.NOTHING, marker(3), NOW) == Edit((plain,), marker(3))
-    assert delete(view_of(plain, marker(3)), Keeping.NOTHING, marker(4), NOW) == Edit()
+    assert delete(view_of(plain), VersionPolicy.NOTHING, marker(3), NOW) == Edit((plain,))
+    assert delete(view_of(plain, retained), VersionPolicy.NOTHING, marker(3), NOW) == Edit((plain,), marker(3))
+    assert delete(view_of(plain, marker(3)), VersionPolicy.NOTHING, marker(4), NOW) == Edit()
 
 
 def test_a_renewed_version_keeps_its_id_and_its_copy_does_not():
     renewed = version("k", 2)
     labels = Labels(renewal=(renewed.claim, b"first"))
-    assert lasting_id(renewed, labels) == b"first"
-    assert lasting_id(version("copy"), labels) == version("copy").id
+    assert stable_version_id(renewed, labels) == b"first"
+    assert stable_version_id(version("copy"), labels) == version("copy").id

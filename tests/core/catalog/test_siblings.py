@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from capsa.core.catalog.entries import Entry
-from capsa.core.catalog.live import Siblings
+from capsa.core.catalog.live import PathCompleter
 from tests.core.catalog.samples import DESKTOP, Shelf, removal, version
 from tests.variants import some
 
@@ -15,7 +15,7 @@ parts = st.sampled_from(["a", "b", "ab", "b0", "b."])
 keys = st.lists(parts, min_size=1, max_size=3).map("/".join)
 
 
-def names(shelf: Shelf, siblings: Siblings) -> list[str]:
+def names(shelf: Shelf, siblings: PathCompleter) -> list[str]:
     return list(iter(lambda: shelf.drive(siblings.next_name()), None))
 
 
@@ -36,7 +36,7 @@ def test_names_are_those_of_all_paths_cut_at_the_next_slash(
     ]
     left = [path for path in (here - gone) | there if path.startswith(prefix)]
     expected = {prefix + "".join(path[len(prefix) :].partition("/")[:2]) for path in left}
-    assert names(shelf, Siblings(roots, prefix)) == sorted(expected)
+    assert names(shelf, PathCompleter(roots, prefix)) == sorted(expected)
 
 
 @pytest.mark.gate
@@ -44,5 +44,5 @@ def test_a_large_folder_is_leapt_over() -> None:
     shelf = Shelf()
     root = shelf.insert(None, [version(path) for path in ("a", *(f"b/{n:05}" for n in range(5000)), "c")]).root
     shelf.forget()
-    assert names(shelf, Siblings([root], "")) == ["a", "b/", "c"]
+    assert names(shelf, PathCompleter([root], "")) == ["a", "b/", "c"]
     assert len(shelf.asked) < 20

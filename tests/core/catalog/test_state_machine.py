@@ -16,10 +16,10 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule, run_state_machine_as_test
 
 from capsa.core.catalog.entries import Dot, Entry, RemovalEntry, StoredEntry
-from capsa.core.catalog.entry_copy import next_share
-from capsa.core.catalog.folds import Fold, Folds
+from capsa.core.catalog.entry_copy import next_entry_batch
+from capsa.core.catalog.folds import MergedCatalogs, MergeProgress
 from capsa.core.catalog.heads import Head, keep, make_head, newest, open_root
-from capsa.core.catalog.live import Siblings
+from capsa.core.catalog.live import PathCompleter
 from capsa.core.catalog.pages import PageRef
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import UnionCursor, look_up, look_up_all
@@ -55,7 +55,7 @@ class Device:
         """What it has heard of, and keeps."""
         self.gone: set[Dot] = set()
         """What it has ever seen removed."""
-        self.folds = Folds()
+        self.folds = MergedCatalogs()
 
     @property
     def own(self) -> Head | None:
@@ -119,7 +119,7 @@ class CatalogMachine(RuleBasedStateMachine):
             seen = self.seen(device)
             views = self.shelf.drive(look_up_all(device.roots, NAMES))
             assert {entry.dot for view in views.values() for entry in view.versions} == seen.keys()
-            siblings = Siblings(device.roots, "")
+            siblings = PathCompleter(device.roots, "")
             names = list(iter(lambda siblings=siblings: self.shelf.drive(siblings.next_name()), None))  # type: ignore[misc]
             assert names == sorted({path[: path.find("/") + 1] or path for path, _ in seen.values()})
 
@@ -181,13 +181,13 @@ class CatalogMachine(RuleBasedStateMachine):
             return
         root = open_root(before, KEYS) if before else None
         taken: list[StoredEntry] = []
-        folds: list[Fold] = []
+        folds: list[MergeProgress] = []
         heads = {head.device: head for head in newest(device.heads).values()}
         silent = None if other is None or other == number else heads.get(self.devices[other].node)
         if silent is not None:
             start = device.folds.taken.get(silent.digest, 0)
-            taken += self.shelf.drive(next_share(root, open_root(silent, KEYS), start, leaves)).entries
-            folds.append(Fold(silent.digest, start + len(taken)))
+            taken += self.shelf.drive(next_entry_batch(root, open_root(silent, KEYS), start, leaves)).entries
+            folds.append(MergeProgress(silent.digest, start + len(taken)))
         update = self.shelf.insert(root, entries, taken=taken)
         head = make_head(
             KEYS,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.core.copies.grades import FileCount, Grade, KeptCount, Marks, grade_other, grade_own
+from capsa.core.copies.grades import CountFingerprint, FileCount, Grade, StoredCount, grade_other, grade_own
 from capsa.core.copies.holder_status import ClaimRange, HolderStatus
 from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.encoding import decode, encode
@@ -61,26 +61,26 @@ def test_a_claim_of_another_computer(copies, held, grade):
 
 
 def test_the_stored_count_is_frozen():
-    kept = KeptCount(FileCount((1, 2, 3, 4, 5, 6, 7), SHORT, Marks(b"h", b"f", b"k"), 9), (b"\x01" * 32,))
+    kept = StoredCount(FileCount((1, 2, 3, 4, 5, 6, 7), SHORT, CountFingerprint(b"h", b"f", b"k"), 9), (b"\x01" * 32,))
     frozen = "92959701020304050607 02 93c40168c40166c4016b 09 c2 91c420" + "01" * 32
-    assert decode(KeptCount, bytes.fromhex(frozen), size_max=1000, grown=True) == kept  # as capsa 0.3.0 wrote it
+    assert decode(StoredCount, bytes.fromhex(frozen), size_max=1000, grown=True) == kept  # as capsa 0.3.0 wrote it
     frozen = "92969701020304050607 02 94c40168c40166c4016bc400 09 c2 90 91c420" + "01" * 32
-    assert decode(KeptCount, bytes.fromhex(frozen), size_max=1000, grown=True) == kept  # before `lost_pages`
+    assert decode(StoredCount, bytes.fromhex(frozen), size_max=1000, grown=True) == kept  # before `lost_pages`
     frozen = "92979701020304050607 02 94c40168c40166c4016bc400 09 c2 90 90 91c420" + "01" * 32
-    assert decode(KeptCount, bytes.fromhex(frozen), size_max=1000, grown=True) == kept  # before `unclaimed`
+    assert decode(StoredCount, bytes.fromhex(frozen), size_max=1000, grown=True) == kept  # before `unclaimed`
     frozen = "93989701020304050607 02 94c40168c40166c4016bc400 09 c2 90 90 90 91c420" + "01" * 32 + "00"
-    assert decode(KeptCount, bytes.fromhex(frozen), size_max=1000, grown=True) == kept  # before `lost_catalogs`
+    assert decode(StoredCount, bytes.fromhex(frozen), size_max=1000, grown=True) == kept  # before `lost_catalogs`
     frozen = "94999701020304050607 02 94c40168c40166c4016bc400 09 c2 90 90 90 90 91c420" + "01" * 32 + "00 90"
-    assert decode(KeptCount, bytes.fromhex(frozen), size_max=1000, grown=True) == kept  # before the last field
+    assert decode(StoredCount, bytes.fromhex(frozen), size_max=1000, grown=True) == kept  # before the last field
     frozen = "95999701020304050607 02 94c40168c40166c4016bc400 09 c2 90 90 90 90 91c420" + "01" * 32 + "00 90 c2"
-    assert decode(KeptCount, bytes.fromhex(frozen), size_max=1000, grown=True) == kept  # as capsa 0.4.0 wrote it
+    assert decode(StoredCount, bytes.fromhex(frozen), size_max=1000, grown=True) == kept  # as capsa 0.4.0 wrote it
     frozen = "959a9701020304050607 02 94c40168c40166c4016bc400 09 c2 90 90 90 90 90 91c420" + "01" * 32 + "00 90 c2"
-    assert decode(KeptCount, bytes.fromhex(frozen), size_max=1000, grown=True) == kept  # before `conflicts`
+    assert decode(StoredCount, bytes.fromhex(frozen), size_max=1000, grown=True) == kept  # before `conflicts`
     frozen = "959b9701020304050607 02 94c40168c40166c4016bc400 09 c2 90 90 90 90 90 00 91c420" + "01" * 32 + "00 90 c2"
     assert encode(kept) == bytes.fromhex(frozen)
     for wrong in (frozen.replace("9701", "96"), frozen.replace(" 02 ", " 07 "), frozen[:-2]):
         with pytest.raises(FormatError):
-            decode(KeptCount, bytes.fromhex(wrong), size_max=1000)
+            decode(StoredCount, bytes.fromhex(wrong), size_max=1000)
 
 
 def test_the_one_wanted_copy_of_a_backup_without_local_copy_waits_for_nothing():

@@ -14,7 +14,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from capsa.core.copies import placement
-from capsa.core.copies.placement import ORDERS_KEPT_MAX, Candidate, Orders, group_of, picks
+from capsa.core.copies.placement import ORDERS_KEPT_MAX, Candidate, NodeRankings, group_of, picks
 from capsa.core.ids import BlockId, NodeId, OwnerId
 
 VECTORS: dict[str, Any] = json.loads((Path(__file__).parents[2] / "vectors" / "placement.json").read_text())
@@ -23,7 +23,7 @@ HOME, ME, HERE = NodeId(b"h" * 32), OwnerId(b"m" * 32), "here"
 
 
 def order(group, candidates):
-    return list(Orders(candidates).of_group(group))
+    return list(NodeRankings(candidates).of_group(group))
 
 
 def node(name: str) -> NodeId:
@@ -35,7 +35,7 @@ def candidate(name: str, owner: str = "", zone: str = "", capacity: int = GB, *,
 
 
 def shares(candidates: list[Candidate], groups: range = range(6000)) -> Counter[NodeId]:
-    orders = Orders(candidates)
+    orders = NodeRankings(candidates)
     return Counter(orders.of_group(group)[0].node for group in groups)
 
 
@@ -46,7 +46,7 @@ def test_the_orders_are_frozen() -> None:
         )
         for c in VECTORS["candidates"]
     ]
-    orders = Orders(reversed(candidates))
+    orders = NodeRankings(reversed(candidates))
     for group, expected in VECTORS["orders"].items():
         wanted = [candidates[index] for index in expected]
         assert order(int(group), candidates) == wanted
@@ -56,7 +56,9 @@ def test_the_orders_are_frozen() -> None:
 def test_a_group_is_the_first_16_bits() -> None:
     assert group_of(BlockId(bytes((0xAB, 0xCD)) + bytes(30))) == 0xABCD
     block = BlockId(b"\x12\x34" + b"\xff" * 30)
-    assert Orders([candidate("a"), candidate("b")]).of(block) == tuple(order(0x1234, [candidate("a"), candidate("b")]))
+    assert NodeRankings([candidate("a"), candidate("b")]).of(block) == tuple(
+        order(0x1234, [candidate("a"), candidate("b")])
+    )
 
 
 def test_shares_follow_weights() -> None:
@@ -89,7 +91,7 @@ def test_the_median_ignores_nodes_without_capacity() -> None:
 @pytest.mark.gate
 def test_a_new_node_moves_only_its_share() -> None:
     before = [candidate(name) for name in "abcd"]
-    old, new = Orders(before), Orders([*before, candidate("e")])
+    old, new = NodeRankings(before), NodeRankings([*before, candidate("e")])
     moved = 0
     for group in range(4000):
         after = new.of_group(group)
@@ -99,7 +101,7 @@ def test_a_new_node_moves_only_its_share() -> None:
 
 
 def test_memory_of_orders_is_bounded_and_forgetting_changes_nothing() -> None:
-    orders = Orders([candidate("a"), candidate("b")])
+    orders = NodeRankings([candidate("a"), candidate("b")])
     first = orders.of_group(0)
     for group in range(ORDERS_KEPT_MAX + 1):
         orders.of_group(group)
@@ -177,5 +179,5 @@ def test_the_order_does_not_depend_on_how_candidates_are_listed(candidates: list
 def test_floating_point_orders_as_the_definition_does(monkeypatch: pytest.MonkeyPatch) -> None:
     candidates = [candidate(str(number), capacity=10 ** (3 + number % 10)) for number in range(20)]
     quick = [order(group, candidates) for group in range(1000)]
-    monkeypatch.setattr(placement, "_DOUBT", math.inf)  # the definition decides everything
+    monkeypatch.setattr(placement, "_ROUNDING_ERROR", math.inf)  # the definition decides everything
     assert quick == [order(group, candidates) for group in range(1000)]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capsa.core.copies.uplink import LASTING_SECONDS, Uplink
+from capsa.core.copies.uplink import MEASUREMENT_LIFETIME_SECONDS, Uplink
 
 SIZE = 1_000
 
@@ -48,7 +48,7 @@ def test_a_line_that_changed_is_noticed() -> None:
     line = Line(1_000, 3_000)
     assert line.ways(2) == [False, True]
     line.rates = {False: 20_000, True: 60_000}
-    line.now += LASTING_SECONDS
+    line.now += MEASUREMENT_LIFETIME_SECONDS
     assert line.ways(4) == [True, False, False, False]
 
 

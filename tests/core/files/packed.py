@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from blake3 import blake3
 
+from capsa.core.files.chunker import Chunker
 from capsa.core.files.chunks import open_packed_chunk, open_page, open_root
-from capsa.core.files.cuts import Cutter
 from capsa.core.files.packer import PackedTree, Packer
-from capsa.core.files.packs import cut_out
+from capsa.core.files.packs import extract_piece
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.files.tree import Metadata, TreeWalk, WantedPage
 
@@ -25,7 +25,7 @@ def text(size, seed=0):
 def add_file(packer, content, metadata=METADATA):
     """Add a file, cut by its content; return its root page."""
     tree = PackedTree(packer)
-    for chunk in Cutter(SECRET, packer.shape).cut(content, last=True):
+    for chunk in Chunker(SECRET, packer.shape).cut(content, last=True):
         tree.add(packer.add_chunk(chunk, blake3(chunk).digest()))
     return tree.finish(metadata, blake3(content).digest())
 
@@ -53,5 +53,5 @@ def read_file(cap, packs, shape=DEFAULT_SHAPE):
         if isinstance(wanted, WantedPage):
             walk.feed(open_page(entry, packs[entry.id]))
         else:
-            content += open_packed_chunk(entry, *cut_out(packs[entry.id], entry.offset, entry.stored))
+            content += open_packed_chunk(entry, *extract_piece(packs[entry.id], entry.offset, entry.stored))
     return content

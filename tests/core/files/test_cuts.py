@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from blake3 import blake3
 
-from capsa.core.files.cuts import Cutter
+from capsa.core.files.chunker import Chunker
 from capsa.core.files.pages import Shape
 from tests.core.files.packed import SECRET, SHAPE
 
@@ -20,7 +20,7 @@ DATA = blake3(b"cuts").digest(50_000)
 
 def cut(data, portion=None, secret=SECRET, shape=SHAPE):
     """Return the chunks of bytes that come in portions of a size, and whose end is known only afterwards."""
-    cutter, portion = Cutter(secret, shape), portion or len(data) + 1
+    cutter, portion = Chunker(secret, shape), portion or len(data) + 1
     chunks = [one for at in range(0, len(data), portion) for one in cutter.cut(data[at : at + portion], last=False)]
     return [bytes(chunk) for chunk in (*chunks, *cutter.cut(b"", last=True))]
 
@@ -37,7 +37,7 @@ def test_cuts_are_frozen(vector, portions):
 @pytest.mark.parametrize("portion", [1, 63, 64, 65, 255, 1023, 1024, 1025])
 def test_the_size_of_portions_changes_no_cut(portion):
     data = DATA[:6000] + bytes(3000)
-    assert cut(data, portion) == [bytes(chunk) for chunk in Cutter(SECRET, SHAPE).cut(data, last=True)]
+    assert cut(data, portion) == [bytes(chunk) for chunk in Chunker(SECRET, SHAPE).cut(data, last=True)]
 
 
 @pytest.mark.parametrize("data", [DATA, bytes(50_000)], ids=["noise", "zeros"])

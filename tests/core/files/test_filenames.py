@@ -10,16 +10,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from capsa.core.files.filenames import (
-    has_spelling,
-    is_spelling,
+    escape_filename,
+    escape_link_target,
+    escape_non_ascii,
+    has_escaped_bytes,
+    is_canonical_escape,
+    parse_display_escapes,
     plain,
-    read_shown,
-    spell,
-    spell_exactly,
-    spell_target,
-    unspell,
+    unescape_path,
 )
-from capsa.core.files.names import check_new_path, is_sound, spellings
+from capsa.core.files.names import check_new_path, is_valid_path, spellings
 from capsa.core.files.pages import check_name, name_on_page
 
 VECTORS = json.loads((Path(__file__).parents[2] / "vectors" / "names.json").read_text("utf-8"))
@@ -30,48 +30,48 @@ TEXT = st.text(st.characters(codec="utf-8") | st.integers(0x10FE00, 0x10FEFF).ma
 @pytest.mark.parametrize("vector", VECTORS["names"], ids=lambda vector: vector["why"])
 def test_names(vector: dict[str, str]) -> None:
     name = bytes.fromhex(vector["bytes"])
-    assert (spell(name), spell_exactly(name)) == (vector["part"], vector["exact"])
-    assert unspell(vector["exact"]) == name
-    assert unspell(vector["part"]) == name or vector["why"] in ("decomposed becomes composed", "Kelvin sign")
+    assert (escape_filename(name), escape_non_ascii(name)) == (vector["part"], vector["exact"])
+    assert unescape_path(vector["exact"]) == name
+    assert unescape_path(vector["part"]) == name or vector["why"] in ("decomposed becomes composed", "Kelvin sign")
 
 
 @pytest.mark.parametrize("vector", VECTORS["targets"], ids=lambda vector: vector["why"])
 def test_targets_of_links(vector: dict[str, str]) -> None:
-    assert spell_target(bytes.fromhex(vector["bytes"])) == vector["text"]
-    assert unspell(vector["text"]).hex() == vector["bytes"]
+    assert escape_link_target(bytes.fromhex(vector["bytes"])) == vector["text"]
+    assert unescape_path(vector["text"]).hex() == vector["bytes"]
 
 
 @pytest.mark.parametrize("vector", VECTORS["stands for itself"], ids=lambda vector: vector["why"])
 def test_what_spells_no_name_stands_for_itself(vector: dict[str, str]) -> None:
-    assert unspell(vector["in"]) == vector["in"].encode()
+    assert unescape_path(vector["in"]) == vector["in"].encode()
 
 
 @given(BYTES)
 def test_every_name_has_a_path_and_comes_back(name: bytes) -> None:
-    exact, usual = spell_exactly(name), spell(name)
-    assert unspell(exact) == name
-    assert unspell(usual) == (name if has_spelling(usual) else usual.encode())
-    assert spell(unspell(usual)) == usual
+    exact, usual = escape_non_ascii(name), escape_filename(name)
+    assert unescape_path(exact) == name
+    assert unescape_path(usual) == (name if has_escaped_bytes(usual) else usual.encode())
+    assert escape_filename(unescape_path(usual)) == usual
     for part in (exact, usual):
         assert check_new_path(f"a/{part}/b") == f"a/{part}/b"
-        assert is_sound(part) and (part.isascii() or is_spelling(part))
+        assert is_valid_path(part) and (part.isascii() or is_canonical_escape(part))
         check_name(name_on_page(part))
 
 
 @given(TEXT)
 def test_no_spelling_leads_out_of_a_folder(part: str) -> None:
-    assert unspell(part).count(b"/") == part.count("/")
-    assert unspell(part).count(b"\0") == part.count("\0")
-    assert unspell(part) not in (b"", b".", b"..") or part in (".", "..")
+    assert unescape_path(part).count(b"/") == part.count("/")
+    assert unescape_path(part).count(b"\0") == part.count("\0")
+    assert unescape_path(part) not in (b"", b".", b"..") or part in (".", "..")
 
 
 def test_a_name_that_is_too_long_for_its_page_is_cut() -> None:
-    assert name_on_page(spell(b"\xff" * 100)) == "\U0010feff" * 63
+    assert name_on_page(escape_filename(b"\xff" * 100)) == "\U0010feff" * 63
     assert name_on_page("a" * 300) == "a" * 300, "which is no name"
 
 
 def test_patterns_are_matched_with_what_is_spelled() -> None:
-    assert plain(spell(b"a\r\xff")) == "a\r\udcff"
+    assert plain(escape_filename(b"a\r\xff")) == "a\r\udcff"
     assert plain("caf\u00e9") == "caf\u00e9"
 
 
@@ -94,4 +94,4 @@ def test_a_path_can_be_typed_as_it_is_shown(typed: str, forms: tuple[str, ...]) 
 
 
 def test_what_is_shown_is_read_back() -> None:
-    assert read_shown(r"\xe9\x0a") == "\U0010fee9\U0010fe0a"
+    assert parse_display_escapes(r"\xe9\x0a") == "\U0010fee9\U0010fe0a"

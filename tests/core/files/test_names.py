@@ -11,14 +11,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from capsa.core.files.filenames import spell_exactly
+from capsa.core.files.filenames import escape_non_ascii
 from capsa.core.files.names import (
     as_stored_path,
     check_new_path,
     check_path,
     check_prefix,
     folders_of,
-    is_sound,
+    is_valid_path,
     last_part,
     prefix_spellings,
     spellings,
@@ -58,8 +58,8 @@ def test_all_other_paths_can_be_written(vector: dict[str, str]) -> None:
     [
         ("a", ("a",)),
         ("\u00e9", ("\u00e9",)),
-        ("e\u0301", (spell_exactly("e\u0301".encode()), "\u00e9", "e\u0301")),
-        ("\u212a/b", (spell_exactly("\u212a".encode()) + "/b", "K/b", "\u212a/b")),
+        ("e\u0301", (escape_non_ascii("e\u0301".encode()), "\u00e9", "e\u0301")),
+        ("\u212a/b", (escape_non_ascii("\u212a".encode()) + "/b", "K/b", "\u212a/b")),
         ("e\u0301" * 500, ("\u00e9" * 500,)),  # as it is typed it is too long for a key
     ],
 )
@@ -73,9 +73,9 @@ def test_a_typed_path_is_looked_for_to_the_byte_first_and_then_in_its_normal_for
 @pytest.mark.parametrize("name", ["e\u0301", "e\u0301\r", "e\u0301\udcff"])
 @pytest.mark.parametrize("folder", ["e\u0301", "\u00e9", "a"])
 def test_a_name_that_has_a_twin_is_looked_for_in_folders_with_a_twin_and_without(folder: str, name: str) -> None:
-    exact = spell_exactly(name.encode(errors="surrogateescape"))
+    exact = escape_non_ascii(name.encode(errors="surrogateescape"))
     forms = spellings(f"{folder}/{name}")
-    assert forms[0] == (spell_exactly(folder.encode()) if folder == "e\u0301" else folder) + "/" + exact
+    assert forms[0] == (escape_non_ascii(folder.encode()) if folder == "e\u0301" else folder) + "/" + exact
     assert unicodedata.normalize("NFC", folder) + "/" + exact in forms
 
 
@@ -126,10 +126,10 @@ def test_a_local_path_that_leads_elsewhere_is_no_stored_path(path: str) -> None:
 def test_stored_paths_are_sound_if_any_python_could_have_written_them(text: str) -> None:
     """The same rules but for the normal form, which is the only one that depends on tables."""
     try:
-        assert is_sound(check_path(text))
+        assert is_valid_path(check_path(text))
     except UsageError:
         with suppress(UnicodeEncodeError):
-            assert not is_sound(text)
+            assert not is_valid_path(text)
 
 
 @given(st.text(max_size=40))

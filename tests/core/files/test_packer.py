@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from capsa.core.encryption import padme
 from capsa.core.files.chunks import open_root
 from capsa.core.files.packer import Content, PackedTree, Packer, Piece
-from capsa.core.files.packs import HEADER_SIZE, cut_out, unseal_piece
+from capsa.core.files.packs import HEADER_SIZE, extract_piece, unseal_piece
 from capsa.core.files.pages import DEFAULT_SHAPE, Kind
 from capsa.core.ids import block_id
 from capsa.core.keys import Label
@@ -82,7 +82,7 @@ def test_equal_pieces_look_different_in_each_pack():
     for packer in (new_packer(1), second := new_packer(2), second):
         piece = add_chunk(packer, text(500))
         [pack] = finish(packer).values()
-        seen.append(cut_out(pack, piece.offset, piece.stored)[1])
+        seen.append(extract_piece(pack, piece.offset, piece.stored)[1])
     assert len(set(seen)) == 3
 
 
@@ -107,7 +107,7 @@ def test_a_later_version_names_chunks_in_old_packs_and_copies_others_as_they_are
     tree = PackedTree(packer := new_packer(1))
     tree.add(Piece.of(kept))
     for ref in moved:
-        inside = unseal_piece(ref.key, Label.SEAL_PACKED_CHUNK, *cut_out(old[ref.id], ref.offset, ref.stored))
+        inside = unseal_piece(ref.key, Label.SEAL_PACKED_CHUNK, *extract_piece(old[ref.id], ref.offset, ref.stored))
         tree.add(packer.add_content(inside, ref.length, ref.digest))
     root = tree.finish(METADATA, blake3(content).digest())
     new = finish(packer)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from capsa.core.health.alarms import Alarm, AlarmEvent, Problem, Trouble, judge, unheard
+from capsa.core.health.alarms import Alarm, AlarmEvent, Problem, ProblemHistory, after_failed_alert, judge
 
 HOUR = 3600.0
 DAY = 24 * HOUR
@@ -13,7 +13,7 @@ STEP = 300.0
 
 def live(days: int, runs: Callable[[float], bool], wrong: Callable[[float], Mapping[Problem, str]]) -> list[Alarm]:
     """Look every five minutes in which the node runs; times are hours since a Monday's midnight."""
-    troubles: dict[Problem, Trouble] = {}
+    troubles: dict[Problem, ProblemHistory] = {}
     told: list[Alarm] = []
     for step in range(int(days * DAY / STEP)):
         hour = step * STEP / HOUR
@@ -71,6 +71,6 @@ def test_a_clock_that_jumps_causes_no_flood() -> None:
 def test_what_could_not_be_told_is_told_the_next_day() -> None:
     seen = {Problem.DISK: "Failed."}
     troubles, [alarm] = judge({}, seen, 1e9, 0.0)
-    troubles = {Problem.DISK: unheard(troubles[Problem.DISK], alarm)}
+    troubles = {Problem.DISK: after_failed_alert(troubles[Problem.DISK], alarm)}
     assert judge(troubles, seen, 1e9 + DAY - 1, STEP)[1] == []
     assert [alarm.event for alarm in judge(troubles, seen, 1e9 + DAY, STEP)[1]] == [AlarmEvent.BEGAN]

@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.core.control.status import PeerLine, SlowedOwner, StatusReply
-from capsa.core.copies.grades import FileCount, Grade, GradeSummary, Marks
+from capsa.core.copies.grades import CountFingerprint, FileCount, Grade, GradeSummary
 from capsa.core.health.alarms import Problem
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.network import RESCUE, SHUT_OUT
@@ -22,7 +22,7 @@ from capsa.core.text.times import tell_since
 NOW = datetime(2026, 12, 15, 14, 0, tzinfo=UTC)  # a Tuesday
 HOUR, DAY = 3600, 86400
 ANN = b"Ann"
-MARKS = Marks(b"heads", b"faults", b"knowledge")
+MARKS = CountFingerprint(b"heads", b"faults", b"knowledge")
 FIRST_PLACE = "Add a disk with 'capsa target add DISK', or a friend with 'capsa invite'."
 INVITE = "Invite a person who will keep copies for you."
 UNLOCK = "Run 'capsa unlock', then 'capsa doctor' to count the files."
@@ -115,7 +115,7 @@ CASES = [
     (facts(count(safe=30_000, lost=1, marks=OLD), worst=Grade.SAFE), "working",
      "Your files have changed since the last count (13:59), which did not find everything.",
      "Run 'capsa doctor' to count the files."),
-    (facts(count(safe=30_000, lost=1, marks=Marks(b"heads")), worst=Grade.SAFE), "lost",
+    (facts(count(safe=30_000, lost=1, marks=CountFingerprint(b"heads")), worst=Grade.SAFE), "lost",
      "One file could not be found on any computer at the last count (13:59).",
      "Run 'capsa repair' to see which. Run 'capsa doctor' to count the files."),
     (facts(None, worst=Grade.UNKNOWN, locked=True), "risk",
@@ -125,7 +125,7 @@ CASES = [
     (facts(count(safe=3), searching=True), "working", "The other computers are being asked for your files.", ""),
     # a claim that no file needs stays excused, until other claims lack copies
     (facts(count(safe=3, marks=OLD), worst=Grade.UNKNOWN), "safe", "Your files are safe at Ben's and Cleo's.", ""),
-    (facts(count(safe=3, marks=Marks(b"heads")), worst=Grade.SHORT), "working",
+    (facts(count(safe=3, marks=CountFingerprint(b"heads")), worst=Grade.SHORT), "working",
      "Some files lack copies; they are being made.", "Leave the computers on."),
     (facts(count(safe=34), findings=(Finding("backup", Level.ERROR, "Pictures failed.", "Mend it."),)), "risk",
      "Pictures failed. Your 34 files are safe at Ben's and Cleo's.", "Mend it."),

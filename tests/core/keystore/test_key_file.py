@@ -18,7 +18,7 @@ from capsa.core.keystore import key_file as module
 from capsa.core.keystore.key_file import (
     PASSPHRASE_SIZE_MAX,
     STANDARD,
-    Hardness,
+    KdfCost,
     Keystore,
     OpenKeystore,
     SealedKeystore,
@@ -30,7 +30,7 @@ from capsa.errors import CapsaError, HomeError, LockedError, UsageError, from_wi
 VECTORS: dict[str, Any] = json.loads((Path(__file__).parents[2] / "vectors" / "keystore.json").read_text())
 ENTROPY = bytes.fromhex(VECTORS["entropy"])
 OWNER = OwnerKeys.from_entropy(ENTROPY).owner
-LIGHT = Hardness(memory_kib=8, passes=1, lanes=1)
+LIGHT = KdfCost(memory_kib=8, passes=1, lanes=1)
 
 
 def seal(passphrase: str = "open sesame", salt: bytes = bytes(16)) -> SealedKeystore:
@@ -107,7 +107,7 @@ def test_any_bytes_are_a_keystore_or_an_error_of_ours(data: bytes) -> None:
 def test_absurd_parameters_are_told_and_never_tried(monkeypatch: pytest.MonkeyPatch) -> None:
     """A keystore must not be able to take all memory of the machine: it is refused before Argon2 hears of it."""
     monkeypatch.delattr(module, "Argon2id")
-    absurd = SealedKeystore(Hardness(memory_kib=2**31, passes=1, lanes=1), bytes(16), bytes(48))
+    absurd = SealedKeystore(KdfCost(memory_kib=2**31, passes=1, lanes=1), bytes(16), bytes(48))
     with pytest.raises(HomeError, match="2147483648 KiB"):
         parse_keystore(absurd.encode())
     with pytest.raises(HomeError, match="2147483648 KiB"):
@@ -115,7 +115,7 @@ def test_absurd_parameters_are_told_and_never_tried(monkeypatch: pytest.MonkeyPa
 
 
 def test_hardness_is_what_rfc_9106_recommends_second() -> None:
-    assert Hardness(memory_kib=65536, passes=3, lanes=4) == STANDARD
+    assert KdfCost(memory_kib=65536, passes=3, lanes=4) == STANDARD
 
 
 def test_a_new_salt_makes_another_keystore() -> None:

@@ -8,9 +8,9 @@ import pytest
 
 from capsa.core.gossip.sync import Gossip
 from capsa.core.ids import NodeId
-from capsa.core.members.features import FEATURES, nodes_without, said_features
+from capsa.core.members.features import FEATURES, latest_features, nodes_without
 from capsa.core.members.roster import Roster
-from capsa.core.members.statements import FEATURES_MAX, revoke, say_features
+from capsa.core.members.statements import FEATURES_MAX, revoke, sign_features
 from capsa.core.messages import Sync
 from capsa.core.signatures import Signed, encode_signed, sign
 from tests.core.cast import Cast
@@ -21,18 +21,18 @@ ANN, BEN = CAST.node("ann"), CAST.node("ben")
 
 
 def says(name: str, created: int, *features: str) -> Signed:
-    return say_features(CAST.device(name), CAST.network, names=features, created=created)
+    return sign_features(CAST.device(name), CAST.network, names=features, created=created)
 
 
 def test_the_newest_statement_of_each_device_counts_in_any_order() -> None:
     said = [says("ann", 1, "a"), says("ann", 3, "b", "a"), says("ann", 2), says("ben", 1, "c")]
     for order in permutations([*CAST.statements, *said][-5:]):
-        assert {node: body.names for node, body in said_features(order).items()} == {ANN: ("a", "b"), BEN: ("c",)}
+        assert {node: body.names for node, body in latest_features(order).items()} == {ANN: ("a", "b"), BEN: ("c",)}
 
 
 def test_two_statements_of_one_second_count_alike_everywhere() -> None:
     said = [says("ann", 1, "a"), says("ann", 1, "b")]
-    assert said_features(said) == said_features(said[::-1])
+    assert latest_features(said) == latest_features(said[::-1])
 
 
 @pytest.mark.parametrize(
@@ -59,17 +59,17 @@ def test_a_later_statement_of_features_is_read_and_one_that_cannot_be_is_passed_
     unread = sign(CAST.device("ben"), "features", CAST.network, b"\x93\x05\x05\x05")
     learned = gossip.absorb(Sync(others=(encode_signed(further), encode_signed(unread))))
     assert set(learned.news().statements) == {encode_signed(further), encode_signed(unread)}
-    assert {node: body.names for node, body in said_features(gossip.statements()).items()} == {ANN: ("new",)}
+    assert {node: body.names for node, body in latest_features(gossip.statements()).items()} == {ANN: ("new",)}
 
 
 def test_what_a_device_said_it_can_goes_with_it() -> None:
     """Nodes of capsa 0.1.0 keep unknown kinds of present members alone: they would be told again and again."""
     gossip = Gossip(encode_signed(CAST.founding), Roster.evaluate)
     gossip.absorb(Sync(statements=tuple(map(encode_signed, [*CAST.statements, says("ben", 1, "new")]))))
-    assert set(said_features(gossip.statements())) == {BEN}
+    assert set(latest_features(gossip.statements())) == {BEN}
     out = revoke(CAST.key("ben"), CAST.network, subject=BEN, created=1)
     gossip.absorb(Sync(statements=(encode_signed(out),)))
-    assert not said_features(gossip.statements())
+    assert not latest_features(gossip.statements())
 
 
 def test_what_this_version_can_fits_a_statement() -> None:

@@ -34,7 +34,7 @@ def test_the_revoked_are_listed_only_when_asked_for() -> None:
     cast.bring("ann", "ben")
     laptop = cast.device("laptop")
     cast.statements.append(certify(cast.key("ben"), laptop, cast.network, created=NOW, name="laptop"))
-    cast.revoke("founder", cast.owner("ann"), keeps=cast.roster().works_of(cast.owner("ann")))
+    cast.revoke("founder", cast.owner("ann"), keeps=cast.roster().statements_to_keep(cast.owner("ann")))
     cast.revoke("ben", laptop.node)
     assert tree(cast) == [">founder", "?>ben"]
     assert tree(cast, revoked=True) == [">founder", "founder>ann!", "ann>ben"]
@@ -53,6 +53,6 @@ def test_a_ring_of_invites_hides_nobody() -> None:
         cast.bring(inviter, joiner)
     cast.revoke("host", cast.owner("ann"))
     cast.bring("ben", "ann")
-    cast.revoke("founder", cast.owner("ben"), keeps=cast.roster().works_of(cast.owner("ben")))
+    cast.revoke("founder", cast.owner("ben"), keeps=cast.roster().statements_to_keep(cast.owner("ben")))
     lines = tree(cast, revoked=True)
     assert {"ann>ben!", "ben>ann"} <= set(lines) and len(lines) == 6

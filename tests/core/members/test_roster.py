@@ -251,7 +251,7 @@ def test_what_a_revocation_keeps_stays() -> None:
     for inviter, joiner in ("ab", "bc", "bd"):
         cast.bring(inviter, joiner)
     cast.bring("a", "e", admitter="b")
-    works = cast.roster().works_of(cast.owner("b"))
+    works = cast.roster().statements_to_keep(cast.owner("b"))
     assert len(works) == 5  # two invites, three admissions
     cast.revoke("a", cast.owner("b"), keeps=works)
     assert cast.members() == "a c d e"
@@ -274,9 +274,9 @@ def test_a_kept_invitee_that_its_inviter_had_revoked_stays_out() -> None:
     cast = Cast("a")
     for inviter, joiner in ("ab", "bc", "cd", "be"):
         cast.bring(inviter, joiner)
-    cast.revoke("b", cast.owner("c"), keeps=cast.roster().works_of(cast.owner("c")))
+    cast.revoke("b", cast.owner("c"), keeps=cast.roster().statements_to_keep(cast.owner("c")))
     assert cast.members() == "a b d e"
-    cast.revoke("a", cast.owner("b"), keeps=cast.roster().works_of(cast.owner("b")))
+    cast.revoke("a", cast.owner("b"), keeps=cast.roster().statements_to_keep(cast.owner("b")))
     assert cast.members() == "a d e"
 
 
@@ -311,7 +311,7 @@ def test_members_who_revoke_each_other_do_not_loop() -> None:
 def test_a_revoked_owner_cannot_readmit_itself_with_its_old_invite() -> None:
     cast = Cast("a")
     cast.bring("a", "b")
-    cast.revoke("a", cast.owner("b"), keeps=cast.roster().works_of(cast.owner("b")))
+    cast.revoke("a", cast.owner("b"), keeps=cast.roster().statements_to_keep(cast.owner("b")))
     again = cast.join("a", "new b", invited_as="b")
     cast.statements += [again, cast.certificate("new b"), cast.admission("b", again, "new b")]
     assert cast.members() == "a"
@@ -338,7 +338,7 @@ def test_admissions_by_a_revoked_device_stay_if_kept(keep: bool, left: str) -> N
     cast = Cast("a")
     cast.bring("a", "b")
     cast.bring("a", "c", admitter="b")
-    works = cast.roster().works_of(cast.node("b"))
+    works = cast.roster().statements_to_keep(cast.node("b"))
     cast.revoke("b", cast.node("b"), keeps=works if keep else ())
     assert cast.members() == left
     cast.bring("a", "x", admitter="b")
@@ -408,7 +408,7 @@ def test_a_proof_holds_for_those_whom_a_revocation_kept() -> None:
     cast = Cast("a")
     cast.bring("a", "b")
     cast.bring("b", "c")
-    cast.revoke("a", cast.owner("b"), keeps=cast.roster().works_of(cast.owner("b")))
+    cast.revoke("a", cast.owner("b"), keeps=cast.roster().statements_to_keep(cast.owner("b")))
     assert_proof_holds(cast, cast.roster(), "c")
 
 
@@ -458,7 +458,7 @@ def play(acts: list[tuple[str, str, str, str]]) -> Cast:
             cast.statements += [joined, cast.certificate(three), cast.admission(one, joined, three)]
         else:
             subject = cast.owner(two) if act == "revoke" else cast.node(two)
-            works = cast.roster().works_of(subject)
+            works = cast.roster().statements_to_keep(subject)
             keeps = {"": (), "all": works, "half": works[::2]}[three]
             cast.revoke(one, subject, keeps=keeps, created=NOW + when)
     return cast
@@ -471,7 +471,7 @@ def everything(roster: Roster) -> object:
         roster.alarms,
         [roster.name_of(owner) for owner in sorted(roster.members)],
         [[encode_signed(each) for each in roster.proof(node)] for node in sorted(roster.nodes)],
-        [roster.works_of(owner) for owner in sorted(roster.members)],
+        [roster.statements_to_keep(owner) for owner in sorted(roster.members)],
     )
 
 
@@ -501,7 +501,7 @@ def test_a_revocation_that_keeps_all_works_costs_only_its_subject(acts: list[tup
     roster = cast.roster()
     for name in NAMES[1:]:
         subject = cast.owner(name)
-        revoked = cast.revoke("a", subject, keeps=roster.works_of(subject), created=NOW + 100)
+        revoked = cast.revoke("a", subject, keeps=roster.statements_to_keep(subject), created=NOW + 100)
         assert cast.roster().members == roster.members - {subject}
         cast.statements.remove(revoked)
 

@@ -12,7 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from capsa.core.encoding import encode
-from capsa.core.gossip.values import Unread, read_value
+from capsa.core.gossip.values import UnknownValue, read_value
 from capsa.core.ids import NetworkId, OwnerId
 from capsa.core.keys import Ed25519Key
 from capsa.core.members.secrets import (
@@ -146,7 +146,7 @@ def test_a_change_is_signed_as_frozen() -> None:
     signed = change_secret(Ed25519Key(bytes.fromhex(vector["owner_seed"])), network, said)
     assert encode_signed(signed).hex() == vector["signed"]
     value = read_value(bytes.fromhex(vector["signed"]), network)
-    assert isinstance(value, Unread)
+    assert isinstance(value, UnknownValue)
     assert read_change(value.signed) == said
 
 

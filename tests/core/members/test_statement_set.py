@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from capsa.core.gossip import statement_set
-from capsa.core.gossip.statement_set import Item, fitting
+from capsa.core.gossip.statement_set import Item, select_within_quotas
 from capsa.core.gossip.sync import Gossip
 from capsa.core.keys import DeviceKey
 from capsa.core.members.roster import Roster
@@ -212,6 +212,6 @@ def test_nodes_that_had_too_much_of_different_things_come_to_keep_the_same(
 
 def test_the_lowest_digests_stay_and_what_is_too_large_makes_room_for_the_next() -> None:
     items = [Item(bytes([number]), b"a", size) for number, size in ((4, 4), (3, 2), (1, 5), (2, 9))]
-    assert fitting(items, account_size_max=8, size_max=100) == {b"\x01", b"\x03"}
+    assert select_within_quotas(items, account_size_max=8, size_max=100) == {b"\x01", b"\x03"}
     others = [Item(bytes([number]), b"b", 3) for number in (0, 5)]
-    assert fitting([*items, *others], account_size_max=8, size_max=10) == {b"\x00", b"\x01", b"\x03"}
+    assert select_within_quotas([*items, *others], account_size_max=8, size_max=10) == {b"\x00", b"\x01", b"\x03"}

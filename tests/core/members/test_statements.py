@@ -32,7 +32,7 @@ from capsa.core.members.statements import (
     rename_device,
     replace_device,
     revoke,
-    say_features,
+    sign_features,
     take_over,
     verify_record,
     verify_statement,
@@ -71,7 +71,7 @@ MAKERS: dict[str, Callable[[], Signed]] = {
     "revocation": lambda: revoke(
         FOUNDER, NETWORK, subject=JOINER.public, created=T + 4, keeps=(named("admission"), named("invite"))
     ),
-    "features": lambda: say_features(JOINER_DEVICE, NETWORK, names=("growth", "another"), created=T + 5),
+    "features": lambda: sign_features(JOINER_DEVICE, NETWORK, names=("growth", "another"), created=T + 5),
     "naming": lambda: name_follower(
         FOUNDER, NETWORK, follower=JOINER.public, witnesses=(ONE_TIME.public, FOUNDER.public), created=T + 6
     ),

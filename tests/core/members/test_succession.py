@@ -72,7 +72,7 @@ def test_who_took_over_revokes_the_founder_and_nobody_revokes_it() -> None:
     cast.take_over("b", cast.name_follower("a", "b", "cde"), "cd")
     cast.revoke("a", cast.owner("b"))
     assert cast.members() == "a b c d e"
-    works = cast.roster().works_of(cast.owner("a"))
+    works = cast.roster().statements_to_keep(cast.owner("a"))
     cast.revoke("b", cast.owner("a"), keeps=works)
     assert cast.members() == "b c d e"
     # Whoever stole the founder's words invites, revokes and dates back in vain.
@@ -205,7 +205,7 @@ def test_a_thief_of_the_founders_key_turns_nobody_who_saw_another_take_over() ->
     cast = family()
     named = cast.name_follower("a", "b", "cde")
     cast.take_over("b", named, "cd")
-    cast.revoke("b", cast.owner("a"), keeps=cast.roster().works_of(cast.owner("a")))
+    cast.revoke("b", cast.owner("a"), keeps=cast.roster().statements_to_keep(cast.owner("a")))
     honest = node(cast, cast.statements)
     for name in "xyz":
         cast.bring("a", name)

@@ -5,15 +5,15 @@ from __future__ import annotations
 import pytest
 
 from capsa.core.ids import OwnerId
-from capsa.core.peers import floods
-from capsa.core.peers.floods import NAMED_SECONDS, RATES, WAIT_SECONDS_MAX, Floods, Rate, Work
+from capsa.core.peers import rate_limits
+from capsa.core.peers.rate_limits import NAMED_SECONDS, RATES, WAIT_SECONDS_MAX, MemberRateLimiter, Rate, Work
 
 ANN, BEN = OwnerId(b"a" * 32), OwnerId(b"b" * 32)
 FEW = {work: Rate(2, 3) for work in Work}
 
 
 def test_beyond_the_rate_each_request_waits_longer_up_to_a_bound_and_others_do_not() -> None:
-    counted = Floods(FEW)
+    counted = MemberRateLimiter(FEW)
     assert [counted.count(ANN, Work.REQUESTS, 0) for _ in range(6)] == [0, 0, 0, 0.5, 1, 1.5]
     assert counted.count(ANN, Work.HEADS, 0) == counted.count(BEN, Work.REQUESTS, 0) == 0
     assert counted.owed(ANN, Work.REQUESTS, 1) == 0.5
@@ -24,14 +24,14 @@ def test_beyond_the_rate_each_request_waits_longer_up_to_a_bound_and_others_do_n
 
 
 def test_what_may_come_again_is_refused_until_there_is_room() -> None:
-    counted = Floods(FEW)
+    counted = MemberRateLimiter(FEW)
     assert [counted.admits(ANN, Work.HEADS, 0) for _ in range(9)] == [True] * 3 + [False] * 6
     assert [counted.admits(ANN, Work.HEADS, 0.5) for _ in range(2)] == [True, False]
 
 
 def test_at_the_cap_the_owner_counted_longest_ago_is_forgotten(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(floods, "OWNERS_MAX", 3)
-    counted = Floods(FEW)
+    monkeypatch.setattr(rate_limits, "OWNERS_MAX", 3)
+    counted = MemberRateLimiter(FEW)
     for number in range(9):
         for _ in range(4):
             counted.count(OwnerId(bytes([number]) * 32), Work.REQUESTS, 0)
@@ -50,5 +50,5 @@ def test_at_the_cap_the_owner_counted_longest_ago_is_forgotten(monkeypatch: pyte
     ],
 )
 def test_honest_members_never_wait(work: Work, count: int, seconds: int) -> None:
-    counted = Floods(RATES)
+    counted = MemberRateLimiter(RATES)
     assert not any(counted.count(ANN, work, seconds * number / count) for number in range(count))

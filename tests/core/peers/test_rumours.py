@@ -10,7 +10,15 @@ import pytest
 
 from capsa.core.ids import NetworkId, NodeId
 from capsa.core.keys import DeviceKey
-from capsa.core.peers.rumours import Rumour, RumourQueue, is_genuine, is_there, prove_there, sign_rumour, times_told
+from capsa.core.peers.rumours import (
+    Rumour,
+    RumourQueue,
+    is_genuine,
+    is_proven_alive,
+    prove_alive,
+    retransmit_limit,
+    sign_rumour,
+)
 
 VECTORS: dict[str, Any] = json.loads((Path(__file__).parents[2] / "vectors" / "rumours.json").read_text())
 KEY = DeviceKey(bytes.fromhex(VECTORS["device_seed"]))
@@ -24,8 +32,8 @@ def test_vectors() -> None:
     rumour = sign_rumour(KEY, NETWORK, Rumour(ABOUT, INCARNATION, KEY.node))
     assert rumour.signature.hex() == VECTORS["rumour"]["signature"]
     assert is_genuine(NETWORK, rumour)
-    assert prove_there(KEY, NETWORK, NONCE).hex() == VECTORS["there"]["proof"]
-    assert is_there(KEY.node, NETWORK, NONCE, bytes.fromhex(VECTORS["there"]["proof"]))
+    assert prove_alive(KEY, NETWORK, NONCE).hex() == VECTORS["there"]["proof"]
+    assert is_proven_alive(KEY.node, NETWORK, NONCE, bytes.fromhex(VECTORS["there"]["proof"]))
 
 
 @pytest.mark.parametrize("case", VECTORS["must_fail"], ids=lambda case: case["name"])
@@ -34,7 +42,7 @@ def test_what_nobody_said(case: dict[str, Any]) -> None:
     said = Rumour(*(bytes.fromhex(fields["node"]), fields["incarnation"], bytes.fromhex(fields["by"])))
     signature = bytes.fromhex(fields["signature"])
     assert not is_genuine(NETWORK, Rumour(said.node, said.incarnation, said.by, signature))
-    assert not is_there(KEY.node, NETWORK, NONCE, signature)
+    assert not is_proven_alive(KEY.node, NETWORK, NONCE, signature)
 
 
 def test_each_rumour_is_passed_on_as_often_and_the_newest_first() -> None:
@@ -45,7 +53,7 @@ def test_each_rumour_is_passed_on_as_often_and_the_newest_first() -> None:
     queue.add(second)
     assert queue.take(1, 100) == [second]
     told = [rumour for _ in range(100) for rumour in queue.take(5, 100)]
-    assert told.count(first) == told.count(second) == times_told(100) - 1
+    assert told.count(first) == told.count(second) == retransmit_limit(100) - 1
     assert len(queue) == 0
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from capsa.core.encoding import decode, encode
 from capsa.core.ids import OwnerId
-from capsa.core.store.collection import Allowance, ClockHistory, Observation, Unconfirmed, compute_allowance
+from capsa.core.store.collection import Allowance, ClockHistory, Observation, UnconfirmedBinTimes, compute_allowance
 
 YEAR = 365 * 86400.0
 DAY = 86400.0
@@ -67,8 +67,8 @@ def test_what_was_told_long_ago_says_nothing(age: float) -> None:
 
 
 def test_with_a_confirmed_clock_a_bin_lasts_its_days() -> None:
-    assert Unconfirmed().ripe(NOW, WEEK) == NOW - WEEK
-    assert Unconfirmed().passed(1e9, WEEK).ripe(NOW, WEEK) == NOW - WEEK
+    assert UnconfirmedBinTimes().ripe(NOW, WEEK) == NOW - WEEK
+    assert UnconfirmedBinTimes().passed(1e9, WEEK).ripe(NOW, WEEK) == NOW - WEEK
 
 
 @pytest.mark.parametrize("wrong", [-50 * YEAR, -YEAR, -DAY, 0.0, YEAR])
@@ -76,7 +76,7 @@ def test_what_went_to_the_bin_by_an_unconfirmed_clock_stays_for_its_days_of_time
     """Whatever the clock showed at the binning, and whatever it shows now."""
     since = int(NOW + wrong)
     for shown in (NOW, NOW + YEAR, NOW + 100 * YEAR):
-        watch = Unconfirmed().passed(12_345.0, WEEK).binning(NOW + wrong, WEEK)
+        watch = UnconfirmedBinTimes().passed(12_345.0, WEEK).binning(NOW + wrong, WEEK)
         assert watch.ripe(shown, WEEK) < since
         for _ in range(6):
             watch = watch.passed(DAY, WEEK)
@@ -85,17 +85,17 @@ def test_what_went_to_the_bin_by_an_unconfirmed_clock_stays_for_its_days_of_time
 
 
 def test_the_earliest_of_several_binnings_counts_and_the_list_stays_short() -> None:
-    watch = Unconfirmed()
+    watch = UnconfirmedBinTimes()
     for hour in range(2000):
         watch = watch.passed(3600.0, WEEK).binning(NOW + 3600.0 * hour, WEEK)
         assert len(watch.slots) <= 10
     watch = watch.binning(NOW - YEAR, WEEK).binning(NOW, WEEK)
     assert watch.ripe(NOW + YEAR, WEEK) == int(NOW - YEAR) - 1
-    assert decode(Unconfirmed, encode(watch), size_max=4096) == watch
+    assert decode(UnconfirmedBinTimes, encode(watch), size_max=4096) == watch
 
 
 def test_a_home_that_is_alone_and_always_on_discards_after_a_little_more_than_the_days() -> None:
-    watch, now = Unconfirmed(), NOW
+    watch, now = UnconfirmedBinTimes(), NOW
     for _ in range(30 * 24):
         watch, now = watch.passed(3600.0, WEEK).binning(now, WEEK), now + 3600.0
     assert now - WEEK - 1.5 * DAY <= watch.ripe(now, WEEK) <= now - WEEK
@@ -103,7 +103,7 @@ def test_a_home_that_is_alone_and_always_on_discards_after_a_little_more_than_th
 
 def test_a_bin_that_is_made_longer_waits_no_more_than_its_new_time() -> None:
     week, month = 7 * 86400.0, 30 * 86400.0
-    noted = Unconfirmed(up_seconds=50 * week).binning(1000.0, week).passed(0.0, month)
+    noted = UnconfirmedBinTimes(up_seconds=50 * week).binning(1000.0, week).passed(0.0, month)
     assert noted.passed(month - 1, month).slots
     assert not noted.passed(month * 9 / 8, month).slots
 

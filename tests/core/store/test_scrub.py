@@ -6,7 +6,7 @@ import pytest
 
 from capsa.core.encoding import decode, encode
 from capsa.core.ids import NodeId
-from capsa.core.store.scrub import HASTE_MAX, PERIOD_SECONDS, RATE_MIN, ScrubProgress
+from capsa.core.store.scrub import PERIOD_SECONDS, RATE_MIN, SPEEDUP_MAX, ScrubProgress
 
 DAY = 86400.0
 NOW = 1_767_225_600.0
@@ -44,14 +44,14 @@ def test_a_small_store_is_read_in_hours() -> None:
 def test_a_large_store_is_read_within_its_period_and_not_much_faster(held: int, hours: float) -> None:
     days, fastest = scrub(held, hours_a_day=hours)
     assert 10 < days <= 30
-    assert fastest <= HASTE_MAX * held / PERIOD_SECONDS
+    assert fastest <= SPEEDUP_MAX * held / PERIOD_SECONDS
 
 
 @pytest.mark.parametrize("error", [-365 * DAY, 365 * DAY])
 def test_a_clock_that_is_a_year_off_neither_stops_a_pass_nor_makes_it_hot(error: float) -> None:
     days, fastest = scrub(4 * TB, hours_a_day=12.0, clock_error=error)
     assert days < 70
-    assert fastest <= HASTE_MAX * 4 * TB / PERIOD_SECONDS
+    assert fastest <= SPEEDUP_MAX * 4 * TB / PERIOD_SECONDS
 
 
 def test_the_next_pass_begins_a_period_after_the_last_began_a_little_earlier_by_node() -> None:

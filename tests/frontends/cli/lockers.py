@@ -6,10 +6,10 @@ import os
 from pathlib import Path
 
 from capsa.api.home.folder import DataDirectory
-from capsa.core.keystore.key_file import Hardness, OpenKeystore, SealedKeystore
+from capsa.core.keystore.key_file import KdfCost, OpenKeystore, SealedKeystore
 from capsa.frontends.cli import main
 
-LIGHT = Hardness(memory_kib=8, passes=1, lanes=1)
+LIGHT = KdfCost(memory_kib=8, passes=1, lanes=1)
 """The least that Argon2 can be asked for."""
 
 

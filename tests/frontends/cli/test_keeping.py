@@ -13,7 +13,7 @@ import pytest
 import capsa
 from capsa.api.backup.jobs.status import KeptRecords, announce_watch, request_run, write_records, write_troubles
 from capsa.core.backup.history import FolderHistory
-from capsa.core.health.alarms import Problem, Trouble
+from capsa.core.health.alarms import Problem, ProblemHistory
 from capsa.frontends.cli import main
 from capsa.frontends.cli.demo.processes import NodeProcess, command
 from tests.frontends.cli.inprocess import run_well
@@ -102,7 +102,7 @@ def test_an_owner_is_told_of_a_folder_that_was_not_stored_for_long(home: Path, t
     now = time.time()
     history = FolderHistory(1.0, now - 9 * 86400, 7, problem="the stick is not there", folder=f"{tmp_path}/stick")
     write_records(home, KeptRecords({"stick": history}))
-    write_troubles(home, {Problem.BACKUP: Trouble(now - 8 * 86400, "Overdue.", now, ran_s=1e5)})
+    write_troubles(home, {Problem.BACKUP: ProblemHistory(now - 8 * 86400, "Overdue.", now, ran_s=1e5)})
     with NodeProcess.started(home, "--listen", "none", "--http", "off"):
         until(told.exists)
     assert "stick not backed up since" in json.loads(told.read_text())["message"]

@@ -14,7 +14,7 @@ from capsa.core.encoding import encode
 from capsa.core.encryption import SUITE_COMPRESSED, seal
 from capsa.core.files.caps import format_cap, parse_cap
 from capsa.core.files.chunks import open_page, open_root
-from capsa.core.files.packs import COMPRESSED, cut_out, expand, unseal_piece
+from capsa.core.files.packs import COMPRESSED, expand, extract_piece, unseal_piece
 from capsa.core.files.pages import frame, parse_packed_root, parse_page
 from capsa.core.files.tree import TreeWalk, WantedChunk, WantedPage
 from capsa.core.ids import block_id
@@ -70,7 +70,7 @@ def _root(data: bytes) -> None:
 def _roots() -> list[bytes]:
     def root_of(size: int) -> bytes:
         cap, packs = pack_file(text(size))
-        sealed = cut_out(packs[cap.root], cap.offset, cap.stored)
+        sealed = extract_piece(packs[cap.root], cap.offset, cap.stored)
         return expand(unseal_piece(cap.key, Label.SEAL_PACKED_PAGE, *sealed), SHAPE.pack_size)
 
     return _with_odd_fields([root_of(0), root_of(50), encode(_file()[2])])  # the last as if in another pack

@@ -18,7 +18,7 @@ from capsa.core.catalog import pages as catalog
 from capsa.core.catalog.entries import NewerEntry, RemovalEntry, order_of
 from capsa.core.encryption import pad, unseal
 from capsa.core.files.attributes import Attributes, renumbered, without_acl
-from capsa.core.files.names import is_sound
+from capsa.core.files.names import is_valid_path
 from capsa.core.files.pages import BlockRef, Root, Shape, encode_page, parse_page, parse_root
 from capsa.core.files.tree import (
     Metadata,
@@ -114,7 +114,7 @@ def _catalog_page(padded: bytes) -> None:
     orders = [order_of(item) if not isinstance(item, catalog.Child) else item.first for item in page.items]
     assert orders == sorted(set(orders))
     if isinstance(page, catalog.Leaf):
-        assert all(is_sound(entry.key) for entry in page.items if not isinstance(entry, NewerEntry) or entry.known)
+        assert all(is_valid_path(entry.key) for entry in page.items if not isinstance(entry, NewerEntry) or entry.known)
 
 
 def _catalog_pages() -> list[bytes]:

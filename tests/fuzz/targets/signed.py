@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from capsa.core.catalog.heads import Floors, Head, HeadRef, keep, make_head, newest, open_root
+from capsa.core.catalog.heads import Head, HeadRef, SequenceFloors, keep, make_head, newest, open_root
 from capsa.core.claims import ClaimPart, ReleaseNote, check_receipt, make_part, make_release
 from capsa.core.encoding import encode, without_added
 from capsa.core.encryption import BLOCK_SIZE_MAX
@@ -130,7 +130,7 @@ def _receipt(data: bytes) -> None:
 def _head(data: bytes) -> None:
     head = Head.parse(_signed("head", data), NETWORK)
     assert head in keep([HEAD, head]) or HEAD in keep([HEAD, head])
-    assert Floors().raised([HEAD, head]).sequences[head.chain] >= head.sequence
+    assert SequenceFloors().raised([HEAD, head]).sequences[head.chain] >= head.sequence
     assert newest([HEAD, head]) == newest([head, HEAD])
     root = open_root(head, KEYS)
     again = make_head(

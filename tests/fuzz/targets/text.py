@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from capsa.api.home.recovery_phrase import phrase_of, read_phrase
 from capsa.client.scan.exclusions import NO_RULES
 from capsa.core.files.caps import Cap, format_cap, parse_cap
-from capsa.core.files.filenames import has_spelling, spell, spell_exactly, unspell
+from capsa.core.files.filenames import escape_filename, escape_non_ascii, has_escaped_bytes, unescape_path
 from capsa.core.files.names import (
     PATH_SIZE_MAX,
     check_new_path,
@@ -25,7 +25,7 @@ from capsa.core.files.names import (
 )
 from capsa.core.ids import from_base32
 from capsa.core.keystore.key_file import (
-    Hardness,
+    KdfCost,
     OpenKeystore,
     SealedKeystore,
     check_new_passphrase,
@@ -103,13 +103,13 @@ def _file_name(data: bytes) -> None:
     """A name on a disk: it has a key that can be written, shown and typed, and comes back; no key leads elsewhere."""
     name = data.replace(b"/", b"").replace(b"\0", b"")[:255]
     if name not in (b"", b".", b".."):
-        for part in (spell(name), spell_exactly(name)):
-            assert unspell(part) == name or not has_spelling(part)
+        for part in (escape_filename(name), escape_non_ascii(name)):
+            assert unescape_path(part) == name or not has_escaped_bytes(part)
             if len(part.encode()) <= PATH_SIZE_MAX:
                 assert check_new_path(part) == part
                 assert b"\\" in name or part in spellings(safe_line(part))
     path = data.decode(errors="replace")
-    assert unspell(path).count(b"/") == path.count("/")
+    assert unescape_path(path).count(b"/") == path.count("/")
 
 
 def _address(data: bytes) -> None:
@@ -134,9 +134,9 @@ def _keystore(data: bytes) -> None:
 
 
 def _keystores() -> list[bytes]:
-    light = Hardness(memory_kib=8, passes=1, lanes=1)
+    light = KdfCost(memory_kib=8, passes=1, lanes=1)
     sealed = SealedKeystore.seal(ENTROPY, "open sesame", owner=KEYS.owner, salt=bytes(16), hardness=light)
-    absurd = replace(sealed, hardness=Hardness(memory_kib=2**31, passes=1, lanes=1))
+    absurd = replace(sealed, hardness=KdfCost(memory_kib=2**31, passes=1, lanes=1))
     return [keystore.encode() for keystore in (OpenKeystore(ENTROPY), sealed, absurd)]
 
 

@@ -50,7 +50,7 @@ MEMBERS: Final[tuple[Mutant, ...]] = (
         Edit(
             "core/members/revocation.py",
             """
-    works = set(roster.works_of(subject))
+    works = set(roster.statements_to_keep(subject))
 """,
             """
     works = set[bytes]()
@@ -78,7 +78,7 @@ MEMBERS: Final[tuple[Mutant, ...]] = (
         Edit(
             "node/members/identity.py",
             """
-            owner = None if roster.keeps_out(claimed, statements) else roster.supposing(statements).owner_of(node)
+            owner = None if roster.is_banned(claimed, statements) else roster.supposing(statements).owner_of(node)
 """,
             """
             owner = claimed

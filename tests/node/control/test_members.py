@@ -18,7 +18,7 @@ async def test_revocation_reaches_all_and_ends_sessions(tmp_path: Path) -> None:
     async with live(tmp_path, "ann ben cat") as network:
         owner, founder, home = network.owner("ben").owner, network.owner("ann").signing, network.home("ann")
         async with network.client("ann") as ann, network.client("cat") as cat:
-            keeps = (await read_roster(ann.link, home.network)).works_of(owner)
+            keeps = (await read_roster(ann.link, home.network)).statements_to_keep(owner)
             assert await publish(ann.link, [revoke(founder, home.network, subject=owner, created=2, keeps=keeps)]) == 1
 
             async def is_out() -> bool:

@@ -8,7 +8,7 @@ import pytest
 
 from capsa.client.catalog.current import Owner, ask_heads
 from capsa.client.catalog.recovery import recover
-from capsa.core.catalog.folds import FOLDS_MAX
+from capsa.core.catalog.folds import MERGES_MAX
 from capsa.core.catalog.heads import SEEN_MAX, Head, make_head
 from capsa.core.ids import NetworkId
 from capsa.core.keys import DeviceKey, OwnerKeys
@@ -64,7 +64,7 @@ async def test_a_machine_that_recovers_each_night_for_years_does_not_end_signing
             for round_ in (1, 2):
                 assert (await ann.put(source, f"key {round_}")).error is None
                 left = [Head.parse(head, home.network) for head in await ask_heads(ann.link)]
-                assert len(left) == MANY + 1 - round_ * FOLDS_MAX
+                assert len(left) == MANY + 1 - round_ * MERGES_MAX
                 [own] = [head for head in left if head.device == home.node]
                 assert len(own.seen) == SEEN_MAX if round_ == 1 else len(own.seen) <= SEEN_MAX
             contents = await ann.files.catalog.contents()

@@ -9,7 +9,7 @@ import pytest
 
 from capsa.client.members import publish, read_roster
 from capsa.core.members.features import FEATURES
-from capsa.core.members.statements import digest, name_follower, revoke, say_features, take_over
+from capsa.core.members.statements import digest, name_follower, revoke, sign_features, take_over
 from capsa.core.signatures import decode_signed
 from tests.node.network import live, until
 
@@ -24,8 +24,8 @@ async def test_witnesses_confirm_once_all_nodes_know_succession(
         home, ann, ben = network.home("ann"), network.owner("ann"), network.owner("ben")
         witnesses = tuple(network.owner(name).owner for name in ("cat", "dan"))
         eve = network.device("eve")
-        old = say_features(eve, home.network, names=(), created=1)
-        new = say_features(eve, home.network, names=FEATURES, created=2)
+        old = sign_features(eve, home.network, names=(), created=1)
+        new = sign_features(eve, home.network, names=FEATURES, created=2)
         named = name_follower(ann.signing, home.network, follower=ben.owner, witnesses=witnesses, created=1)
         taken = take_over(ben.signing, home.network, naming=digest(named), created=1)
         async with network.client("ann") as client:

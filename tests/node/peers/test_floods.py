@@ -10,8 +10,8 @@ import pytest
 from capsa.core.control.status import SlowedOwner
 from capsa.core.members.statements import NodeRecord, record
 from capsa.core.messages import Find, Found, Sync
-from capsa.core.peers import floods
-from capsa.core.peers.floods import RATES, Rate, Work
+from capsa.core.peers import rate_limits
+from capsa.core.peers.rate_limits import RATES, Rate, Work
 from capsa.core.signatures import encode_signed
 from tests.node.liar import lying, not_found
 from tests.node.network import live
@@ -23,7 +23,7 @@ AT_ONCE = 1_000
 async def test_who_floods_is_slowed_down_and_named(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(floods, "WAIT_SECONDS_MAX", 0.01)
+    monkeypatch.setattr(rate_limits, "WAIT_SECONDS_MAX", 0.01)
     few = {**RATES, Work.REQUESTS: Rate(1e-6, AT_ONCE), Work.RECORDS: Rate(1e-6, 5)}
     monkeypatch.setattr("capsa.node.floods.RATES", few)
     async with live(tmp_path, "ann cid", copies=1) as network, lying(network, "ben", not_found) as ben:

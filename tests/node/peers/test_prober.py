@@ -9,7 +9,7 @@ import pytest
 from capsa.core.messages import Ping, Pong, Sync
 from capsa.core.peers.failure_detector import Settings
 from capsa.core.peers.probes import ProbeSettings
-from capsa.core.peers.rumours import ProbedFor, ProbeFor, ProbePing, ProbePong, Rumour, is_there
+from capsa.core.peers.rumours import ProbedFor, ProbeFor, ProbePing, ProbePong, Rumour, is_proven_alive
 from capsa.errors import NotFoundError
 from capsa.node.members import membership
 from capsa.node.peers import prober
@@ -69,7 +69,7 @@ async def test_a_node_is_probed_for_others_whatever_its_version(tmp_path: Path) 
         nonce = bytes(16)
         reply = await eye.ask("ann", ProbeFor(network.node("bob"), nonce), ProbedFor)
         assert reply.reached
-        assert is_there(network.node("bob"), eye.config.network, nonce, reply.proof)
+        assert is_proven_alive(network.node("bob"), eye.config.network, nonce, reply.proof)
         assert await eye.ask("ann", ProbeFor(old.node, nonce), ProbedFor) == ProbedFor(True)
         await network.down("bob")
         assert await eye.ask("ann", ProbeFor(network.node("bob"), nonce), ProbedFor) == ProbedFor(False)

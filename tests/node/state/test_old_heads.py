@@ -6,7 +6,7 @@ import apsw
 import pytest
 
 from capsa.core.catalog.heads import make_head
-from capsa.core.catalog.old_heads import TOLD_MAX, find_forgotten, fitting, thin
+from capsa.core.catalog.old_heads import HEADS_PER_DEVICE_MAX, find_forgotten, fit_into_reply, thin_by_age
 from capsa.core.ids import NetworkId, NodeId
 from capsa.core.keys import OwnerKeys
 from capsa.core.members.features import bin_days_of, bin_feature
@@ -38,7 +38,7 @@ def head(sequence, keys=ANN, device=1, **changes):
     ],
 )
 def test_the_last_of_each_minute_hour_and_day_stays_while_its_pages_do(ages, gone):
-    assert thin([NOW - age for age in ages], now=NOW, ripe=NOW - 60 * DAY) == [NOW - age for age in gone]
+    assert thin_by_age([NOW - age for age in ages], now=NOW, ripe=NOW - 60 * DAY) == [NOW - age for age in gone]
 
 
 def test_the_heads_before_a_time_are_told_to_their_owner():
@@ -46,7 +46,10 @@ def test_the_heads_before_a_time_are_told_to_their_owner():
     for number in range(1, 20):
         rows.add([head(number), head(number, BEN)], NOW + number)
     rows.add([head(19)], NOW + DAY)  # as at each start
-    assert rows.before(ANN.owner, NOW + 15) == (tuple(head(14 - back).signed for back in range(TOLD_MAX)), NOW + 1)
+    assert rows.before(ANN.owner, NOW + 15) == (
+        tuple(head(14 - back).signed for back in range(HEADS_PER_DEVICE_MAX)),
+        NOW + 1,
+    )
     assert rows.before(ANN.owner, NOW + 1) == ((), NOW + 1)
     rows.thin(NOW + 2 * DAY, NOW - DAY)
     assert rows.before(ANN.owner, NOW + 3 * DAY) == ((head(19).signed,), NOW + 19)
@@ -73,7 +76,7 @@ def test_a_flood_pushes_out_no_old_head_and_harms_no_other_owner(monkeypatch):
 
 def test_an_answer_has_the_newest_head_of_each_device_first():
     large = bytes(300_000)
-    assert fitting([[b"a", large, b"c"], [large + b"!"], [b"d"]]) == (b"a", large + b"!", b"d", b"c")
+    assert fit_into_reply([[b"a", large, b"c"], [large + b"!"], [b"d"]]) == (b"a", large + b"!", b"d", b"c")
 
 
 def test_the_rows_are_frozen():

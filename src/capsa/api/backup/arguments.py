@@ -18,7 +18,7 @@ from capsa.api.home.places import abbreviated, local, without_links
 from capsa.client.scan.exclude_files import ExcludeFiles, is_transient
 from capsa.client.scan.exclusions import Exclusions, matches_source
 from capsa.core.backup.settings import DAY, LOCAL_COPY, BackupSettings, is_tag, parse_every
-from capsa.core.files.mirror import ALL_MAY_GO
+from capsa.core.files.mirror import NO_MIRROR_LIMIT
 from capsa.core.snapshots.moments import parse_instant, parse_time_of_day
 from capsa.core.snapshots.rules import USUAL_RULES, KeepRules, default_rules
 from capsa.core.text.quantities import parse_duration, parse_size
@@ -132,7 +132,7 @@ def parse_past_time(time: str | datetime, now: float) -> int:
 
 def default_settings(path: Path, stored_path: str) -> BackupSettings:
     """Return the settings of a folder that is backed up for the first time."""
-    return BackupSettings(str(path), stored_path, named=True, mirror=ALL_MAY_GO, caches=False, local_copy="auto")
+    return BackupSettings(str(path), stored_path, named=True, mirror=NO_MIRROR_LIMIT, caches=False, local_copy="auto")
 
 
 def apply_arguments(

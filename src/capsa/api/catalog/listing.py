@@ -16,7 +16,7 @@ from capsa.client.catalog.current import CurrentContents, Owner, ask_heads
 from capsa.client.catalog.versions import number_versions, pick, version_id
 from capsa.client.copies.counts import ask_copies, each_copies, with_conflicts
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.live import Siblings
+from capsa.core.catalog.live import PathCompleter
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView
 from capsa.core.files.names import Spellings, prefix_spellings, spellings
@@ -121,7 +121,7 @@ async def complete_path(root: Path, prefix: str, unlock: Unlock, limit: int) -> 
     with closing(link_to_node(home)) as link:
         owner = Owner(await unlock(home, link), home.network, home.node, 0)
         contents = await CurrentContents(link, owner, await ask_heads(link)).read()
-        names = Siblings(contents.roots.values(), prefix)
+        names = PathCompleter(contents.roots.values(), prefix)
         for _ in range(limit):
             if (name := await contents.drive(names.next_name())) is None:
                 return

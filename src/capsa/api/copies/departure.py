@@ -93,7 +93,7 @@ async def _revoke(connection: CommandContext) -> bytes:
     """Return a signed revocation of this device, under which the members that it admitted remain members."""
     home, key = connection.home, connection.keys.signing
     roster = await read_roster(connection.link, home.network)
-    created, keeps = time_after(roster, home.owner, int(connection.clock.now())), roster.works_of(home.node)
+    created, keeps = time_after(roster, home.owner, int(connection.clock.now())), roster.statements_to_keep(home.node)
     return encode_signed(revoke(key, home.network, subject=home.node, created=created, keeps=keeps))
 
 

@@ -25,7 +25,7 @@ from capsa.client.needs.unneeded import disregard_unnamed
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.catalog import HearAll, HeardAll
 from capsa.core.control.commands import CopiesReply, CountWatched
-from capsa.core.copies.grades import Grade, weigh
+from capsa.core.copies.grades import Grade, effective_grade
 from capsa.core.files.names import Spellings
 from capsa.errors import RefusedError, UnknownKindError
 from capsa.runtime import loop_time
@@ -123,7 +123,9 @@ async def _count_short_elsewhere(connection: CommandContext) -> int:
     if summary.watched_short and summary.is_count_due and connection.opened is not None:
         await count_needed(connection)  # they may be left over from a put that never ended
         summary = await ask_summary(connection.link)
-    if summary.watched_short and (weigh(summary)[0] > Grade.ASLEEP or await _does_catalog_lack_copies(connection)):
+    if summary.watched_short and (
+        effective_grade(summary)[0] > Grade.ASLEEP or await _does_catalog_lack_copies(connection)
+    ):
         return sum(line.claims for line in summary.watched_short)
     return 0
 

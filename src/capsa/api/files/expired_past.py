@@ -14,7 +14,7 @@ from capsa.core.catalog.old_heads import find_forgotten, find_replaced
 from capsa.core.control.catalog import CheckPast, FindOldHeads, PastChecked
 from capsa.core.control.claims import Whereabouts, WhereaboutsReply
 from capsa.core.ids import NodeId, format_id
-from capsa.core.members.features import said_features
+from capsa.core.members.features import latest_features
 from capsa.core.members.roster import Roster
 from capsa.core.messages import OldHeads
 from capsa.core.text.times import show_moment
@@ -76,6 +76,6 @@ async def _shortest_period(connection: CommandContext) -> int:
 
 def _name(roster: Roster, device: NodeId) -> str:
     """Return the name of the computer that writes a catalog. After a fork, it does so under a further id."""
-    features = said_features(roster.statements).get(device)
+    features = latest_features(roster.statements).get(device)
     computer = NodeId(features.home) if features and features.home else device
     return roster.device_name(computer) or format_id(computer)[:8]

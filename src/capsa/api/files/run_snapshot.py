@@ -49,7 +49,7 @@ from capsa.core.snapshots.runs import (
     covering,
     encode_texts,
     fewest_files,
-    first_few,
+    truncate_to_size,
 )
 from capsa.core.text.quantities import count_of
 from capsa.errors import ChangedError, IntegrityError, NotFoundError, RefusedError, UnreachableError
@@ -301,18 +301,20 @@ class RunSnapshot:
         tags = [tag for tag in borders.tags if tag != CACHE_TAG]
         top, has_filters = rooted(str(absolute(self._path))), bool(listed or tags or borders.size_max is not None)
         filters = RunFilters(os.fsencode(top), encode_texts(listed), tuple(map(_encode_tag, tags)), borders.size_max)
-        fits = first_few(texts := (*patterns, *listed, *tags, top)) == texts
+        fits = truncate_to_size(texts := (*patterns, *listed, *tags, top)) == texts
         if any(SEPARATOR in tag.partition(":")[0] for tag in tags):
-            fits &= len(first_few(skipped)) == len(skipped)  # such a marker is not stored, so only this list tells
+            fits &= len(truncate_to_size(skipped)) == len(
+                skipped
+            )  # such a marker is not stored, so only this list tells
         return RunRecord(
             b"" if self._sources.streams else portable(self._path),
             self._lamport,
             owns,
             failed=len(within(findings.failed)),
             unread=covering(unread),
-            exclude=encode_texts(first_few(patterns)),
-            skipped=first_few(skipped),
-            disks=first_few(sorted({*self.away, *entered})),
+            exclude=encode_texts(truncate_to_size(patterns)),
+            skipped=truncate_to_size(skipped),
+            disks=truncate_to_size(sorted({*self.away, *entered})),
             whole=fits and not has_filters,
             changing=covering(within(findings.changing | still_marked), CHANGING_SIZE_MAX),
             filters=filters if fits and has_filters else None,

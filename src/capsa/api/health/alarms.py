@@ -22,7 +22,7 @@ from capsa.api.home.connection import connect_running_node
 from capsa.api.home.folder import DataDirectory
 from capsa.api.keystore.unlock import VARIABLE
 from capsa.api.runtime import SystemClock, ThreadWorkers
-from capsa.core.health.alarms import RETRY_S, Alarm, Problem, judge, unheard, with_unknown
+from capsa.core.health.alarms import RETRY_S, Alarm, Problem, after_failed_alert, judge, with_unknown
 from capsa.core.health.alerts import PING, Alert, alert_of, is_all_well
 from capsa.core.health.records import UNREADABLE_RECORD
 from capsa.core.health.status import HealthStatus
@@ -93,7 +93,7 @@ class Alarms:
         for alarm in alarms:  # one after the other, so that there is never more than one command
             if not await self._send_alarm(alarm, health_status):
                 trouble = self._troubles.get(alarm.problem) or before[alarm.problem]
-                self._troubles[alarm.problem] = unheard(trouble, alarm, self._retry_s)
+                self._troubles[alarm.problem] = after_failed_alert(trouble, alarm, self._retry_s)
         if alarms or self._troubles != before:
             await self._workers.run(Lane.DISK, write_troubles, self._root, dict(self._troubles), self._file)
 

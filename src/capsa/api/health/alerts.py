@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from capsa.api.home.folder import DataDirectory
 from capsa.api.home.settings import HomeSettings, read_settings, settings_or_defaults
-from capsa.core.health.alerts import Alert, Service, judge_answer, trial_of
+from capsa.core.health.alerts import Alert, Service, judge_answer, make_test_alert
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.errors import CapsaError, UnreachableError, UsageError
 from capsa.net.tls import TlsFiles
@@ -70,7 +70,7 @@ async def send_test(home: DataDirectory, service: Service, workers: Workers) -> 
     to = Destinations.of(read_settings(home.root))
     if service not in to.urls:
         raise UsageError(f"A test cannot be sent, because {service.noun} is not set.")
-    if failure := await deliver(home.root, to, trial_of(service, home.name), workers):
+    if failure := await deliver(home.root, to, make_test_alert(service, home.name), workers):
         raise UnreachableError(failure, "Check the address.")
 
 

@@ -33,7 +33,7 @@ from capsa.client.needs.count import count_files
 from capsa.core.catalog.heads import Head
 from capsa.core.control.claims import BinShare, BinShares, DescribeBin
 from capsa.core.control.status import Balance, BalanceLine, BalanceReply
-from capsa.core.copies.grades import Grade, GradeSummary, weigh
+from capsa.core.copies.grades import Grade, GradeSummary, effective_grade
 from capsa.core.copies.reconciliation import WEEK_SECONDS
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.network import check_gaps
@@ -108,7 +108,11 @@ class Assessment(Struct, frozen=True):
 async def ask_health(connection: CommandContext) -> Health:
     """Return the health status. If the keys are unlocked, the files are counted without a time limit."""
     assessment = await _assess(connection, None)
-    health_status, facts, count = assessment.health_status, assessment.facts, weigh(assessment.facts.summary)[1]
+    health_status, facts, count = (
+        assessment.health_status,
+        assessment.facts,
+        effective_grade(assessment.facts.summary)[1],
+    )
     if count is None and not facts.locked:
         count = facts.summary.count
 

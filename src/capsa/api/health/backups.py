@@ -15,7 +15,7 @@ from capsa.api.home.places import local
 from capsa.api.results import Backup, KeysState, OtherTarget
 from capsa.api.web.endpoint import saved_address
 from capsa.client.files.disk_paths import status_of
-from capsa.core.backup.records import describe_lapse
+from capsa.core.backup.records import describe_overdue
 from capsa.core.catalog.heads import Head
 from capsa.core.control.targets import TargetLine
 from capsa.core.health.backups import check_backup
@@ -85,7 +85,7 @@ def check_other_backups(root: Path, heads: Iterable[Head], now: float, *, locked
     remedy = _LOOK_THERE_OR_UNLOCK if locked else _LOOK_THERE
     for other in known.folders:
         period, since = known.periods.get(other.device + other.key, 0), written.get(other.device, 0)
-        problem = other.problem or describe_lapse(other.key, other.computer, period, since, now)
+        problem = other.problem or describe_overdue(other.key, other.computer, period, since, now)
         if other.restored and other.state == "elsewhere" and other.schedule:
             findings.append(_report_not_taken_over(other, problem))
         elif problem:

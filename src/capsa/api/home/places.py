@@ -77,14 +77,14 @@ def explain_unsafe_path(target: Path, root: Path) -> str:
 
     Returns an empty string if the path is safe. `root` is the data directory.
     """
-    from capsa.core.backup.records import is_delicate  # here, since each put of a folder loads this module
+    from capsa.core.backup.records import is_sensitive_path  # here, since each put of a folder loads this module
 
     if is_foreign(target):
         return f"{typed_path(target.as_posix())} is a path of another operating system"
     if is_share(target):
         return f"{target} is on another computer, so capsa does not choose it automatically"
     path, home = without_links(target), without_links(users_home())
-    if is_delicate(*map(exchanged_path, (path, home, without_links(root)))):
+    if is_sensitive_path(*map(exchanged_path, (path, home, without_links(root)))):
         return f"{target} may contain programs or secrets, so capsa does not choose it automatically"
     if not path.is_relative_to(home) and not os.path.isdir(path.parent):  # noqa: PTH112 - it never raises
         return f"There is no folder {target.parent} here; its disk may not be mounted"

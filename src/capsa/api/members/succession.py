@@ -13,7 +13,7 @@ from capsa.api.home.running_node import attempts
 from capsa.api.members.roster import ID_SHOWN, find_subjects
 from capsa.client.members import publish, read_roster
 from capsa.core.ids import OwnerId, format_id
-from capsa.core.members.features import SUCCESSION, nodes_without, said_features
+from capsa.core.members.features import SUCCESSION, latest_features, nodes_without
 from capsa.core.members.member_list import list_members
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import KEEPS_MAX, name_follower, take_over
@@ -144,7 +144,7 @@ def _successors(roster: Roster) -> Successors:
     witnesses = sorted(witnesses_of(naming.body, roster.leader)) if naming is not None and follower is not None else []
     others = [node for node, owner in roster.nodes.items() if owner != roster.leader]
     able = roster.members & set(roster.nodes.values())
-    said = {node: one.names for node, one in said_features(roster.statements).items()}
+    said = {node: one.names for node, one in latest_features(roster.statements).items()}
     outdated = nodes_without(SUCCESSION, others, said) if follower is not None else []
     return Successors(
         format_id(roster.leader),

@@ -14,7 +14,7 @@ from capsa.client.encode.intake import FILE_MODE, FOLDER_MODE
 from capsa.client.files.accounts import Accounts
 from capsa.core.catalog.notes import attributes_of, read_attributes
 from capsa.core.files.attributes import ACCESS_ACL, DEFAULT_ACL, Account, Attributes, Tag, renumbered
-from capsa.core.files.filenames import unspell
+from capsa.core.files.filenames import unescape_path
 from capsa.core.files.pages import Kind, Root
 from capsa.errors import FormatError
 from capsa.platform.accounts import own_account
@@ -93,7 +93,7 @@ class Stats:
             access = self.plain(_TYPES[kind] | mode)
         elif access.is_linked:  # as a restore finds hard links
             name = b"\0%b%d%b" % (version.digest, version.mtime_ns, encoded)
-        size = len(unspell(root.link_target)) if root and kind is Kind.LINK else version.size
+        size = len(unescape_path(root.link_target)) if root and kind is Kind.LINK else version.size
         return Stat(inode_of(scope.name, name), access, size, version.mtime_ns)
 
     def extended(self, item: Item) -> dict[bytes, bytes]:

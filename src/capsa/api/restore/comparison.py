@@ -35,7 +35,7 @@ from capsa.core.catalog.disk_names import full_path, is_within
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import read_attributes
 from capsa.core.catalog.scan import PathRange
-from capsa.core.files.filenames import plain, spell_target
+from capsa.core.files.filenames import escape_link_target, plain
 from capsa.core.files.long_paths import is_shortened, shorten
 from capsa.core.files.names import SEPARATOR, folders_of
 from capsa.core.files.pages import Kind
@@ -223,7 +223,7 @@ class DiskComparison:
                 return compare_existing(self._tree, place, version, status, overwrite=True)
             if is_alike and stat.S_ISLNK(status.st_mode):
                 target = encode_path(read_link(place.name, folder=self._tree.open(place.folders)))
-                is_alike = blake3(spell_target(target).encode()).digest() == version.digest
+                is_alike = blake3(escape_link_target(target).encode()).digest() == version.digest
         except (CapsaError, OSError):  # what cannot be read counts as different
             is_alike = False
         return Existence.SAME if is_alike else Existence.OTHER

@@ -20,7 +20,7 @@ from capsa.client.scan.attributes import AttributeReader
 from capsa.client.scan.jobs import Job, PutOptions
 from capsa.client.scan.walk import job_at, shown
 from capsa.core.files.caps import Cap, parse_cap
-from capsa.core.files.filenames import spell_exactly
+from capsa.core.files.filenames import escape_non_ascii
 from capsa.core.files.names import SEPARATOR, last_part
 from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError, IntegrityError, RefusedError
@@ -134,4 +134,4 @@ def _exact_part(name: str) -> str:
 
     The folders of safety copies have no catalog entries that could record their exact names.
     """
-    return part if name_of(part := part_of(name)) == name else spell_exactly(encode_name(name))
+    return part if name_of(part := part_of(name)) == name else escape_non_ascii(encode_name(name))

@@ -17,7 +17,7 @@ from msgspec import Struct, to_builtins
 
 from capsa.api.processes import end_process, start_python
 from capsa.core.backup.settings import BackupSettings
-from capsa.core.schedule import Pace
+from capsa.core.schedule import BackupTimers
 from capsa.errors import CapsaError
 
 _SILENCE_S: Final = 300.0
@@ -110,7 +110,7 @@ async def follow(
     - `slow` receives a folder and a reason when its changes may go unnoticed, and an empty reason when watching works
       again.
     """
-    loop, pace, changed = asyncio.get_running_loop(), Pace(), asyncio.Event()
+    loop, pace, changed = asyncio.get_running_loop(), BackupTimers(), asyncio.Event()
 
     async def notice() -> None:
         nonlocal pace

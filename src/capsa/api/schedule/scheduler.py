@@ -24,7 +24,7 @@ from capsa.api.schedule.changes import notice_changes
 from capsa.api.snapshots.notes import is_lock_held, lock_of
 from capsa.core.backup.history import FolderHistory, Run, history_of
 from capsa.core.backup.settings import BackupSettings
-from capsa.core.schedule import LOOK_THROUGH_S, QUIET_S, Pace, RunOrder, describe_slower, is_due, may_snapshot
+from capsa.core.schedule import QUIET_S, RESCAN_S, BackupTimers, RunOrder, describe_slower, is_due, may_snapshot
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import CapsaError
 from capsa.platform.processes import refresh_time_zone
@@ -83,7 +83,7 @@ class Scheduler:
         self._root = root
         self._is_paused = is_paused
         self._jobs = {job.key: job for job in jobs}
-        self._paces: dict[str, Pace] = {}
+        self._paces: dict[str, BackupTimers] = {}
         self._patience_s = _EXCLUSIVE_RUN_WATCHED_S if any(job.watch for job in jobs) else _EXCLUSIVE_RUN_S
         self._workers = workers
         self._records = read_records(root)
@@ -101,8 +101,8 @@ class Scheduler:
 
     async def run(self) -> None:
         """Run the schedule until cancelled. A failed backup stops neither the node nor later backups."""
-        first_look = asyncio.get_running_loop().time() + LOOK_THROUGH_S
-        self._paces = {stored_path: Pace(look_at=first_look) for stored_path in self._jobs}
+        first_look = asyncio.get_running_loop().time() + RESCAN_S
+        self._paces = {stored_path: BackupTimers(look_at=first_look) for stored_path in self._jobs}
         async with asyncio.TaskGroup() as group:
             if watched := [job for job in self._jobs.values() if job.watch]:
                 group.create_task(self._notice(watched))

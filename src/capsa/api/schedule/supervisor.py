@@ -19,7 +19,7 @@ from capsa.api.home.settings import HomeSettings, read_settings
 from capsa.api.keystore.unattended import record_passphrase_source
 from capsa.core.backup.history import Run
 from capsa.core.backup.records import is_outdated
-from capsa.core.schedule import Pace
+from capsa.core.schedule import BackupTimers
 from capsa.errors import CapsaError
 from capsa.runtime import Clock, Lane, Workers, flat_task_group
 
@@ -111,11 +111,11 @@ class Supervisor:
 
     async def _store_settings(self) -> None:
         """Keep the network's copy of the backup settings up to date, backing off after failures."""
-        loop, root, pace, last = asyncio.get_running_loop(), self._home.root, Pace(), Run()
+        loop, root, pace, last = asyncio.get_running_loop(), self._home.root, BackupTimers(), Run()
         while True:
             await asyncio.sleep(LOOK_S)
             if not await self._workers.run(Lane.DISK, self._is_outdated):
-                pace = Pace()
+                pace = BackupTimers()
                 continue
             from capsa.api.schedule.scheduler import are_keys_unlocked, store_settings_in_child
 

@@ -32,11 +32,11 @@ from capsa.core.access import DeniedError, Right
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.histories import Edit, check_unretained, history_of
-from capsa.core.catalog.labels import Filing, Labels, labels_of, with_labels
+from capsa.core.catalog.labels import DavMetadata, Labels, labels_of, with_labels
 from capsa.core.catalog.moves import Route
 from capsa.core.catalog.view import PathView
 from capsa.core.files.exact_names import name_of_path
-from capsa.core.files.filenames import spell
+from capsa.core.files.filenames import escape_filename
 from capsa.core.files.names import SEPARATOR, folders_of, last_part
 from capsa.core.files.pages import Kind, nearest_mtime
 from capsa.core.files.safe_saves import SafeSaves, is_draft, is_fresh
@@ -44,7 +44,7 @@ from capsa.errors import CapsaError, ChangedError, RefusedError, SurpriseError, 
 
 LISTED_MAX: Final = 250
 """The number of folder entries that are read in one batch. The node does other work between batches."""
-_FINDERS_ICON: Final = spell(b"Icon\r")
+_FINDERS_ICON: Final = escape_filename(b"Icon\r")
 """The one name with a control character that is accepted: Finder cannot copy a folder with its own icon otherwise."""
 
 
@@ -290,7 +290,7 @@ class DriveView:
         name_form: bytes | None,
         stored: int | None = None,
     ) -> VersionEntry:
-        filing = Filing(int(self._view.now) if stored is None else stored, tuple(properties.items()), name_form)
+        filing = DavMetadata(int(self._view.now) if stored is None else stored, tuple(properties.items()), name_form)
         return with_labels(version, replace(labels, filing=filing, replaceable=False, renewal=None))
 
     def _is_fresh(self, version: VersionEntry) -> bool:

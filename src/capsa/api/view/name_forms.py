@@ -11,7 +11,7 @@ all forms of a name are the same file. Such a client may use any form.
 from __future__ import annotations
 
 from capsa.api.view.tree import Item
-from capsa.core.catalog.labels import Filing, labels_of
+from capsa.core.catalog.labels import DavMetadata, labels_of
 from capsa.errors import RefusedError
 
 
@@ -47,5 +47,5 @@ def name_form_for(item: Item, exact_name: bytes | None) -> bytes | None:
     return b"" if filing is None else filing.name_form
 
 
-def _filing_of(item: Item) -> Filing | None:
+def _filing_of(item: Item) -> DavMetadata | None:
     return None if item.version is None else labels_of(item.version).filing

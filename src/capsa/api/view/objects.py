@@ -24,8 +24,16 @@ from capsa.client.scan.jobs import PutOptions
 from capsa.core.access import Right
 from capsa.core.catalog import histories
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.histories import Edit, Keeping, Layer, history_of, is_replaceable
-from capsa.core.catalog.labels import NO_LABELS, FolderRules, Labels, Versioning, labels_of, lasting_id, with_labels
+from capsa.core.catalog.histories import Edit, HistoryItem, VersionPolicy, history_of, is_replaceable
+from capsa.core.catalog.labels import (
+    NO_LABELS,
+    FolderRules,
+    Labels,
+    Versioning,
+    labels_of,
+    stable_version_id,
+    with_labels,
+)
 from capsa.core.catalog.markers import Marker
 from capsa.core.catalog.moves import former_roots
 from capsa.core.catalog.name_order import NameCursor
@@ -56,15 +64,15 @@ class ListingEntry(Struct, frozen=True, gc=False):
     """An entry in an object listing: an object with its versions, or a common prefix."""
 
     name: str
-    layers: tuple[Layer, ...] = ()
+    layers: tuple[HistoryItem, ...] = ()
     """The object's versions and delete markers, the newest first; empty for a common prefix."""
 
 
-def id_of(layer: Layer) -> str:
+def id_of(layer: HistoryItem) -> str:
     """Return the S3 version id of a file version or a delete marker."""
     if is_replaceable(layer):
         return REPLACEABLE_ID
-    return format_id(layer.id if isinstance(layer, Marker) else lasting_id(layer, labels_of(layer)))
+    return format_id(layer.id if isinstance(layer, Marker) else stable_version_id(layer, labels_of(layer)))
 
 
 class ObjectView:
@@ -108,7 +116,7 @@ class ObjectView:
             raise NoFolderError(f"There is no folder {top}.")
         return FolderRules()
 
-    async def layers(self, name: str, right: Right = Right.READ) -> list[Layer]:
+    async def layers(self, name: str, right: Right = Right.READ) -> list[HistoryItem]:
         """Return an object's versions and delete markers, newest first, if the access key has the given right."""
         try:
             path = path_of_name(name)
@@ -231,7 +239,7 @@ class ObjectView:
 
     async def record(self, name: str, arrival: NewVersion, condition: Condition | None) -> VersionEntry:
         """Commit a prepared object version to the catalog, if the precondition holds."""
-        keeping = Keeping.UNREPLACEABLE if is_replaceable(arrival.entry) else Keeping.ALL
+        keeping = VersionPolicy.UNREPLACEABLE if is_replaceable(arrival.entry) else VersionPolicy.ALL
 
         def decide(view: PathView) -> Edit:
             _check_target(view, name, condition)
@@ -252,11 +260,11 @@ class ObjectView:
         self.guard.key.check_lock(until, self.now)
         labels = labels_of(version)
         before = await self.sight.contents.look_up(version.key)
-        histories.place_of_renewal(before, version, 0)  # refuse before anything is retained
+        histories.lamport_for_renewal(before, version, 0)  # refuse before anything is retained
         mover, formers = self.sight.files.mover, former_roots(before, version)
         arrival = await mover.duplicate(version, version.key, version.mtime_ns, until, formers)
         if labels is not NO_LABELS or not attributes_of(version):  # the attributes of a file matter more than its id
-            renewal = arrival.claim.id, lasting_id(version, labels)
+            renewal = arrival.claim.id, stable_version_id(version, labels)
             arrival.entry = with_labels(arrival.entry, replace(labels, renewal=renewal))
 
         def decide(view: PathView) -> Edit:
@@ -280,11 +288,11 @@ class ObjectView:
         return path
 
     async def _labelled(self, name: str, labels: Labels, *, private: bool) -> Labels:
-        replaceable = await self._keeping(name) is not Keeping.ALL
+        replaceable = await self._keeping(name) is not VersionPolicy.ALL
         return replace(labels, replaceable=replaceable, may_be_private=private, renewal=None, rules=None)
 
-    async def _keeping(self, name: str) -> Keeping:
-        return Keeping.of((await self.rules(name)).versioning, may_destroy=Right.DELETE in self.guard.key.rights)
+    async def _keeping(self, name: str) -> VersionPolicy:
+        return VersionPolicy.of((await self.rules(name)).versioning, may_destroy=Right.DELETE in self.guard.key.rights)
 
     # --- deleting
 
@@ -301,7 +309,7 @@ class ObjectView:
         right = self.guard.removal_right() if version is None else Right.DELETE
         await self.guard.check_change(self.sight, path, right, as_folder=is_folder)
         identifier = self.sight.connection.entropy.take(CLAIM_ID_SIZE)
-        marker = Marker(path, UNPLACED, 0, identifier, int(self.now * 1e9), keeping is not Keeping.ALL, is_folder)
+        marker = Marker(path, UNPLACED, 0, identifier, int(self.now * 1e9), keeping is not VersionPolicy.ALL, is_folder)
 
         def decide(view: PathView) -> Edit:
             layers = _layers(view, is_folder)
@@ -322,7 +330,7 @@ def _is_folder(name: str) -> bool:
     return name.endswith(SEPARATOR)
 
 
-def _ending(layer: Layer) -> str | None:
+def _ending(layer: HistoryItem) -> str | None:
     if isinstance(layer, Marker):
         return SEPARATOR if layer.on_folder else ""
     return None if layer.kind is Kind.LINK else SEPARATOR if layer.kind is Kind.FOLDER else ""
@@ -336,7 +344,7 @@ def _all_endings(view: PathView) -> Iterable[str]:
     return [ending for ending in ("", SEPARATOR) if _layers(view, bool(ending))]
 
 
-def _layers(view: PathView, of_folder: bool) -> list[Layer]:
+def _layers(view: PathView, of_folder: bool) -> list[HistoryItem]:
     """Return the versions and delete markers that a path has as a file, or as a folder.
 
     The result is empty if the path's current version is of another type.

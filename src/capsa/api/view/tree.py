@@ -10,7 +10,7 @@ from capsa.core.catalog.labels import listed_name
 from capsa.core.catalog.pages import Steps
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView, look_up
-from capsa.core.files.filenames import spell, spell_exactly, unspell
+from capsa.core.files.filenames import escape_filename, escape_non_ascii, unescape_path
 from capsa.core.files.names import SEPARATOR, last_part
 from capsa.core.files.pages import Kind
 
@@ -29,7 +29,7 @@ class Item(Struct, frozen=True, gc=False):
     @property
     def name(self) -> bytes:
         """Return the item's file name, as the bytes that a file system would use."""
-        return unspell(last_part(self.path)) if self.version is None else listed_name(self.version)
+        return unescape_path(last_part(self.path)) if self.version is None else listed_name(self.version)
 
 
 class Children(Struct, frozen=True):
@@ -58,9 +58,9 @@ class Tree:
             return plain
         folder = ""
         for name in path.split(SEPARATOR.encode()):
-            part = spell(name)
-            if unspell(part) != name:
-                for twin in (spell_exactly(name), name.decode(errors="replace")):
+            part = escape_filename(name)
+            if unescape_path(part) != name:
+                for twin in (escape_non_ascii(name), name.decode(errors="replace")):
                     if await self.find(folder + twin):
                         part = twin
                         break

@@ -27,9 +27,9 @@ from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.lookup import PathStatus
 from capsa.core.catalog.moves import is_shared
-from capsa.core.catalog.notes import as_another, with_packing
+from capsa.core.catalog.notes import copy_version, with_packing
 from capsa.core.catalog.view import PathView
-from capsa.core.control.claims import TAKEN_BACK_MAX, RestoreBlocks, TakenBack
+from capsa.core.control.claims import RESTORED_BLOCKS_MAX, RestoreBlocks, TakenBack
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId, ClaimId, format_block_id
 from capsa.errors import CapsaError, ChangedError, IntegrityError, NotFoundError, RefusedError, UnreachableError
@@ -71,7 +71,7 @@ class PendingRestore(Struct):
     @property
     def entry(self) -> VersionEntry:
         """The new catalog entry for the restored version."""
-        return as_another(self.version, self.path, self.claim.id, self.claim.retain_until)
+        return copy_version(self.version, self.path, self.claim.id, self.claim.retain_until)
 
     @property
     def root(self) -> BlockId:
@@ -245,7 +245,7 @@ class BinRestorer:
         sharing: dict[BlockId, list[PendingRestore]] = {}
         for one in small:
             sharing.setdefault(one.root, []).append(one)
-        for groups in batched(sharing.values(), TAKEN_BACK_MAX):
+        for groups in batched(sharing.values(), RESTORED_BLOCKS_MAX):
             firsts = [group[0] for group in groups]
             reply = await self._recover_blocks(firsts[0].claim.id, [BlockInfo(one.root, 0) for one in firsts], firsts)
             for index, (group, size) in enumerate(zip(groups, reply.sizes, strict=True)):
@@ -279,7 +279,7 @@ class BinRestorer:
                 async for info in infos:
                     if info.stop:
                         batch.append(info)
-                    if len(batch) == TAKEN_BACK_MAX:
+                    if len(batch) == RESTORED_BLOCKS_MAX:
                         await slots.acquire()
                         group.create_task(take(batch))
                         batch = []

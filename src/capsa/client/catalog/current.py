@@ -20,7 +20,7 @@ from capsa.advice import advise
 from capsa.client.catalog.contents import CatalogPageCache, CatalogView
 from capsa.client.link import ControlClient
 from capsa.core.batches import batched
-from capsa.core.catalog.branches import lacks
+from capsa.core.catalog.branches import count_missing_entries
 from capsa.core.catalog.gaps import Gap, incomplete, matters, prune
 from capsa.core.catalog.heads import Head, newest, open_root
 from capsa.core.catalog.pages import Inner, Page, PageRef
@@ -331,7 +331,7 @@ class CurrentContents(CatalogView):
     async def _compare(self, head: Head) -> Branch:
         try:
             async with asyncio.timeout(_PATIENCE_SECONDS):
-                missing = await self.drive(lacks(self.roots[head.device], self.root_of(head)))
+                missing = await self.drive(count_missing_entries(self.roots[head.device], self.root_of(head)))
         except (IntegrityError, NotFoundError):
             return Branch.LOST
         except (UnreachableError, TimeoutError):

@@ -15,7 +15,7 @@ from capsa.client.commit.folders import folders_around, forget_folders
 from capsa.client.commit.holders import NoHolderError, lacks_remote_copy, require_target
 from capsa.client.commit.recorder import CatalogTransaction, HeadReplication, PiggybackedFiles, Recorder
 from capsa.core.catalog.entries import Dot, VersionEntry
-from capsa.core.catalog.histories import Edit, check_unretained, current_without, place_of_renewal
+from capsa.core.catalog.histories import Edit, check_unretained, current_without, lamport_for_renewal
 from capsa.core.catalog.lookup import PathStatus
 from capsa.core.catalog.notes import describe, note_on
 from capsa.core.catalog.view import PathView
@@ -215,7 +215,7 @@ def _add(transaction: CatalogTransaction, change: Change, edit: Edit, status: Pa
     """Add the catalog entries of a change to a transaction. If this raises, no entry was added."""
     if edit.has_already:
         return Changed(edit, edit.has_already)
-    lamport = place_of_renewal(status.view, edit.renews, transaction.lamport) if edit.renews else None
+    lamport = lamport_for_renewal(status.view, edit.renews, transaction.lamport) if edit.renews else None
     transaction.remove(change.path, edit.ended, unlisted=edit.unlisted)
     version = None
     if arrival := change.arrival:

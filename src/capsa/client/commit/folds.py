@@ -14,8 +14,8 @@ from msgspec import Struct
 
 from capsa.client.catalog.current import CurrentContents
 from capsa.core.catalog.entries import StoredEntry
-from capsa.core.catalog.entry_copy import can_be_taken, next_share
-from capsa.core.catalog.folds import KEPT_APART, LEAVES_MAX, Fold, choose
+from capsa.core.catalog.entry_copy import is_mergeable_entry, next_entry_batch
+from capsa.core.catalog.folds import LEAVES_MAX, NOT_MERGEABLE, MergeProgress, choose
 from capsa.core.control.commands import HeadLockTaken
 from capsa.core.ids import NodeId
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
@@ -27,13 +27,13 @@ _PATIENCE_SECONDS: Final = 3.0
 class MergeBatch(Struct, frozen=True):
     """A batch of entries to merge from another catalog into this device's catalog."""
 
-    fold: Fold
+    fold: MergeProgress
     """The progress of the merge: the source's head, and how many of its entries are merged after this batch."""
     entries: tuple[StoredEntry, ...] = ()
 
     def dropped(self) -> MergeBatch:
         """Return an empty batch that marks the source catalog as unmergeable, so that it is read separately."""
-        return MergeBatch(Fold(self.fold.head, KEPT_APART))
+        return MergeBatch(MergeProgress(self.fold.head, NOT_MERGEABLE))
 
 
 async def find_entries_to_merge(
@@ -53,9 +53,9 @@ async def find_entries_to_merge(
             for head in chosen:
                 start = begun.get(head.digest, 0)
                 roots = before.roots.get(own), before.roots[head.device]
-                share = await before.drive(next_share(*roots, start, room))
-                one = MergeBatch(Fold(head.digest, start + len(share.entries)), share.entries)
-                found.append(one if all(map(can_be_taken, share.entries)) else one.dropped())
+                share = await before.drive(next_entry_batch(*roots, start, room))
+                one = MergeBatch(MergeProgress(head.digest, start + len(share.entries)), share.entries)
+                found.append(one if all(map(is_mergeable_entry, share.entries)) else one.dropped())
                 room -= share.leaves
                 if room <= 0:
                     break

@@ -14,8 +14,8 @@ from capsa.client.catalog.current import Branch, CurrentContents
 from capsa.client.commit.folds import MergeBatch
 from capsa.core.catalog.branches import missing_from, reconcile
 from capsa.core.catalog.chains import is_closed
-from capsa.core.catalog.entry_copy import LEAVES_AT_ONCE, next_share
-from capsa.core.catalog.folds import FOLDS_MAX, KEPT_APART, Fold
+from capsa.core.catalog.entry_copy import LEAVES_AT_ONCE, next_entry_batch
+from capsa.core.catalog.folds import MERGES_MAX, NOT_MERGEABLE, MergeProgress
 from capsa.core.catalog.heads import Head, HeadRef
 from capsa.core.catalog.pages import PageRef
 from capsa.core.control.commands import HeadLockTaken
@@ -35,17 +35,17 @@ def has_forked(before: CurrentContents, device: NodeId) -> bool:
     )
 
 
-def settled_branches(before: CurrentContents, device: NodeId) -> list[Fold]:
+def settled_branches(before: CurrentContents, device: NodeId) -> list[MergeProgress]:
     """Return the side branches that need no merging: the newest catalog has their entries, or their pages are lost.
 
     A head with lost pages is returned only after its fallback, the complete head that it names, has been copied.
     """
     waiting = {head.ref for head, branch in before.branches.items() if branch in (Branch.BEYOND, Branch.AWAY)}
     return [
-        Fold(head.digest, head.entries)
+        MergeProgress(head.digest, head.entries)
         for head, branch in before.branches.items()
         if branch is Branch.CONTAINED or (branch is Branch.LOST and head.complete not in waiting)
-    ][:FOLDS_MAX]
+    ][:MERGES_MAX]
 
 
 def unmerged_heads(before: CurrentContents, ended: Sequence[bytes]) -> list[Head]:
@@ -82,7 +82,7 @@ async def next_branch_entries(
     into, out_of_reach = before.roots.get(chain), dict[HeadRef, NodeId]()
     for head in heads:
         start = begun.get(head.digest, 0)
-        if start == KEPT_APART:
+        if start == NOT_MERGEABLE:
             continue
         unfinished = {device for ref, device in out_of_reach.items() if ref != head.complete}
         stays_open = head.device in unfinished and head == before.newest[head.device]
@@ -93,12 +93,12 @@ async def next_branch_entries(
                     return [share]
                 # The last entries record no progress, so they are read each time, but copied only once.
                 if missing := await before.drive(missing_from(into, share.entries)):
-                    return [MergeBatch(Fold(head.digest, start), tuple(missing))]
+                    return [MergeBatch(MergeProgress(head.digest, start), tuple(missing))]
         except NotFoundError:
             # No member has the remaining pages, and the readable entries are merged already.
             # Marking the head as merged also gives up its fallback, so this waits while the fallback is unreachable.
             if not stays_open and head.complete not in out_of_reach:
-                return [MergeBatch(Fold(head.digest, head.entries))]
+                return [MergeBatch(MergeProgress(head.digest, head.entries))]
         except (UnreachableError, TimeoutError):
             out_of_reach[head.ref] = head.device
         except IntegrityError:
@@ -111,11 +111,11 @@ async def _read_entries(
 ) -> MergeBatch:
     """Return the next entries of a branch from position `start` on, as they fit into the catalog at `into`."""
     source = before.root_of(head)
-    share = await before.drive(next_share(into, source, start, LEAVES_AT_ONCE))
+    share = await before.drive(next_entry_batch(into, source, start, LEAVES_AT_ONCE))
     entries = list(share.entries)
     # The newest tree of another device is not copied, but it may use the same entry ids (dots) as the branch.
     if not is_own:
         entries = await before.drive(reconcile(before.roots[head.device], source, entries))
     entries = await before.drive(reconcile(into, source, entries))
     done = start + len(share.entries) if share.entries else head.entries
-    return MergeBatch(Fold(head.digest, done), tuple(entries))
+    return MergeBatch(MergeProgress(head.digest, done), tuple(entries))

@@ -23,9 +23,9 @@ from capsa.client.members import ask_allowed_formats
 from capsa.core.batches import batched
 from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain, closing_heads, new_chain
 from capsa.core.catalog.entries import MOVED, REMOVES_MAX, Dot, Entry, RemovalEntry, VersionEntry
-from capsa.core.catalog.folds import FOLDS_MAX, Fold, seen_by
+from capsa.core.catalog.folds import MERGES_MAX, MergeProgress, seen_by
 from capsa.core.catalog.heads import Head, make_head
-from capsa.core.catalog.histories import Layer
+from capsa.core.catalog.histories import HistoryItem
 from capsa.core.catalog.notes import is_note
 from capsa.core.catalog.pages import NewPage
 from capsa.core.catalog.update import Update, insert
@@ -327,7 +327,9 @@ class CatalogTransaction:
         for some in batched(dots, REMOVES_MAX - len(mark)):
             self.entries.append(RemovalEntry(path, self.next_dot, self.lamport, (*mark, *some)))
 
-    def remove(self, path: str, layers: Collection[Layer], *, unlisted: bool = False, release: bool = True) -> None:
+    def remove(
+        self, path: str, layers: Collection[HistoryItem], *, unlisted: bool = False, release: bool = True
+    ) -> None:
         """Remove versions or delete markers of a path. The versions' claims are released unless `release` is false."""
         self.add_removal(path, sorted({one.dot for one in layers}), unlisted=unlisted)
         self.ended += [one.claim for one in layers if release and isinstance(one, VersionEntry)]
@@ -425,7 +427,7 @@ class CatalogTransaction:
     ) -> HeadReplication:
         recorder, owner, entries, superseded = self._recorder, self._recorder.owner, self.entries, self._superseded
         update, folds = await self._insert(entries, shares)
-        folds = [*folds, *forks.settled_branches(self.before, self.chain)][:FOLDS_MAX]
+        folds = [*folds, *forks.settled_branches(self.before, self.chain)][:MERGES_MAX]
         written = [*records.written, *update.pages]
         copies = await self._recorder.store_pages(written, may_use_reserve=may_use_reserve, cargo=cargo)
         if needs_holder and not needs_target and lacks_remote_copy(owner.copies, copies):
@@ -489,7 +491,9 @@ class CatalogTransaction:
         """Whether releasing obsolete catalog pages can wait, because they are few and the node remembers them."""
         return self._taken.keeps_replaced and len(replaced) + len(self._taken.due) < _WAITING_PAGES
 
-    async def _insert(self, entries: Sequence[Entry], shares: Sequence[MergeBatch]) -> tuple[Update, list[Fold]]:
+    async def _insert(
+        self, entries: Sequence[Entry], shares: Sequence[MergeBatch]
+    ) -> tuple[Update, list[MergeProgress]]:
         """Insert new and merged entries into the catalog tree; return the update and each merge's progress."""
         recorder, owner = self._recorder, self._recorder.owner
         while True:

@@ -13,8 +13,8 @@ from contextlib import suppress
 
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.commit.folds import MergeBatch
-from capsa.core.catalog.entry_copy import LEAVES_AT_ONCE, can_be_taken, next_share
-from capsa.core.catalog.folds import KEPT_APART, Fold
+from capsa.core.catalog.entry_copy import LEAVES_AT_ONCE, is_mergeable_entry, next_entry_batch
+from capsa.core.catalog.folds import NOT_MERGEABLE, MergeProgress
 from capsa.core.catalog.heads import Head
 from capsa.core.control.commands import HeadLockTaken
 from capsa.core.ids import BlockId, NodeId
@@ -41,13 +41,13 @@ class Salvage:
 
     async def _next_of(self, head: Head, before: CurrentContents, chain: NodeId) -> list[MergeBatch]:
         for root in before.remains[head.device].values():
-            steps = next_share(before.roots.get(chain), root, self._copied[root.id], LEAVES_AT_ONCE)
+            steps = next_entry_batch(before.roots.get(chain), root, self._copied[root.id], LEAVES_AT_ONCE)
             if entries := (await before.drive(steps)).entries:
                 self._copied[root.id] += len(entries)
-                taken = tuple(filter(can_be_taken, entries))
+                taken = tuple(filter(is_mergeable_entry, entries))
                 if len(taken) < len(entries):
                     self._skipped.add(head.device)
-                return [MergeBatch(Fold(head.digest, 0), taken)]
+                return [MergeBatch(MergeProgress(head.digest, 0), taken)]
         self._done.add(head.device)
         return [MergeBatch(fold) for fold in _outcome(head, before, has_all=head.device not in self._skipped)]
 
@@ -58,17 +58,17 @@ def _is_due(head: Head, before: CurrentContents, taken: HeadLockTaken) -> bool:
     While an offline member may have the missing pages, only a complete earlier tree is worth copying.
     """
     if head.device in before.awaited:
-        return bool(_whole_trees(head, before)) and Fold(head.digest, KEPT_APART) not in taken.folds
-    return Fold.giving_up(head) not in taken.folds
+        return bool(_whole_trees(head, before)) and MergeProgress(head.digest, NOT_MERGEABLE) not in taken.folds
+    return MergeProgress.giving_up(head) not in taken.folds
 
 
-def _outcome(head: Head, before: CurrentContents, *, has_all: bool) -> list[Fold]:
+def _outcome(head: Head, before: CurrentContents, *, has_all: bool) -> list[MergeProgress]:
     """Return the merge records to commit once a catalog is salvaged. A head recorded as merged is never read again."""
     if head.device in before.awaited:
         [whole] = _whole_trees(head, before)
-        return [Fold(whole.digest, whole.entries) if has_all else Fold(head.digest, KEPT_APART)]
-    earlier = [Fold(one.digest, one.entries) for one in before.remains[head.device] if one != head and has_all]
-    return [Fold.giving_up(head), *earlier[:1]]
+        return [MergeProgress(whole.digest, whole.entries) if has_all else MergeProgress(head.digest, NOT_MERGEABLE)]
+    earlier = [MergeProgress(one.digest, one.entries) for one in before.remains[head.device] if one != head and has_all]
+    return [MergeProgress.giving_up(head), *earlier[:1]]
 
 
 def _whole_trees(head: Head, before: CurrentContents) -> list[Head]:

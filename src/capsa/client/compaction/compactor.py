@@ -37,7 +37,7 @@ from capsa.core.copies.offload import Offload, OffloadReply, OffloadStep
 from capsa.core.files.chunks import open_root
 from capsa.core.files.pack_usage import Rewrite
 from capsa.core.files.packer import Content, PackedTree, Packer, Piece
-from capsa.core.files.packs import cut_out, unseal_piece
+from capsa.core.files.packs import extract_piece, unseal_piece
 from capsa.core.files.pages import Kind, PackedRoot, PieceRef
 from capsa.core.files.tree import Metadata, WantedChunk
 from capsa.core.ids import BlockId, ClaimId
@@ -181,7 +181,7 @@ class Compactor:
         if ref.id not in self._rewrite.packs:
             return Piece.of(ref)
         if (piece := self._copied.get((packer, ref.id, ref.offset))) is None:
-            sealed = cut_out(await self._link.fetch(ref.id, ref.pack_size), ref.offset, ref.stored)
+            sealed = extract_piece(await self._link.fetch(ref.id, ref.pack_size), ref.offset, ref.stored)
             piece = packer.add_content(unseal_piece(ref.key, Label.SEAL_PACKED_CHUNK, *sealed), ref.length, ref.digest)
             self._copied[packer, ref.id, ref.offset] = piece
             claim.add_new(piece, self._index.chunk_name(ref.digest) if is_named else b"")

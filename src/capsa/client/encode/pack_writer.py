@@ -30,8 +30,8 @@ from capsa.client.scan.sources import ResumedSource, Source
 from capsa.core.catalog.entries import Packing
 from capsa.core.compression import Compressor
 from capsa.core.files.caps import Cap
+from capsa.core.files.chunker import Chunker
 from capsa.core.files.chunks import open_root
-from capsa.core.files.cuts import Cutter
 from capsa.core.files.packer import Content, PackedTree, Packer, Piece
 from capsa.core.files.pages import Kind, PackedRoot, Shape
 from capsa.core.files.tree import Metadata, inline_root, seal_page
@@ -228,8 +228,8 @@ class _Batch:
         return _MediumFile(task, opened, data, blake3(data).digest(), chunks)
 
     @cached_property
-    def _cutter(self) -> Cutter:
-        return Cutter(self._secret, self._shape)
+    def _cutter(self) -> Chunker:
+        return Chunker(self._secret, self._shape)
 
     # --- small files
 
@@ -422,7 +422,7 @@ class _Batch:
         """Chunk and pack a large file. Each portion is packed while the next portion is read and chunked."""
         source, packer, claim = opened.source, self._packer(task), self._claim(task)
         reading, tree = (
-            _ChunkReader(source, Cutter(self._secret, self._shape), self._index, self._shape),
+            _ChunkReader(source, Chunker(self._secret, self._shape), self._index, self._shape),
             PackedTree(packer),
         )
         chunks = await self._reading(reading.next_chunks)
@@ -484,7 +484,7 @@ class _Batch:
 class _ChunkReader:
     """Reads one file, splits it into content-defined chunks, and hashes them. It runs in a worker thread."""
 
-    def __init__(self, source: Source, cutter: Cutter, index: PieceIndex, shape: Shape) -> None:
+    def __init__(self, source: Source, cutter: Chunker, index: PieceIndex, shape: Shape) -> None:
         self._source = source
         self._cutter = cutter
         self._index = index

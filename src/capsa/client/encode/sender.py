@@ -20,7 +20,7 @@ from capsa.client.encode.upload import BUFFERS, Buffers, Upload
 from capsa.client.link import ControlClient
 from capsa.client.scan.jobs import Planned, Progress, PutOptions, StoragePolicy, Stored
 from capsa.client.scan.sources import Fingerprint, Source
-from capsa.core.batches import MEASURED_SECONDS, batch_at
+from capsa.core.batches import MEASURED_SECONDS, batch_size_for_rate
 from capsa.core.catalog.entries import Packing
 from capsa.core.catalog.notes import describe, with_packing
 from capsa.core.claims import PART_BLOCKS_MAX
@@ -285,7 +285,7 @@ class Sender:
         rate, now = RecentRate(MEASURED_SECONDS), asyncio.get_running_loop().time
 
         def together() -> int:
-            return min(upload.per_message, batch_at(rate.at(now()))) if stream else upload.per_message
+            return min(upload.per_message, batch_size_for_rate(rate.at(now()))) if stream else upload.per_message
 
         async def send(chunks: Sequence[Chunk]) -> None:
             if make_room is not None:

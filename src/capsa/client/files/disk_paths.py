@@ -12,7 +12,7 @@ import sys
 from pathlib import Path, PurePath
 
 from capsa.advice import Hint, at_terminal
-from capsa.core.files.filenames import spell, unspell
+from capsa.core.files.filenames import escape_filename, unescape_path
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.restore_paths import UNFINISHED, UNFINISHED_MARK, names_drive
 from capsa.core.files.windows_names import escape_name, is_escaped, unescape_name
@@ -42,20 +42,20 @@ def own_part(path: PurePath) -> str:
 
 def part_of(name: str) -> str:
     """Convert a file name on disk to a component of a stored path."""
-    return name if name.isascii() and name.isprintable() else spell(encode_name(name))
+    return name if name.isascii() and name.isprintable() else escape_filename(encode_name(name))
 
 
 def name_of(part: str) -> str:
     """Convert one or more components of a stored path to a name or relative path on disk."""
     if HAS_WINDOWS_NAMES:
-        names = unspell(part).split(SEPARATOR.encode())
+        names = unescape_path(part).split(SEPARATOR.encode())
         return SEPARATOR.join(name.decode() if name in (b".", b"..") else decode_name(name) for name in names)
-    return part if part.isascii() else os.fsdecode(unspell(part))
+    return part if part.isascii() else os.fsdecode(unescape_path(part))
 
 
 def target_of(text: str) -> str:
     """Return the target on the disk for the stored text of a link."""
-    return as_text(unspell(text)) if HAS_WINDOWS_NAMES and names_drive(text) else name_of(text)
+    return as_text(unescape_path(text)) if HAS_WINDOWS_NAMES and names_drive(text) else name_of(text)
 
 
 def decode_folder(path: bytes) -> str:

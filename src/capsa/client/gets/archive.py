@@ -19,7 +19,7 @@ from capsa.client.gets.blocks import BatchBlockSource, RequiredBlocks
 from capsa.client.gets.order import group_by_pack
 from capsa.client.gets.reader import FileReader, check_digest, check_root
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.files.filenames import unspell
+from capsa.core.files.filenames import unescape_path
 from capsa.core.files.pages import Kind, Root
 from capsa.core.files.zip_format import Member, ZipLayout, deflate_blocks
 from capsa.core.ids import BlockId
@@ -140,7 +140,7 @@ class Archiver:
         try:
             check_root(root := await self._reader.open(version.cap, block), version)
             if not (root := await self._reader.inlined(root)).entries:
-                return _Piece(version, root, 0, unspell(root.link_target) or bytes(root.inline))
+                return _Piece(version, root, 0, unescape_path(root.link_target) or bytes(root.inline))
             await self._reader.read(root, out := io.BytesIO(), start=start, stop=start + _PIECE_SIZE)
             return _Piece(version, root, start, out.getvalue())
         except CapsaError as error:
@@ -179,7 +179,7 @@ class Archiver:
         return [deflate_blocks(data), self._layout.descriptor(large.member, large.crc)]
 
     def _member(self, version: VersionEntry, root: Root, size: int) -> Member:
-        name = unspell(version.key.removeprefix(self._base)) + b"/" * (version.kind is Kind.FOLDER)
+        name = unescape_path(version.key.removeprefix(self._base)) + b"/" * (version.kind is Kind.FOLDER)
         # On Windows, `..\` or `C:` in another member's file name could escape from the destination folder.
         if not self._trusted:
             name = name.replace(b"\\", b"%5C").replace(b":", b"%3A")

@@ -22,7 +22,7 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.encryption import padme
 from capsa.core.files.caps import Cap
 from capsa.core.files.chunks import is_chunk, open_chunk, open_packed_chunk, open_root
-from capsa.core.files.packs import cut_out
+from capsa.core.files.packs import extract_piece
 from capsa.core.files.pages import DEFAULT_SHAPE, BlockRef, Kind, PackedRoot, PieceRef, Root, Shape, parse_root
 from capsa.core.files.tree import TreeWalk, WantedPage
 from capsa.core.ids import BlockId, Buffer
@@ -83,7 +83,7 @@ class FileReader:
         if not isinstance(entry := root.entries[0], PieceRef):
             return root
         pack = await self._blocks.fetch(entry.id, entry.pack_size)
-        content = open_packed_chunk(entry, *cut_out(pack, entry.offset, entry.stored))
+        content = open_packed_chunk(entry, *extract_piece(pack, entry.offset, entry.stored))
         check_digest(root, blake3(content))
         return replace(root, inline=content, entries=())
 
@@ -226,7 +226,7 @@ class FileReader:
         async def fetch(pack: BlockId, entries: set[PieceRef]) -> None:
             async with slots:
                 block = await self._blocks.fetch(pack, next(iter(entries)).pack_size)
-            pieces.update((one, cut_out(block, one.offset, one.stored)) for one in entries)
+            pieces.update((one, extract_piece(block, one.offset, one.stored)) for one in entries)
 
         fetching = {pack: group.create_task(fetch(pack, entries)) for pack, entries in by_pack.items()}
         for some in batched(stretch, sink.together * sink.together):

@@ -31,7 +31,7 @@ from capsa.core.catalog.disk_names import full_path
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import attributes_of, read_attributes
 from capsa.core.files.attributes import Attributes
-from capsa.core.files.packs import cut_out
+from capsa.core.files.packs import extract_piece
 from capsa.core.files.pages import DEFAULT_SHAPE, Kind, PieceRef, Shape
 from capsa.core.ids import BlockId
 from capsa.errors import (
@@ -261,7 +261,7 @@ class Restorer:
             try:
                 pack = fetched.get(first.id) or await self._fetch(first.id, first.pack_size)
                 for file, entry in wanted:
-                    file.pieces[entry] = cut_out(pack, entry.offset, entry.stored)
+                    file.pieces[entry] = extract_piece(pack, entry.offset, entry.stored)
             except CapsaError as error:
                 for file, entry in wanted:
                     file.error = file.error if file.pieces[entry] else error

@@ -28,7 +28,7 @@ from capsa.core.files.attributes import (
     is_privileged,
     without_acl,
 )
-from capsa.core.files.filenames import unspell
+from capsa.core.files.filenames import unescape_path
 from capsa.core.files.pages import Kind, Root
 from capsa.errors import RefusedError
 from capsa.runtime import Lane, Workers
@@ -69,7 +69,11 @@ class TarStream:
     async def add(self, name: str, version: VersionEntry, root: Root, progress: Progress) -> list[str]:
         """Write one archive member, and return the attributes that were omitted. An error truncates the archive."""
         member = tarfile.TarInfo(name)
-        member.type, member.mode, member.linkname = _TYPES[version.kind], root.mode, as_text(unspell(root.link_target))
+        member.type, member.mode, member.linkname = (
+            _TYPES[version.kind],
+            root.mode,
+            as_text(unescape_path(root.link_target)),
+        )
         member.mtime, headers = version.mtime_ns // 10**9, {"mtime": f"{Decimal(version.mtime_ns).scaleb(-9):f}"}
         attributes = read_attributes(version)
         lacking = self._describe(member, headers, attributes) if attributes else []

@@ -18,7 +18,7 @@ from capsa.client.link import ControlClient
 from capsa.core.catalog.entries import NewerEntry, StoredEntry
 from capsa.core.catalog.pages import Inner, Leaf, Page, PageRef
 from capsa.core.files.caps import Cap
-from capsa.core.files.names import SEPARATOR, is_sound, last_part
+from capsa.core.files.names import SEPARATOR, is_valid_path, last_part
 from capsa.core.files.pages import MEDIA_TYPE_SNAPSHOT
 from capsa.core.ids import OwnerId, format_id
 from capsa.core.publications import Folder, Published
@@ -140,6 +140,6 @@ async def open_shared(link: ControlClient, reader: FileReader, cap: Cap) -> Othe
             "This is the cap of a file, not of a folder.", at_terminal("Fetch it with `capsa get`, without -r.")
         )
     record = SnapshotRecord.parse(root.inline)
-    if record.prefix and not is_sound(record.prefix):
+    if record.prefix and not is_valid_path(record.prefix):
         raise FormatError("A shared folder has an invalid name.")
     return OthersContents(link, record.listing, record.prefix, last_part(record.prefix))

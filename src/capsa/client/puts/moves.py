@@ -44,10 +44,10 @@ from capsa.core.catalog.moves import (
     plan_step,
     removals_of,
 )
-from capsa.core.catalog.notes import as_another, with_packing
+from capsa.core.catalog.notes import copy_version, with_packing
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView, UnionCursor
-from capsa.core.control.claims import TAKEN_BACK_MAX, RestoreBlocks, TakenBack
+from capsa.core.control.claims import RESTORED_BLOCKS_MAX, RestoreBlocks, TakenBack
 from capsa.core.control.commands import Offer, Wanted
 from capsa.core.copies.grades import Grade
 from capsa.core.files.names import SEPARATOR, folders_of, last_part, nothing_under
@@ -200,7 +200,7 @@ class Mover:
         """
         route, claim = Route(version.key, path, move=False), self._recorder.new_claim()
         await self._journal.note_open([claim])
-        one = self._begin(version, replace(as_another(version, path, claim, retain_until), mtime_ns=mtime_ns))
+        one = self._begin(version, replace(copy_version(version, path, claim, retain_until), mtime_ns=mtime_ns))
         one.formers = [*formers]
         try:
             await self._write_roots(route, [one])
@@ -239,7 +239,7 @@ class Mover:
             versions = [(step.target, version) for step in steps for version in step.carried]
             claims = await self._journal.open_again([(path, one.claim) for path, one in versions]) if versions else []
             carried = [
-                self._begin(one, as_another(one if route.move else without_rules(one), path, claim, 0))
+                self._begin(one, copy_version(one if route.move else without_rules(one), path, claim, 0))
                 for (path, one), claim in zip(versions, claims, strict=True)
             ]
             by_path = {view.path: view for view in views}
@@ -366,7 +366,7 @@ class Mover:
         gone: set[BlockId] = set()
         claim = pages[0][0].new.claim
         wanted = await self._link.ask(Offer(claim, tuple(block for _, block in pages), may_borrow=True), Wanted)
-        for some in batched([pages[index] for index in wanted.indexes], TAKEN_BACK_MAX):
+        for some in batched([pages[index] for index in wanted.indexes], RESTORED_BLOCKS_MAX):
             reply = await self._link.ask(RestoreBlocks(claim, tuple(block for _, block in some)), TakenBack)
             for index, ((one, block), size) in enumerate(zip(some, reply.sizes, strict=True)):
                 if size:

@@ -17,7 +17,7 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.commands import Route
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.caps import Cap
-from capsa.core.files.filenames import unspell
+from capsa.core.files.filenames import unescape_path
 from capsa.core.files.names import check_new_path, last_part
 from capsa.core.files.pages import NAME_SIZE_MAX, check_name, name_on_page
 from capsa.core.ids import format_id
@@ -212,7 +212,7 @@ def check_put_path(path: str) -> None:
     check_new_path(path)
     name = last_part(path)
     try:
-        if len(unspell(name)) > NAME_SIZE_MAX:
+        if len(unescape_path(name)) > NAME_SIZE_MAX:
             # The name is too long, and `check_name` raises the error that says so.
             check_name(name)
         check_name(name_on_page(name))

@@ -19,7 +19,7 @@ from msgspec import Struct
 from capsa.advice import at_terminal
 from capsa.client.files.disk_paths import encode_path
 from capsa.core.files.attributes import ACCESS_ACL, without_acl
-from capsa.core.files.filenames import spell_target
+from capsa.core.files.filenames import escape_link_target
 from capsa.core.files.pages import LINK_TARGET_SIZE_MAX, Kind, nearest_mtime
 from capsa.errors import CapsaError, ChangedError, RefusedError, UsageError, from_os_error
 from capsa.platform.extended import Target, get_extended
@@ -283,7 +283,7 @@ class LinkSource(Source):
         if target is None:
             raise ChangedError(f"{path} is no longer a link.", "Try again when no program writes to it.")
         self._describe(found)
-        self.link_target = spell_target(target)
+        self.link_target = escape_link_target(target)
         if len(self.link_target.encode()) > LINK_TARGET_SIZE_MAX:
             raise UsageError(f"The target of the link {path} is too long to be stored.", "Use a shorter one.")
 

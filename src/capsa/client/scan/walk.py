@@ -26,7 +26,7 @@ from capsa.client.scan.jobs import Job, Stored, check_put_path
 from capsa.client.scan.mounts import CACHE_TAG, NO_SCAN_LIMITS, FolderId, FolderPlace, Mounts, ScanLimits
 from capsa.client.scan.sources import FileSource, FolderSource, LinkSource, Source, SpecialSource
 from capsa.core.files.attributes import SPECIAL_KINDS, with_name
-from capsa.core.files.filenames import plain, spell_exactly
+from capsa.core.files.filenames import escape_non_ascii, plain
 from capsa.core.files.long_paths import anchor_of, is_deep, shorten
 from capsa.core.files.names import PATH_SIZE_MAX, SEPARATOR, last_part
 from capsa.core.files.pages import NAME_SIZE_MAX
@@ -413,7 +413,7 @@ def by_part(names: Iterable[str]) -> dict[str, str]:
         part = part_of(name)
         if part in found:
             found[part], other = sorted((found[part], name), key=lambda each: (each != name_of(part), each))
-            found[spell_exactly(encode_name(other))] = other
+            found[escape_non_ascii(encode_name(other))] = other
         else:
             found[part] = name
     return found

@@ -18,7 +18,7 @@ from capsa.core.backup.history import FolderHistory
 from capsa.core.backup.settings import DAY, EVERY_SECONDS, FOLDERS_MAX, BackupSettings
 from capsa.core.catalog.entries import Count, Device
 from capsa.core.encoding import decode, encode, without_added
-from capsa.core.files.names import is_sound
+from capsa.core.files.names import is_valid_path
 from capsa.core.files.pages import INLINE_SIZE_MAX
 from capsa.core.ids import Buffer
 from capsa.core.text.quantities import count_of
@@ -135,7 +135,7 @@ class SettingsRecord(msgspec.Struct, frozen=True, array_like=True):
         """Decode and validate a stored record of backup settings. Raises `FormatError`."""
         record = decode(cls, content, size_max=INLINE_SIZE_MAX, grows=True, grown=True)
         for one in record.folders:
-            if not is_sound(one.key) or "\0" in one.folder or not f"{one.folder}/".startswith(("/", "~/")):
+            if not is_valid_path(one.key) or "\0" in one.folder or not f"{one.folder}/".startswith(("/", "~/")):
                 raise FormatError("A stored schedule has an invalid name or path.")
         return record
 
@@ -167,7 +167,9 @@ def is_outdated(stored: SettingsRecord, current: SettingsRecord) -> bool:
     if settings(stored) != settings(current):
         return True
     for old, new in zip(stored.folders, current.folders, strict=True):
-        if old.kept < new.kept and describe_lapse(old.key, "", old.period, old.kept or stored.written, current.written):
+        if old.kept < new.kept and describe_overdue(
+            old.key, "", old.period, old.kept or stored.written, current.written
+        ):
             return True  # the other computers warn of a backup that has run since
     same_failures = [one.failed for one in stored.folders] == [one.failed for one in current.folders]
     lag = _RUN_LAG_S if same_failures else _FAILURE_LAG_S
@@ -296,10 +298,10 @@ def describe_problem(folder: FolderRecord, written: int, computer: str, now: flo
     """Return a message if another computer's record shows a backup as failed or a day overdue; otherwise ""."""
     if folder.failed:
         return f"The backup of {folder.key} failed on {computer}"
-    return describe_lapse(folder.key, computer, folder.period, folder.kept or written, now)
+    return describe_overdue(folder.key, computer, folder.period, folder.kept or written, now)
 
 
-def describe_lapse(path: str, computer: str, period: int, since: int, now: float) -> str:
+def describe_overdue(path: str, computer: str, period: int, since: int, now: float) -> str:
     """Return a message if another computer's backup is at least a day overdue; otherwise "".
 
     `since` is the Unix time of its last run, and `period` its interval in seconds. If either is 0, it is never overdue.
@@ -309,7 +311,7 @@ def describe_lapse(path: str, computer: str, period: int, since: int, now: float
     return ""
 
 
-def is_delicate(path: str, home: str, own: str) -> bool:
+def is_sensitive_path(path: str, home: str, own: str) -> bool:
     """Whether a path is too sensitive to restore to just because a stored record says so, as a system folder is.
 
     Files there may be executed or trusted, or may be secrets. `home` is the user's home directory, and `own` is capsa's

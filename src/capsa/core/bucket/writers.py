@@ -41,7 +41,7 @@ def parse_writer(name: str) -> Writer | None:
     return Writer(int(match[1]), match[2], match[3]) if match else None
 
 
-def ruling(writers: Iterable[Writer]) -> Writer | None:
+def elect_writer(writers: Iterable[Writer]) -> Writer | None:
     """Return the writer whose node owns the bucket prefix: the highest epoch wins, and the lowest id breaks ties."""
     return min(writers, key=lambda writer: (-writer.epoch, writer), default=None)
 
@@ -52,4 +52,4 @@ def must_yield(own: Writer, other: Writer) -> bool:
     Of two processes of the same node, the earlier continues. Another node has a later epoch only if it replaces this
     node.
     """
-    return other < own if other.node == own.node else ruling((own, other)) == other
+    return other < own if other.node == own.node else elect_writer((own, other)) == other

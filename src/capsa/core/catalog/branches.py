@@ -32,14 +32,14 @@ from capsa.errors import IntegrityError
 _CONTEXT: Final = b"capsa/1 fork"
 
 
-def lacks(tree: PageRef | None, part: PageRef | None) -> Steps[int]:
+def count_missing_entries(tree: PageRef | None, part: PageRef | None) -> Steps[int]:
     """Count the entries of one catalog tree (`part`) that are missing from another (`tree`).
 
     This reads all pages that the trees do not share, so the counted entries are known to be readable.
     """
     if part is None or (tree is not None and tree.id == part.id):
         return 0
-    shared = yield from _leaves_of(tree)
+    shared = yield from _leaf_ids(tree)
     missing = 0
     ahead: list[Place | PageRef] = [part]
     while ahead:
@@ -54,7 +54,7 @@ def lacks(tree: PageRef | None, part: PageRef | None) -> Steps[int]:
     return missing
 
 
-def _leaves_of(root: PageRef | None) -> Steps[set[bytes]]:
+def _leaf_ids(root: PageRef | None) -> Steps[set[bytes]]:
     """Return the ids of all leaf pages of a catalog tree. Only the inner pages are read."""
     found: set[bytes] = set()
     ahead: list[PageRef] = [] if root is None else [root]
@@ -119,7 +119,7 @@ def separate(ours: Iterable[StoredEntry], theirs: Iterable[StoredEntry]) -> list
     shared = sorted(dot for dot in sides[0].keys() & sides[1].keys() if sides[0][dot] != sides[1][dot])
     added: dict[Dot, StoredEntry] = {dot: entry for dot, entry in sides[1].items() if dot not in sides[0]}
     for dot in shared:
-        hiding = _hiding(sides[0][dot].key, dot)
+        hiding = _removal_of_clashing_dot(sides[0][dot].key, dot)
         added[hiding.dot] = hiding
         for side in sides:
             moved = _moved(side[dot])
@@ -145,7 +145,7 @@ def writer_of(version: VersionEntry, removals: Sequence[RemovalEntry]) -> NodeId
     return version.dot.device
 
 
-def _hiding(path: str, dot: Dot) -> Entry:
+def _removal_of_clashing_dot(path: str, dot: Dot) -> Entry:
     return _under_new_dot(RemovalEntry(path, dot, 0, (dot,)))
 
 

@@ -20,7 +20,7 @@ from capsa.core.catalog.heads import Head, make_head
 from capsa.core.ids import NetworkId, NodeId
 from capsa.core.keys import DeviceKey, OwnerKeys
 from capsa.core.members.features import FEATURES
-from capsa.core.members.statements import CHAIN_NAME, certify, say_features
+from capsa.core.members.statements import CHAIN_NAME, certify, sign_features
 from capsa.core.messages import Blob, Blobs, Count, Id, Ids, Message
 from capsa.core.signatures import encode_signed
 
@@ -43,7 +43,7 @@ def new_chain(
     key = DeviceKey(seed)
     statements = (
         certify(keys.signing, key, network, created=created, name=CHAIN_NAME),
-        say_features(key, network, names=FEATURES, created=created, home=home),
+        sign_features(key, network, names=FEATURES, created=created, home=home),
     )
     return key.node, tuple(map(encode_signed, statements))
 
@@ -206,7 +206,7 @@ class ChangeChain(Message, frozen=True, array_like=True):
     """The signed catalog heads that close the abandoned chains."""
 
 
-class KeptChain(msgspec.Struct, frozen=True, array_like=True):
+class StoredChain(msgspec.Struct, frozen=True, array_like=True):
     """The serialized form of `OwnChain`, as it is stored in `state.db`."""
 
     device: Id
@@ -219,7 +219,7 @@ class KeptChain(msgspec.Struct, frozen=True, array_like=True):
     joined: Count
 
     @classmethod
-    def of(cls, own: OwnChain) -> KeptChain:
+    def of(cls, own: OwnChain) -> StoredChain:
         """Convert a chain's state to the form in which it is stored."""
         return cls(
             own.device,

@@ -7,7 +7,7 @@ from collections.abc import Container
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import attributes_of
 from capsa.core.files.attributes import name_in
-from capsa.core.files.filenames import spell, unspell
+from capsa.core.files.filenames import escape_filename, unescape_path
 from capsa.core.files.long_paths import is_shortened
 from capsa.core.files.names import SEPARATOR, folders_of, last_part
 from capsa.core.files.pages import Kind
@@ -20,16 +20,16 @@ def exact_names(version: VersionEntry) -> list[bytes]:
     """
     part, stored = last_part(version.key), name_in(attributes_of(version))
     # A recorded name that does not match the path is outdated, because the file was renamed since.
-    if stored and b"\0" not in stored and (is_shortened(part) or spell(stored) == part):
+    if stored and b"\0" not in stored and (is_shortened(part) or escape_filename(stored) == part):
         return stored.split(b"/")
-    return [unspell(part)]
+    return [unescape_path(part)]
 
 
 def full_path(version: VersionEntry) -> str:
     """Return a version's stored path in full, undoing the abbreviation of an overlong path."""
     if not is_shortened(version.key):
         return version.key
-    return SEPARATOR.join((*version.key.split(SEPARATOR)[:-1], *map(spell, exact_names(version))))
+    return SEPARATOR.join((*version.key.split(SEPARATOR)[:-1], *map(escape_filename, exact_names(version))))
 
 
 def is_within(version: VersionEntry, paths: Container[str]) -> bool:
@@ -51,5 +51,5 @@ class DiskNames:
 
     def of(self, version: VersionEntry) -> list[bytes]:
         """Return the components of a version's path, with the exact bytes that they had on the disk."""
-        folders = (self._folders.get(path) or unspell(last_part(path)) for path in folders_of(version.key))
+        folders = (self._folders.get(path) or unescape_path(last_part(path)) for path in folders_of(version.key))
         return [*folders, *exact_names(version)]

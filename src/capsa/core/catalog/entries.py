@@ -17,7 +17,7 @@ from msgspec import Meta
 from capsa.core.encoding import decode, encode
 from capsa.core.encryption import BLOCK_SIZE_MAX
 from capsa.core.files.caps import Cap
-from capsa.core.files.names import PATH_SIZE_MAX, is_sound
+from capsa.core.files.names import PATH_SIZE_MAX, is_valid_path
 from capsa.core.files.pages import (
     MEDIA_TYPE_FOLDER_METADATA,
     MEDIA_TYPE_SNAPSHOT,
@@ -138,7 +138,7 @@ class PackedVersion(VersionEntry, frozen=True, array_like=True, gc=False):
 FIELDS: Final = len(VersionEntry.__struct_fields__)
 
 
-def unless_packed(version: PackedVersion) -> VersionEntry:
+def as_plain_if_unpacked(version: PackedVersion) -> VersionEntry:
     """Convert a freshly decoded version to a plain `VersionEntry` if it turns out to have no pack location."""
     return version if version.packing else VersionEntry(*msgspec.structs.astuple(version)[:FIELDS])
 
@@ -176,7 +176,7 @@ StoredEntry: TypeAlias = Entry | NewerEntry
 """Any entry that a catalog page may contain, including entries that only a newer capsa writes."""
 
 
-class _Named(msgspec.Struct, frozen=True, array_like=True):
+class _EntryHeader(msgspec.Struct, frozen=True, array_like=True):
     """The leading fields that all catalog entries share, whichever release of capsa has written them."""
 
     tag: Annotated[int, Meta(ge=0, le=2**63 - 1)]
@@ -184,7 +184,7 @@ class _Named(msgspec.Struct, frozen=True, array_like=True):
     dot: Dot
 
 
-class _Kinded(_Named, frozen=True, array_like=True):
+class _VersionHeader(_EntryHeader, frozen=True, array_like=True):
     """The leading fields of a file version's catalog entry, up to its kind, which a newer release may have extended."""
 
     lamport: Count
@@ -213,13 +213,13 @@ def read_entry(written: bytes) -> StoredEntry:
     Raises `FormatError` if it does not begin like every entry, if a known field is malformed, or if it is not
     canonical.
     """
-    named = _read(_Named, written)
+    named = _read(_EntryHeader, written)
     if len(named.key.encode()) > PATH_SIZE_MAX:
         raise FormatError("A catalog entry's path is too long.")
     unknown = NewerEntry(named.key, named.dot, written)
-    if named.tag not in _TAGS or not is_sound(named.key):
+    if named.tag not in _TAGS or not is_valid_path(named.key):
         return unknown
-    if named.tag == _TAGS[0] and _read(_Kinded, written).kind not in _KINDS:
+    if named.tag == _TAGS[0] and _read(_VersionHeader, written).kind not in _KINDS:
         return unknown
     known: Entry = _read(_KNOWN, written)
     if isinstance(known, VersionEntry):
@@ -230,7 +230,7 @@ def read_entry(written: bytes) -> StoredEntry:
 
 def _read_packed(written: bytes) -> VersionEntry | None:
     try:
-        return unless_packed(_read(PackedVersion, written))
+        return as_plain_if_unpacked(_read(PackedVersion, written))
     # The entry is not packed: a newer release may have put a different field in that position.
     except FormatError:
         return None
@@ -270,7 +270,7 @@ def check_new_entries(entries: Sequence[Entry]) -> None:
 
 def check_entries(entries: Sequence[Entry]) -> None:
     """Validate many entries like `check_entry`, checking each distinct path and media type only once."""
-    if not all(map(is_sound, {entry.key for entry in entries})):
+    if not all(map(is_valid_path, {entry.key for entry in entries})):
         raise FormatError("A catalog entry has an invalid path.")
     for media_type in {entry.media_type for entry in entries if isinstance(entry, VersionEntry)}:
         check_media_type(media_type)

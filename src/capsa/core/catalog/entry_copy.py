@@ -19,14 +19,14 @@ A leaf has at most 64 KiB. Copying a catalog of a million files takes about fort
 """
 
 
-class EntryShare(Struct, frozen=True):
+class EntryBatch(Struct, frozen=True):
     """A batch of entries to copy from another catalog tree, and its cost in leaf pages read or rewritten."""
 
     entries: tuple[StoredEntry, ...]
     leaves: int
 
 
-def next_share(into: PageRef | None, source: PageRef | None, taken: int, leaves_max: int) -> Steps[EntryShare]:
+def next_entry_batch(into: PageRef | None, source: PageRef | None, taken: int, leaves_max: int) -> Steps[EntryBatch]:
     """Return the next batch of entries to copy from one catalog tree (`source`) to another (`into`).
 
     `taken` is the number of entries that were copied already. The batch touches at most `leaves_max` leaf pages of each
@@ -38,10 +38,10 @@ def next_share(into: PageRef | None, source: PageRef | None, taken: int, leaves_
         below = None if into is None else (yield from _end_of_leaf(into, order_of(entries[end])))
         end = len(entries) if below is None else bisect_left(entries, below, lo=end, key=order_of)
         touched += 1
-    return EntryShare(tuple(entries[:end]), max(read, touched))
+    return EntryBatch(tuple(entries[:end]), max(read, touched))
 
 
-def can_be_taken(entry: StoredEntry) -> bool:
+def is_mergeable_entry(entry: StoredEntry) -> bool:
     """Whether an entry can be copied into another catalog, which requires that capsa 0.1.0 can read it.
 
     Any other entry would make its whole page unreadable for that release.

@@ -25,24 +25,24 @@ READ_MAX: Final = 64
 """The maximum number of other devices' catalogs to read separately. Any more are merged, even if active."""
 LEAVES_MAX: Final = 8
 """The maximum number of leaf pages (64 KiB each) that one commit reads and rewrites to merge other catalogs."""
-FOLDS_MAX: Final = 16
+MERGES_MAX: Final = 16
 """The maximum number of other catalogs from which one commit merges entries."""
-KEPT_APART: Final = -1
+NOT_MERGEABLE: Final = -1
 
 
-class Fold(msgspec.Struct, frozen=True, array_like=True):
+class MergeProgress(msgspec.Struct, frozen=True, array_like=True):
     """The progress of merging another device's catalog into this device's catalog."""
 
     head: Digest
     """The digest of the other device's catalog head."""
-    entries: Annotated[int, Meta(ge=KEPT_APART, le=2**63 - 1)]
+    entries: Annotated[int, Meta(ge=NOT_MERGEABLE, le=2**63 - 1)]
     """The number of entries copied so far, in order.
 
-    It is `KEPT_APART` if the catalog must not be merged, because older devices could not read the result.
+    It is `NOT_MERGEABLE` if the catalog must not be merged, because older devices could not read the result.
     """
 
     @classmethod
-    def giving_up(cls, head: Head) -> Fold:
+    def giving_up(cls, head: Head) -> MergeProgress:
         """Return the progress record for a catalog that was merged only in part, because no member had the rest.
 
         This is encoded as one more than the catalog's number of entries.
@@ -50,7 +50,7 @@ class Fold(msgspec.Struct, frozen=True, array_like=True):
         return cls(head.digest, min(head.entries + 1, 2**63 - 1))
 
 
-class Folds(Struct, frozen=True):
+class MergedCatalogs(Struct, frozen=True):
     """The progress of merging all other devices' catalogs into this device's catalog."""
 
     own: bytes = NO_HEAD
@@ -58,7 +58,7 @@ class Folds(Struct, frozen=True):
     taken: Mapping[bytes, int] = msgspec.field(default_factory=dict)
     """The number of entries merged from each other catalog, by the digest of its head."""
 
-    def after(self, previous: bytes, own: bytes, news: Iterable[Fold]) -> Folds:
+    def after(self, previous: bytes, own: bytes, news: Iterable[MergeProgress]) -> MergedCatalogs:
         """Return the merge progress after this device has signed a new catalog head.
 
         Earlier progress is discarded if the new head does not build on the head for which it was recorded, since the
@@ -66,11 +66,11 @@ class Folds(Struct, frozen=True):
         backup.
         """
         before = self.taken if previous == self.own else {}
-        return Folds(own, {**before, **{fold.head: fold.entries for fold in news}})
+        return MergedCatalogs(own, {**before, **{fold.head: fold.entries for fold in news}})
 
-    def only(self, heads: Collection[bytes]) -> Folds:
+    def only(self, heads: Collection[bytes]) -> MergedCatalogs:
         """Return the merge progress for the given head digests only, dropping heads that have been superseded."""
-        return Folds(self.own, {head: entries for head, entries in self.taken.items() if head in heads})
+        return MergedCatalogs(self.own, {head: entries for head, entries in self.taken.items() if head in heads})
 
     def whole(self, own: bytes, head: Head) -> bool:
         """Whether another device's catalog is completely merged into this device's head with the digest `own`."""
@@ -80,27 +80,27 @@ class Folds(Struct, frozen=True):
         """Whether all entries of another head's catalog have been merged."""
         return self.taken.get(head.digest) == head.entries
 
-    def of(self, heads: Iterable[Head]) -> tuple[Fold, ...]:
+    def of(self, heads: Iterable[Head]) -> tuple[MergeProgress, ...]:
         """Return the merge progress of each given catalog head for which any is recorded."""
-        return tuple(Fold(head.digest, self.taken[head.digest]) for head in heads if head.digest in self.taken)
+        return tuple(MergeProgress(head.digest, self.taken[head.digest]) for head in heads if head.digest in self.taken)
 
 
 def choose(
-    heads: Iterable[Head], folds: Collection[Fold], *, own: NodeId, revoked: Collection[bytes], now: float
+    heads: Iterable[Head], folds: Collection[MergeProgress], *, own: NodeId, revoked: Collection[bytes], now: float
 ) -> list[Head]:
     """Return the heads whose catalogs are to be merged next, first those that were begun, then the oldest.
 
     `heads` has the newest of each device that is not merged yet; `now` in Unix seconds.
     """
     taken = {fold.head: fold.entries for fold in folds}
-    others = [head for head in heads if head.device != own and taken.get(head.digest) != KEPT_APART]
+    others = [head for head in heads if head.device != own and taken.get(head.digest) != NOT_MERGEABLE]
     newest_first = sorted(others, key=lambda head: (head.created, head.device), reverse=True)
     due = [
         head
         for place, head in enumerate(newest_first)
         if place >= READ_MAX or head.device in revoked or now - head.created > SILENT_SECONDS
     ]
-    return sorted(due, key=lambda head: (head.digest not in taken, head.created, head.device))[:FOLDS_MAX]
+    return sorted(due, key=lambda head: (head.digest not in taken, head.created, head.device))[:MERGES_MAX]
 
 
 def seen_by(heads: Iterable[Head], own: NodeId) -> dict[NodeId, int]:

@@ -260,7 +260,7 @@ def keep(heads: Iterable[Head]) -> list[Head]:
     return kept
 
 
-def hold_to_room(heads: Sequence[Head]) -> tuple[list[Head], set[OwnerId]]:
+def limit_heads_per_owner(heads: Sequence[Head]) -> tuple[list[Head], set[OwnerId]]:
     """Apply the size limit for each owner's catalog heads. Return the heads that fit, and the owners over the limit.
 
     The heads of each device must be sorted newest first. Each device's newest head and its fully replicated head have
@@ -291,7 +291,7 @@ def hold_to_room(heads: Sequence[Head]) -> tuple[list[Head], set[OwnerId]]:
     return stay, crowded
 
 
-class Floors(Struct, frozen=True):
+class SequenceFloors(Struct, frozen=True):
     """Rollback protection: the highest sequence number seen of each device's catalog heads. Lower ones are refused."""
 
     sequences: Mapping[Chain, int] = msgspec.field(default_factory=dict)
@@ -305,7 +305,7 @@ class Floors(Struct, frozen=True):
                 "Try again when more nodes are reachable.",
             )
 
-    def raised(self, heads: Iterable[Head]) -> Floors:
+    def raised(self, heads: Iterable[Head]) -> SequenceFloors:
         """Return the minimum sequence numbers, raised to those of the given heads and of the heads they list as seen.
 
         Store the result durably before using a head.
@@ -315,7 +315,7 @@ class Floors(Struct, frozen=True):
             for device, sequence in ((head.device, head.sequence), *((s.device, s.sequence) for s in head.seen)):
                 chain = (head.owner, device)
                 sequences[chain] = max(sequences.get(chain, 0), sequence)
-        return Floors(sequences)
+        return SequenceFloors(sequences)
 
 
 def _check_body(body: _Body) -> None:

@@ -18,7 +18,7 @@ from capsa.core.ids import ClaimId
 from capsa.core.text.times import show_deadline
 from capsa.errors import RefusedError
 
-Layer: TypeAlias = VersionEntry | Marker
+HistoryItem: TypeAlias = VersionEntry | Marker
 """One item in the history of a path: a file version or a delete marker."""
 
 
@@ -29,7 +29,7 @@ class RetainedError(RefusedError):
         super().__init__(f"{path} is retained until {show_deadline(until)}.", "Remove it after that time.")
 
 
-class Keeping(Enum):
+class VersionPolicy(Enum):
     """The policy for which earlier versions of a path are kept when the path is overwritten or deleted."""
 
     ALL = auto()
@@ -39,7 +39,7 @@ class Keeping(Enum):
     """A deletion removes all versions, so that no older version reappears. Overwriting is as for `UNREPLACEABLE`."""
 
     @classmethod
-    def of(cls, versioning: Versioning, *, may_destroy: bool) -> Keeping:
+    def of(cls, versioning: Versioning, *, may_destroy: bool) -> VersionPolicy:
         """Return the policy for a folder's versioning setting.
 
         A client that may not destroy data keeps all versions.
@@ -52,7 +52,7 @@ class Keeping(Enum):
 class Edit(Struct, frozen=True):
     """The changes to a path's existing history that accompany a write or a deletion."""
 
-    ended: tuple[Layer, ...] = ()
+    ended: tuple[HistoryItem, ...] = ()
     """The versions and delete markers to remove."""
     marker: Marker | None = None
     """The delete marker to add, if any."""
@@ -66,18 +66,18 @@ class Edit(Struct, frozen=True):
     """An existing version that makes the write unnecessary. If this is set, nothing changes."""
 
 
-def history_of(view: PathView) -> list[Layer]:
+def history_of(view: PathView) -> list[HistoryItem]:
     """Return the versions and delete markers of a path, newest first."""
-    layers: list[Layer] = [*view.versions, *view.markers]
+    layers: list[HistoryItem] = [*view.versions, *view.markers]
     return sorted(layers, key=lambda one: (one.lamport, one.dot), reverse=True) if view.markers else layers
 
 
-def is_replaceable(layer: Layer) -> bool:
+def is_replaceable(layer: HistoryItem) -> bool:
     """Whether a version or delete marker was written while versioning was off, so that the next write replaces it."""
     return layer.replaceable if isinstance(layer, Marker) else labels_of(layer).replaceable
 
 
-def check_unretained(path: str, layers: tuple[Layer, ...], now: float) -> None:
+def check_unretained(path: str, layers: tuple[HistoryItem, ...], now: float) -> None:
     """Raise `RetainedError` if any of the given versions is still protected from removal at the Unix time `now`."""
     if (until := max(map(_retained_until, layers), default=0)) > now:
         raise RetainedError(path, until)
@@ -137,19 +137,19 @@ def exists_already(path: str) -> RefusedError:
     )
 
 
-def overwrite(view: PathView, keeping: Keeping, now: float, *, folder: bool = False) -> Edit:
+def overwrite(view: PathView, keeping: VersionPolicy, now: float, *, folder: bool = False) -> Edit:
     """Decide which earlier versions are removed when an S3 or WebDAV client overwrites a file or folder.
 
     Retained versions, and versions that a capsa command stored, are always kept.
     """
-    if keeping is Keeping.ALL:
+    if keeping is VersionPolicy.ALL:
         return Edit()
     return Edit(tuple(one for one in _removable(view, now, folder=folder) if is_replaceable(one)))
 
 
-def delete(view: PathView, keeping: Keeping, marker: Marker, now: float) -> Edit:
+def delete(view: PathView, keeping: VersionPolicy, marker: Marker, now: float) -> Edit:
     """Decide which versions the deletion of a path removes, and whether the delete marker is added to hide the rest."""
-    if keeping is not Keeping.NOTHING:
+    if keeping is not VersionPolicy.NOTHING:
         return Edit(overwrite(view, keeping, now, folder=marker.on_folder).ended, marker)
     # The path is already deleted, and any versions behind its delete marker were kept on purpose.
     if view.current is None:
@@ -158,14 +158,14 @@ def delete(view: PathView, keeping: Keeping, marker: Marker, now: float) -> Edit
     return Edit(ended, marker if current_without(view, ended) else None)
 
 
-def current_without(view: PathView, ended: Collection[Layer]) -> VersionEntry | None:
+def current_without(view: PathView, ended: Collection[HistoryItem]) -> VersionEntry | None:
     """Return the version that would be current at a path if the given versions and delete markers were removed."""
     gone = {one.dot for one in ended}
     top = next((one for one in history_of(view) if one.dot not in gone), None)
     return None if isinstance(top, Marker) else top
 
 
-def place_of_renewal(view: PathView, version: VersionEntry, lamport: int) -> int:
+def lamport_for_renewal(view: PathView, version: VersionEntry, lamport: int) -> int:
     """Return the Lamport time with which a version keeps its position in the history when it is recorded again.
 
     `lamport` is the time of the new commit. Versions that were moved together share one time, and only their entry ids
@@ -178,11 +178,11 @@ def place_of_renewal(view: PathView, version: VersionEntry, lamport: int) -> int
     return lamport
 
 
-def _removable(view: PathView, now: float, *, folder: bool) -> list[Layer]:
+def _removable(view: PathView, now: float, *, folder: bool) -> list[HistoryItem]:
     """Return a path's unretained versions and delete markers: those of a folder if `folder` is true, else of a file."""
     layers = (one for one in history_of(view) if _retained_until(one) <= now)
     return [one for one in layers if (one.on_folder if isinstance(one, Marker) else one.kind is Kind.FOLDER) == folder]
 
 
-def _retained_until(layer: Layer) -> int:
+def _retained_until(layer: HistoryItem) -> int:
     return 0 if isinstance(layer, Marker) else layer.retain_until

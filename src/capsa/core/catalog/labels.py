@@ -17,7 +17,7 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import attributes_of, describe
 from capsa.core.encoding import without_added
 from capsa.core.files.attributes import ATTRIBUTES_SIZE_MAX
-from capsa.core.files.filenames import spell, unspell
+from capsa.core.files.filenames import escape_filename, unescape_path
 from capsa.core.files.names import last_part
 from capsa.errors import UsageError
 
@@ -54,7 +54,7 @@ class Checksum(Struct, frozen=True, array_like=True, gc=False):
     composite: bool = False
 
 
-class Filing(Struct, frozen=True, array_like=True, gc=False):
+class DavMetadata(Struct, frozen=True, array_like=True, gc=False):
     """The WebDAV metadata of a version of a file or folder. Later releases may append fields."""
 
     stored: int
@@ -93,7 +93,7 @@ class Labels(Struct, frozen=True, array_like=True, gc=False, tag=_TAG):
     """If the version's retention was extended: the id of the new claim, and the version's earlier id."""
     rules: FolderRules | None = None
     """The S3 bucket settings, if this entry is a top-level folder."""
-    filing: Filing | None = None
+    filing: DavMetadata | None = None
     """The WebDAV metadata; None unless the version was stored through WebDAV."""
 
 
@@ -129,9 +129,9 @@ def listed_name(version: VersionEntry) -> bytes:
     part = last_part(version.key)
     filing = labels_of(version).filing
     # A recorded name that does not match the path is outdated, because the file was renamed since.
-    if filing and filing.name_form and spell(filing.name_form) == part:
+    if filing and filing.name_form and escape_filename(filing.name_form) == part:
         return filing.name_form
-    return unspell(part)
+    return unescape_path(part)
 
 
 def with_name_form(version: VersionEntry, name_form: bytes | None) -> VersionEntry:
@@ -144,7 +144,7 @@ def with_name_form(version: VersionEntry, name_form: bytes | None) -> VersionEnt
     return with_labels(version, replace(labels, filing=replace(labels.filing, name_form=name_form)))
 
 
-def lasting_id(version: VersionEntry, labels: Labels) -> bytes:
+def stable_version_id(version: VersionEntry, labels: Labels) -> bytes:
     """Return the version id that S3 clients see, which stays the same when the retention is extended."""
     return labels.renewal[1] if labels.renewal and labels.renewal[0] == version.claim else version.id
 

@@ -17,7 +17,7 @@ from capsa.core.catalog.view import PathView, UnionCursor
 from capsa.core.files.names import SEPARATOR
 from capsa.core.ids import BlockId
 
-_PASSED_FEW: Final = 8
+_SKIP_AFTER_DELETED: Final = 8
 """The number of consecutive deleted paths after which skipping whole pages is faster than reading on."""
 
 
@@ -41,9 +41,9 @@ class LiveCursor:
         first, passed = "", 0
         while (view := (yield from self._cursor.next_path())) is not None and view.current is None:
             first, passed = first or view.path, passed + 1
-            if self._spent is not None and not passed % _PASSED_FEW:
+            if self._spent is not None and not passed % _SKIP_AFTER_DELETED:
                 yield from self._skip_spent(view.path, self._spent)
-        if self._spent is not None and passed >= _PASSED_FEW:
+        if self._spent is not None and passed >= _SKIP_AFTER_DELETED:
             dead = PathRange(first, self._paths.high if view is None else view.path)
             for root in filter(None, self._roots):
                 yield from _note_spent(root, dead, self._spent)
@@ -80,7 +80,7 @@ def _note_spent(root: PageRef, dead: PathRange, spent: set[BlockId]) -> Steps[No
                 spent.add(place.child.page.id)
 
 
-class Siblings:
+class PathCompleter:
     """Lists the completions of a path prefix: the matching files, and each matching folder once.
 
     Folders are skipped, not read: the cost depends on the length of the answer, not on the catalog's.

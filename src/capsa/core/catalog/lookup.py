@@ -43,7 +43,7 @@ def survey(roots: Iterable[PageRef | None], paths: Iterable[str]) -> Steps[dict[
     """
     asked = set(paths)
     folders = {folder for path in asked for folder in folders_of(path)}
-    ahead = _Ahead(roots, asked | folders)
+    ahead = _LookaheadCursor(roots, asked | folders)
     currents: dict[str, VersionEntry] = {}
     views: dict[str, PathView] = {}
     below: dict[str, str] = {}
@@ -76,7 +76,7 @@ def _first_of(path: str, folders: set[str]) -> str | None:
     return next((folder for folder in folders_of(path) if folder in folders), None) if folders else None
 
 
-class _Ahead:
+class _LookaheadCursor:
     """A forward-only cursor over the union of the catalogs, with one path of lookahead."""
 
     def __init__(self, roots: Iterable[PageRef | None], wanted: Container[str]) -> None:

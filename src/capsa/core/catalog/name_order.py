@@ -19,7 +19,7 @@ from capsa.core.catalog.pages import Steps
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView
 from capsa.core.files.exact_names import name_of_path, stored_form
-from capsa.core.files.filenames import SPELT_FIRST
+from capsa.core.files.filenames import FIRST_ESCAPE
 from capsa.core.files.names import SEPARATOR
 
 _BEYOND_ASCII: Final = re.compile(r"[^\x00-\x7f][^/]*")
@@ -93,8 +93,8 @@ class NameCursor:
         *folders, last = low.split(SEPARATOR)
         for part, slash in (*((folder, SEPARATOR) for folder in folders), (last, "")):
             if not part.isascii():
-                self._forks.add(fork := done + _BEYOND_ASCII.sub("", part) + SPELT_FIRST)
-                spelt = _spelt(part)
+                self._forks.add(fork := done + _BEYOND_ASCII.sub("", part) + FIRST_ESCAPE)
+                spelt = _escape_bound(part)
                 if slash and stored_form(part) == spelt:
                     yield PathRange(done + part + slash, fork if high is None else min(fork, high))
                     done += spelt + slash
@@ -122,7 +122,7 @@ class NameCursor:
     def _fork(self, stream: _Stream, path: str) -> None:
         """Open separate streams for the escaped paths that are stored after this path but may be listed before it."""
         for found in _BEYOND_ASCII.finditer(path):
-            fork = path[: found.start()] + SPELT_FIRST
+            fork = path[: found.start()] + FIRST_ESCAPE
             if path < fork and fork not in self._forks and (stream.high is None or fork < stream.high):
                 self._forks.add(fork)
                 self._unread.append(_Stream(self._open_cursor(PathRange(fork, stream.high)), stream.high))
@@ -134,8 +134,8 @@ def _folders_behind(low: str) -> list[str]:
     return [low[:end] for end in range(1, len(low)) if low[end] < SEPARATOR or low[end:] == SEPARATOR]
 
 
-def _spelt(part: str) -> str:
+def _escape_bound(part: str) -> str:
     """Escape the non-ASCII bytes of a path component for use as a range bound. Control characters are left alone."""
     return "".join(
-        chr(byte if byte < 0x80 else ord(SPELT_FIRST) + byte) for byte in part.encode(errors="surrogatepass")
+        chr(byte if byte < 0x80 else ord(FIRST_ESCAPE) + byte) for byte in part.encode(errors="surrogatepass")
     )

@@ -21,7 +21,7 @@ from capsa.errors import FormatError
 _MARK_SIZE: Final = 4
 """The length of the tag that links a note to its versions: a prefix of the root page's id, or its key if packed."""
 _START: Final = _MARK_SIZE + 2
-_CARRIED: Final = ID_SIZE - 1
+_BYTES_PER_DOT: Final = ID_SIZE - 1
 """The number of data bytes that each dot of a note carries, after one byte that keeps the dots in order."""
 _NOTES: Final = 2**31
 """The bit that is set in the index of a version's dot (entry id) to form the id of that version's note."""
@@ -46,7 +46,7 @@ def with_packing(version: VersionEntry, packing: Packing | None) -> VersionEntry
     return _with(version, attributes_of(version), packing)
 
 
-def as_another(version: VersionEntry, path: str, claim: ClaimId, retain_until: int) -> VersionEntry:
+def copy_version(version: VersionEntry, path: str, claim: ClaimId, retain_until: int) -> VersionEntry:
     """Return a copy of a version with a new path, claim and id, which refers to the same stored content."""
     if version.packing and version.packing.first:
         version = with_packing(version, replace(version.packing, first=b""))
@@ -88,7 +88,10 @@ def make_note(path: str, mark: bytes, content: bytes, dot: Dot, lamport: int) ->
     `mark` is a tag of four bytes that tells what the note applies to.
     """
     data = mark + len(content).to_bytes(2, "big") + content
-    pieces = (data[start : start + _CARRIED].ljust(_CARRIED, b"\0") for start in range(0, len(data), _CARRIED))
+    pieces = (
+        data[start : start + _BYTES_PER_DOT].ljust(_BYTES_PER_DOT, b"\0")
+        for start in range(0, len(data), _BYTES_PER_DOT)
+    )
     dots = tuple(Dot(NodeId(bytes((place,)) + piece), 0, 0) for place, piece in enumerate(pieces))
     return RemovalEntry(path, Dot(dot.device, dot.sequence, dot.index | _NOTES), lamport, dots)
 
@@ -138,7 +141,7 @@ def shared_roots(removals: Iterable[RemovalEntry]) -> set[bytes]:
     return {dot.device for dot in dots if dot.index == int.from_bytes(dot.device[:_MARK_SIZE], "big")}
 
 
-def unless_shared(version: VersionEntry, shared: Container[bytes]) -> VersionEntry:
+def pin_if_shared(version: VersionEntry, shared: Container[bytes]) -> VersionEntry:
     """Return the version, marked as not repackable if its root block is among those whose caps were shared."""
     if version.packing is None or version.root not in shared:
         return version

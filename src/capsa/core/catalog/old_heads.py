@@ -19,7 +19,7 @@ OLD_HEADS_SIZE_MAX: Final = 16 * 1024 * 1024
 """The maximum bytes of old catalog heads kept for one owner. New heads are then dropped, so a flood evicts nothing."""
 CHARGE_MIN: Final = 1024
 """The minimum number of bytes that a catalog head counts towards the size limit, which bounds the number of heads."""
-TOLD_MAX: Final = 8
+HEADS_PER_DEVICE_MAX: Final = 8
 """The maximum number of one device's catalog heads in a reply.
 
 Several are sent because the pages of the newest head may never have left its computer.
@@ -29,7 +29,7 @@ _STEPS: Final = ((3600, 1), (86400, 60), (30 * 86400, 3600), (math.inf, 86400))
 """The thinning schedule as (age, interval) in seconds: up to that age, one catalog head is kept for each interval."""
 
 
-def thin(arrivals: Sequence[int], *, now: float, ripe: float) -> list[int]:
+def thin_by_age(arrivals: Sequence[int], *, now: float, ripe: float) -> list[int]:
     """Select the old catalog heads of one device to delete. Heads are given and returned as ascending arrival times.
 
     The newest head stays. Another head is deleted if it was superseded at or before the Unix time `ripe`, since the bin
@@ -45,11 +45,11 @@ def thin(arrivals: Sequence[int], *, now: float, ripe: float) -> list[int]:
 
 
 def by_device(heads: Iterable[Head]) -> list[list[Head]]:
-    """Group catalog heads by device, keeping the newest `TOLD_MAX` of each, newest first."""
+    """Group catalog heads by device, keeping the newest `HEADS_PER_DEVICE_MAX` of each, newest first."""
     chains: dict[Chain, list[Head]] = {}
     for head in sorted(set(heads), key=lambda head: (head.sequence, head.digest), reverse=True):
         chains.setdefault(head.chain, []).append(head)
-    return [chain[:TOLD_MAX] for chain in chains.values()]
+    return [chain[:HEADS_PER_DEVICE_MAX] for chain in chains.values()]
 
 
 def find_forgotten(
@@ -74,7 +74,7 @@ def find_replaced(old: Iterable[Head], later: Iterable[Head]) -> list[Head]:
     return [heads[0] for heads in by_device(old) if sequences.get(heads[0].device, 0) > heads[0].sequence]
 
 
-def fitting(devices: Iterable[Sequence[bytes]]) -> tuple[bytes, ...]:
+def fit_into_reply(devices: Iterable[Sequence[bytes]]) -> tuple[bytes, ...]:
     """Select the signed catalog heads that fit into one reply: each device's first, then its second, and so on."""
     taken, room = list[bytes](), _ANSWER_SIZE_MAX
     for signed in (signed for rank in zip_longest(*devices) for signed in rank if signed):

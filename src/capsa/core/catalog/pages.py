@@ -23,11 +23,11 @@ from capsa.core.catalog.entries import (
     PackedVersion,
     RemovalEntry,
     StoredEntry,
+    as_plain_if_unpacked,
     check_entries,
     encode_entry,
     order_of,
     read_entry,
-    unless_packed,
 )
 from capsa.core.compression import Compressor, decompress
 from capsa.core.encoding import decode, encode
@@ -183,7 +183,7 @@ def _parse_known(encoded: bytes) -> Page | None:
     try:
         page: Page | _KnownLeaf = _DECODER.decode(encoded).page
         if isinstance(page, _KnownLeaf):
-            entries = [unless_packed(one) if isinstance(one, PackedVersion) else one for one in page.items]
+            entries = [as_plain_if_unpacked(one) if isinstance(one, PackedVersion) else one for one in page.items]
             check_entries(entries)
             page = Leaf(tuple(entries))
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError, FormatError):

@@ -123,7 +123,7 @@ class _Writer:
             return self.write_leaves(merged)
         children: list[Child] = []
         places = places_in(page, below)
-        for place, share in zip(places, _shares(places, added), strict=True):
+        for place, share in zip(places, _entries_per_child(places, added), strict=True):
             if share:
                 child = yield from fetch(place)
                 children += yield from self.insert_into(child, place.child, place.below, share)
@@ -135,7 +135,7 @@ class _Writer:
         return self._write_inner(children, page.height)
 
     def write_leaves(self, entries: Sequence[StoredEntry]) -> list[Child]:
-        return [self._write(Leaf(tuple(group))) for group in _groups(entries, self._page_size_max, 1)]
+        return [self._write(Leaf(tuple(group))) for group in _split_into_pages(entries, self._page_size_max, 1)]
 
     def finish(self, children: list[Child], height: int) -> Update:
         """Put levels on top of pages of `height` until one page is left: the root."""
@@ -147,7 +147,7 @@ class _Writer:
         return Update(root, entries, tuple(self._pages), tuple(self._replaced), tuple(self._opened))
 
     def _write_inner(self, children: Sequence[Child], height: int) -> list[Child]:
-        groups = _groups(children, self._page_size_max, _INNER_ITEMS_MIN)
+        groups = _split_into_pages(children, self._page_size_max, _INNER_ITEMS_MIN)
         return [self._write(Inner(height, tuple(group))) for group in groups]
 
     def _write(self, page: Page) -> Child:
@@ -171,7 +171,7 @@ def _merge(present: Sequence[StoredEntry], added: Sequence[StoredEntry]) -> list
     return [*merged, *present[start:]]
 
 
-def _shares(places: Sequence[Place], added: Sequence[StoredEntry]) -> Iterator[Sequence[StoredEntry]]:
+def _entries_per_child(places: Sequence[Place], added: Sequence[StoredEntry]) -> Iterator[Sequence[StoredEntry]]:
     """Distribute sorted entries among child pages, yielding one slice for each.
 
     The first also gets all lower entries.
@@ -184,7 +184,7 @@ def _shares(places: Sequence[Place], added: Sequence[StoredEntry]) -> Iterator[S
     yield added[start:]
 
 
-def _groups(items: Sequence[Item], size_max: int, items_min: int) -> Iterator[Sequence[Item]]:
+def _split_into_pages(items: Sequence[Item], size_max: int, items_min: int) -> Iterator[Sequence[Item]]:
     """Split items into pages: one page if they fit, or else equal pages that are about three quarters full.
 
     No item of this version needs more than a quarter of a page of full size. If a later version's does, a page ends

@@ -15,7 +15,7 @@ from msgspec import Struct
 from capsa.core.catalog.entries import MOVED, Dot, Entry, NewerEntry, RemovalEntry, StoredEntry, VersionEntry
 from capsa.core.catalog.lineage import Lineage
 from capsa.core.catalog.markers import Marker, marker_in
-from capsa.core.catalog.notes import is_note, shared_roots, unless_shared, with_note, with_notes
+from capsa.core.catalog.notes import is_note, pin_if_shared, shared_roots, with_note, with_notes
 from capsa.core.catalog.pages import Inner, PageRef, Place, Steps, fetch_at
 from capsa.core.catalog.scan import Cursor, PathRange
 from capsa.core.encoding import encode
@@ -78,7 +78,7 @@ class PathView(Struct, frozen=True):
             removals.difference_update(notes)
             versions = set(with_notes(versions, notes))
         if removals and (shared := shared_roots(removals)):
-            versions = {unless_shared(version, shared) for version in versions}
+            versions = {pin_if_shared(version, shared) for version in versions}
         named = {dot for removal in removals for dot in removal.removes}
         if removals and len(versions) > 1:
             removals = set(map(Lineage(versions, removals).extend, removals))

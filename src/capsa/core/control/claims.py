@@ -17,7 +17,7 @@ BIN_DAYS: Final = 30
 BIN_SECONDS: Final = BIN_DAYS * 86400.0
 OLD_BIN_DAYS: Final = 7
 """The number of days for which nodes of capsa 0.2.0 and earlier keep blocks in their bin."""
-TAKEN_BACK_MAX: Final = 16
+RESTORED_BLOCKS_MAX: Final = 16
 """The maximum number of blocks in one `RestoreBlocks` request. The node holds all in memory, and may fetch each."""
 
 _Runs = Annotated[tuple[Annotated[int, Meta(ge=0, le=LIST_MAX)], ...], Meta(max_length=LIST_MAX)]
@@ -214,7 +214,7 @@ class RestoreBlocks(Message, frozen=True, array_like=True):
 
     code = 168
     claim: Claim16
-    ids: Annotated[tuple[Id, ...], Meta(min_length=1, max_length=TAKEN_BACK_MAX)]
+    ids: Annotated[tuple[Id, ...], Meta(min_length=1, max_length=RESTORED_BLOCKS_MAX)]
 
 
 class TakenBack(Message, frozen=True, array_like=True):

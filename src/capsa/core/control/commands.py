@@ -12,7 +12,7 @@ from typing import Annotated, Final
 from msgspec import Meta
 
 from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain
-from capsa.core.catalog.folds import FOLDS_MAX, Fold
+from capsa.core.catalog.folds import MERGES_MAX, MergeProgress
 from capsa.core.control import (
     adjustments,
     catalog,
@@ -389,7 +389,7 @@ class HeadLockTaken(Message, frozen=True, array_like=True):
     due: PageClaims = ()
     """The claims of catalog pages that earlier heads replaced, which are to be released with the next head."""
     last: Blob = b""
-    folds: Annotated[tuple[Fold, ...], Meta(max_length=LIST_MAX)] = ()
+    folds: Annotated[tuple[MergeProgress, ...], Meta(max_length=LIST_MAX)] = ()
     """How much of each other device's catalog is already merged into this computer's catalog."""
     revoked: Ids = ()
     """The owner's revoked devices."""
@@ -422,7 +422,7 @@ class PublishHead(Message, frozen=True, array_like=True):
     """The claims of the new catalog pages."""
     replaced: PageClaims = ()
     """If the head is not fully replicated: the claims of pages that it no longer needs, but an older head may."""
-    folds: Annotated[tuple[Fold, ...], Meta(max_length=FOLDS_MAX)] = ()
+    folds: Annotated[tuple[MergeProgress, ...], Meta(max_length=MERGES_MAX)] = ()
     """How much of the catalogs of the owner's other devices this head has merged."""
     needs_holder: bool = False
     """Whether the head is stored only after a member has confirmed it (`capsa.node.members.offers`).

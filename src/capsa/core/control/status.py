@@ -103,7 +103,7 @@ class Status(Message, frozen=True, array_like=True):
 
 
 class SlowedOwner(msgspec.Struct, frozen=True, array_like=True):
-    """A member whom the node rate-limits, and for which kinds of requests (`capsa.core.peers.floods.Work`)."""
+    """A member whom the node rate-limits, and for which kinds of requests (`capsa.core.peers.rate_limits.Work`)."""
 
     owner: Id
     name: Text

@@ -44,7 +44,7 @@ def find_vanished(views: Iterable[NodeView], *, least: int = 1, assumed_s: float
     return count_vanished(there, silent, least=least, assumed_s=assumed_s)
 
 
-def assumed_for(repair_after_s: float) -> float:
+def cut_off_seconds(repair_after_s: float) -> float:
     """Return the seconds for which repair assumes that this node is cut off."""
     return min(CUT_OFF_SECONDS, repair_after_s / _CUT_OFF_PARTS)
 

@@ -175,12 +175,12 @@ def grade_other(
     return Grade.SAFE if all(have_all(answering - {reader}) for reader in readers) else Grade.ASLEEP
 
 
-def rest_after(seconds: float) -> float:
+def pause_after_count(seconds: float) -> float:
     """Return the pause after a file count or search of this duration that limits such work to 5 % of the time."""
     return 20 * seconds if seconds > _QUICK_SECONDS else 0.0
 
 
-class Marks(Struct, frozen=True, array_like=True):
+class CountFingerprint(Struct, frozen=True, array_like=True):
     """Hashes of the inputs of a file count (`FileCount`), which tell whether that count is still current.
 
     A count loses these hashes when one of its lost catalog pages reappears, since that page may list files that nothing
@@ -251,7 +251,7 @@ class FileCount(Struct, frozen=True, array_like=True):
     """The number of current files with each grade, indexed by `Grade`."""
     rest: Grade = Grade.SAFE
     """The worst grade among all other needed data: earlier versions, snapshots and catalog pages."""
-    marks: Marks = Marks()
+    marks: CountFingerprint = CountFingerprint()
     at: Count = 0
     """The Unix time at which the files were counted."""
     only_snapshots: bool = False
@@ -321,7 +321,7 @@ class GradeSummary(Message, frozen=True, array_like=True):
 
     Either that computer or a file count can rule this out.
     """
-    marks: Marks = Marks()
+    marks: CountFingerprint = CountFingerprint()
     count: FileCount | None = None
     """The last file count, which may be out of date."""
     resting: bool = False
@@ -390,7 +390,7 @@ class GradeSummary(Message, frozen=True, array_like=True):
         return not (self.uploading or self.searching or resting) and (self.unchecked or self.current is None)
 
 
-def weigh(summary: GradeSummary) -> tuple[Grade, FileCount | None]:
+def effective_grade(summary: GradeSummary) -> tuple[Grade, FileCount | None]:
     """Return the worst replication grade of the needed data, and the last file count if it agrees with that grade.
 
     Without a current count, the grades of the claims decide, with two corrections from the last count. Data that it
@@ -407,7 +407,7 @@ def weigh(summary: GradeSummary) -> tuple[Grade, FileCount | None]:
     return worst, count if count.marks.heads == summary.marks.heads and count.worst == worst else None
 
 
-def is_passing(count: FileCount, before: FileCount | None, summary: GradeSummary) -> bool:
+def is_loss_temporary(count: FileCount, before: FileCount | None, summary: GradeSummary) -> bool:
     """Whether the data that a file count missed is only temporarily unreachable, as the claims' grades show too.
 
     In that case the node can tell without the owner's keys when the data is back.
@@ -448,7 +448,7 @@ class AcknowledgeCatalogs(Message, frozen=True, array_like=True):
     heads: Ids
 
 
-class KeptCount(Struct, frozen=True, array_like=True):
+class StoredCount(Struct, frozen=True, array_like=True):
     """The last file count and its related state, as stored in `state.db`."""
 
     count: FileCount | None = None

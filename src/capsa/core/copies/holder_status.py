@@ -125,21 +125,21 @@ def count_copies(
             or last not in alike
         ):
             redundancy = claim.redundancy
-            counting = left + away if away and _least(left, claim) + redundancy.at_home >= _LEFT_MIN else left
-            holders = _least(counting, claim)
-            online = holders if len(present) == len(counting) else _least(present, claim)
+            counting = left + away if away and _fewest_holders(left, claim) + redundancy.at_home >= _LEFT_MIN else left
+            holders = _fewest_holders(counting, claim)
+            online = holders if len(present) == len(counting) else _fewest_holders(present, claim)
             kind, status = (claim.copies, claim.offloaded, claim.without_local_copy), redundancy.status(holders, online)
             later = changes >> claim.first + 1 or 1 << len(claims)
             alike = range(claim.first, claim.first + (later & -later).bit_length())
         found[claim.claim] = status
         if not claim.offloaded and damaged >> claim.first & (1 << claim.blocks) - 1:
-            durable = min(_least([*left, ~damaged], claim), status.durable, claim.copies)
-            online = min(_least([*present, ~damaged], claim), durable)
+            durable = min(_fewest_holders([*left, ~damaged], claim), status.durable, claim.copies)
+            online = min(_fewest_holders([*present, ~damaged], claim), durable)
             found[claim.claim] = CopyStatus(durable, status.wanted, durable - online)
     return found
 
 
-def _least(holders: Iterable[int], claim: ClaimRange) -> int:
+def _fewest_holders(holders: Iterable[int], claim: ClaimRange) -> int:
     """Return the number of holders of the claim's block that has the fewest."""
     if claim.blocks == 1:
         return sum(bits >> claim.first & 1 for bits in holders)

@@ -28,7 +28,7 @@ _HASH_BITS: Final = 64
 _FRACTION_BITS: Final = 32
 _WEIGHT_TO_MEDIAN_LOG2_MAX: Final = 2
 """Limits a node's placement weight to four times the median weight, given as a base-2 logarithm."""
-_DOUBT: Final = 2.0**-24
+_ROUNDING_ERROR: Final = 2.0**-24
 """A safe bound on a placement score's rounding error. `_log2` errs by under 2^-31, and a float by under 2^-44."""
 _first = itemgetter(0)
 
@@ -48,7 +48,7 @@ def group_of(block: BlockId) -> int:
     return int.from_bytes(block[: GROUP_BITS // 8], "big")
 
 
-class Orders:
+class NodeRankings:
     """Ranks a fixed set of nodes for each placement group by rendezvous hashing, and caches the rankings."""
 
     def __init__(self, candidates: Iterable[Candidate]) -> None:
@@ -103,7 +103,7 @@ def picks(
     return picked[:copies]
 
 
-class _Weighed(NamedTuple):
+class _WeightedNode(NamedTuple):
     """A node with its weight for rendezvous hashing. Its score is −log2 of its hash, shifted left by `shift`."""
 
     shift: int
@@ -114,7 +114,7 @@ class _Weighed(NamedTuple):
     candidate: Candidate
 
 
-def _weigh(candidates: Iterable[Candidate]) -> list[_Weighed]:
+def _weigh(candidates: Iterable[Candidate]) -> list[_WeightedNode]:
     """Weight the nodes by their capacity, rounded down to a power of two and capped relative to the lower median."""
     exponents = [(c.capacity.bit_length() - 1, c) for c in candidates if c.capacity > 0]
     if not exponents:
@@ -122,13 +122,13 @@ def _weigh(candidates: Iterable[Candidate]) -> list[_Weighed]:
     median = sorted(exponent for exponent, _ in exponents)[(len(exponents) - 1) // 2]
     highest = min(max(exponent for exponent, _ in exponents), median + _WEIGHT_TO_MEDIAN_LOG2_MAX)
     shifts = [(max(highest - exponent, 0), c) for exponent, c in exponents]
-    return [_Weighed(shift, math.ldexp(_DOUBT, shift), length_prefixed(c.node), c) for shift, c in shifts]
+    return [_WeightedNode(shift, math.ldexp(_ROUNDING_ERROR, shift), length_prefixed(c.node), c) for shift, c in shifts]
 
 
-def _rank(group: int, weighed: Sequence[_Weighed]) -> tuple[Candidate, ...]:
+def _rank(group: int, weighed: Sequence[_WeightedNode]) -> tuple[Candidate, ...]:
     """Sort nodes by their rendezvous score for a group. Exact integers are used only if rounding could matter."""
     head = length_prefixed(_LABEL, group.to_bytes(GROUP_BITS // 8, "big"))
-    drawn = [(_luck(head + one.drawn), one) for one in weighed]
+    drawn = [(_hash_to_number(head + one.drawn), one) for one in weighed]
     rough = sorted([(math.ldexp(_HASH_BITS - math.log2(luck), one.shift), one) for luck, one in drawn], key=_first)
     # The highest value that the previous node's score could have without rounding.
     reached = -math.inf
@@ -140,7 +140,7 @@ def _rank(group: int, weighed: Sequence[_Weighed]) -> tuple[Candidate, ...]:
     return tuple([one.candidate for _, one in rough])
 
 
-def _luck(drawn: bytes) -> int:
+def _hash_to_number(drawn: bytes) -> int:
     """Hash a group and a node to a pseudo-random number from 1 to 2^64. Zero is excluded, as it has no logarithm."""
     return int.from_bytes(blake3(drawn).digest(_HASH_BITS // 8), "big") + 1
 

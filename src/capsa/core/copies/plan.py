@@ -75,7 +75,7 @@ def holders_first(preferred: Sequence[NodeId], having: Container[NodeId]) -> lis
     return sorted(preferred, key=lambda node: node not in having)
 
 
-def room_first(preferred: Sequence[NodeId], full: Sequence[NodeId], refusing: Container[NodeId]) -> list[NodeId]:
+def full_nodes_last(preferred: Sequence[NodeId], full: Sequence[NodeId], refusing: Container[NodeId]) -> list[NodeId]:
     """Order the candidate nodes for a catalog page, putting last those that would have to exceed their limits."""
     return list(dict.fromkeys([*(node for node in preferred if node not in refusing), *preferred, *full]))
 

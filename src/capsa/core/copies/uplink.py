@@ -16,7 +16,7 @@ PERIOD_SIZE: Final = 4 * 1024 * 1024
 """The number of uploaded bytes over which one speed measurement is taken."""
 _FAST_PERIODS: Final = 8
 """How many times longer a measurement is on a fast connection, so that one disk stall does not make it look slow."""
-LASTING_SECONDS: Final = 600.0
+MEASUREMENT_LIFETIME_SECONDS: Final = 600.0
 """How long a measurement of the upload speed stays valid."""
 
 
@@ -98,4 +98,4 @@ class Uplink:
 
     def _lasting(self, way: bool, now: float) -> float | None:
         rate, at = self._rates.get(way, (0.0, float("-inf")))
-        return rate if now - at < LASTING_SECONDS else None
+        return rate if now - at < MEASUREMENT_LIFETIME_SECONDS else None

@@ -19,7 +19,7 @@ from capsa.core.encryption import (
     unseal_into,
 )
 from capsa.core.files.caps import Cap
-from capsa.core.files.packs import cut_out, expand, unseal_piece
+from capsa.core.files.packs import expand, extract_piece, unseal_piece
 from capsa.core.files.pages import (
     DEFAULT_SHAPE,
     PAGE_SIZE_MAX,
@@ -50,7 +50,7 @@ def open_page(entry: BlockRef, block: Buffer) -> bytes:
 
 
 def _open_packed_page(place: Cap | PieceRef, pack: Buffer) -> bytes:
-    content = unseal_piece(place.key, Label.SEAL_PACKED_PAGE, *cut_out(pack, place.offset, place.stored))
+    content = unseal_piece(place.key, Label.SEAL_PACKED_PAGE, *extract_piece(pack, place.offset, place.stored))
     return expand(content, PAGE_SIZE_MAX)
 
 

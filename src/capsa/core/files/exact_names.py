@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import unicodedata
 
-from capsa.core.files.filenames import has_spelling, spell_exactly, unspell
+from capsa.core.files.filenames import escape_non_ascii, has_escaped_bytes, unescape_path
 from capsa.core.files.names import CONTROLS, SEPARATOR, check_path
 from capsa.core.files.pages import NAME_SIZE_MAX
 from capsa.errors import UsageError
@@ -20,14 +20,14 @@ def stored_form(name: str) -> str:
         return name
     parts = name.split(SEPARATOR)
     return SEPARATOR.join(
-        one if unicodedata.is_normalized("NFC", one) else spell_exactly(one.encode()) for one in parts
+        one if unicodedata.is_normalized("NFC", one) else escape_non_ascii(one.encode()) for one in parts
     )
 
 
 def path_of_name(name: str) -> str:
     """Return the stored path for an S3 object name. Raises `UsageError` if the name cannot be stored exactly."""
     bare = name.removesuffix(SEPARATOR)
-    if has_spelling(bare):
+    if has_escaped_bytes(bare):
         raise UsageError("This name has characters from U+10FE00 to U+10FEFF, which capsa reserves.")
     if CONTROLS.search(bare):
         raise UsageError("This name has a control character in it.")
@@ -41,7 +41,7 @@ def name_of_path(path: str) -> str | None:
     if path.isascii():
         return path
     try:
-        name = unspell(path).decode()
+        name = unescape_path(path).decode()
     except UnicodeDecodeError:
         return None
     return name if stored_form(name) == path and not CONTROLS.search(name) else None

@@ -29,7 +29,7 @@ class MirrorLimit(Struct, frozen=True):
         return max(FEW, files * self.percent // 100) if self.percent else 0
 
 
-ALL_MAY_GO: Final = MirrorLimit(100)
+NO_MIRROR_LIMIT: Final = MirrorLimit(100)
 
 
 def parse_mirror_limit(text: str) -> MirrorLimit:

@@ -13,7 +13,14 @@ from itertools import islice, product
 from typing import Final, TypeAlias
 
 from capsa.advice import at_terminal
-from capsa.core.files.filenames import has_spelling, is_spelling, read_shown, spell_exactly, spell_typed, unspell
+from capsa.core.files.filenames import (
+    escape_non_ascii,
+    escape_typed_path,
+    has_escaped_bytes,
+    is_canonical_escape,
+    parse_display_escapes,
+    unescape_path,
+)
 from capsa.errors import NotFoundError, UsageError
 
 PATH_SIZE_MAX: Final = 1024
@@ -46,7 +53,7 @@ def check_path(text: str) -> str:
     path = text if plain else _normal(text)
     if len(path) > PATH_SIZE_MAX:
         raise _too_long()
-    if _leads_elsewhere(path):
+    if _has_invalid_component(path):
         raise UsageError(
             f"The path {path!r} has an empty part, or one that is `.` or `..`.",
             "Write paths like photos/2024/sea.jpg, without a slash at either end.",
@@ -57,7 +64,9 @@ def check_path(text: str) -> str:
 def check_new_path(text: str) -> str:
     """Validate and normalize a path to be written. Unlike `check_path`, also reject misused escape characters."""
     path = check_path(text)
-    if has_spelling(path) and not all(is_spelling(part) for part in path.split(SEPARATOR) if has_spelling(part)):
+    if has_escaped_bytes(path) and not all(
+        is_canonical_escape(part) for part in path.split(SEPARATOR) if has_escaped_bytes(part)
+    ):
         raise UsageError(
             f"The path {path!a} has characters from U+10FE00 to U+10FEFF, reserved for names that are not text.",
             "Use another name.",
@@ -73,14 +82,14 @@ def typed_new_path(path: str, *, folder: bool) -> str:
     return check_new_path((stored_path.removesuffix(SEPARATOR) if folder else stored_path) or path)
 
 
-def is_sound(path: str) -> bool:
+def is_valid_path(path: str) -> bool:
     """Whether a stored path is valid by the rules of `check_path`, regardless of its Unicode normal form."""
     if path.isascii() and path.isprintable():
-        return len(path) <= PATH_SIZE_MAX and not _leads_elsewhere(path)
-    return len(path.encode()) <= PATH_SIZE_MAX and not CONTROLS.search(path) and not _leads_elsewhere(path)
+        return len(path) <= PATH_SIZE_MAX and not _has_invalid_component(path)
+    return len(path.encode()) <= PATH_SIZE_MAX and not CONTROLS.search(path) and not _has_invalid_component(path)
 
 
-def _leads_elsewhere(path: str) -> bool:
+def _has_invalid_component(path: str) -> bool:
     framed = f"/{path}/"
     return "//" in framed or "/./" in framed or "/../" in framed
 
@@ -135,30 +144,30 @@ def prefix_spellings(text: str) -> Spellings:
 
 def usual(forms: Spellings) -> str:
     """Return the normal form among the possible stored forms of a path. It is the form to show and to write."""
-    return min(forms, key=has_spelling)
+    return min(forms, key=has_escaped_bytes)
 
 
 def _forms(text: str, check: Callable[[str], str]) -> Spellings:
-    typed = spell_typed(text)
+    typed = escape_typed_path(text)
     normal = check(typed)
-    forms = [*_twins(typed), normal]
-    if is_sound(typed.removesuffix(SEPARATOR)):
+    forms = [*_escaped_variants(typed), normal]
+    if is_valid_path(typed.removesuffix(SEPARATOR)):
         forms.append(typed)
-    if (shown := read_shown(typed)) != typed and is_sound(shown.removesuffix(SEPARATOR)):
+    if (shown := parse_display_escapes(typed)) != typed and is_valid_path(shown.removesuffix(SEPARATOR)):
         forms.append(check(shown))
     return tuple(dict.fromkeys(forms))
 
 
-def _twins(text: str) -> list[str]:
+def _escaped_variants(text: str) -> list[str]:
     """Return the escaped paths under which an unnormalized path is stored if it collides with its normal form."""
     if text.isascii():
         return []
     ways = []
     for part in text.split(SEPARATOR):
         normal = unicodedata.normalize("NFC", part)
-        ways.append((part,) if part == normal else (normal, spell_exactly(unspell(part))))
+        ways.append((part,) if part == normal else (normal, escape_non_ascii(unescape_path(part))))
     paths = [SEPARATOR.join(way) for way in islice(product(*ways), 1, 1 + _TWINS_MAX)]
-    return [path for path in reversed(paths) if is_sound(path.removesuffix(SEPARATOR))]
+    return [path for path in reversed(paths) if is_valid_path(path.removesuffix(SEPARATOR))]
 
 
 def last_part(path: str) -> str:

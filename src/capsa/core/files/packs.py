@@ -48,7 +48,7 @@ def seal_piece(key: bytes, label: Label, nonce: bytes, content: bytes) -> bytes:
     return AESGCM(key).encrypt(nonce, content, label.encode())
 
 
-def cut_out(pack: Buffer, offset: int, stored: int) -> tuple[bytes, bytes]:
+def extract_piece(pack: Buffer, offset: int, stored: int) -> tuple[bytes, bytes]:
     """Return a pack's nonce and a copy of one encrypted piece. Raises `FormatError` if the range is invalid."""
     if not is_pack(pack) or offset < HEADER_SIZE or stored <= TAG_SIZE or offset + stored > len(pack):
         raise FormatError("A piece of a file is not within a pack.")

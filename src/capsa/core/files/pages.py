@@ -21,7 +21,7 @@ from msgspec.structs import replace
 
 from capsa.core.encoding import decode, encode
 from capsa.core.encryption import BLOCK_SIZE_MAX, unpad
-from capsa.core.files.filenames import has_spelling
+from capsa.core.files.filenames import has_escaped_bytes
 from capsa.core.files.names import CONTROLS
 from capsa.core.ids import BlockId, Buffer
 from capsa.errors import FormatError
@@ -325,7 +325,7 @@ def name_on_page(part: str) -> str:
 
     Escaping makes a name up to four times longer, so an escaped name is truncated to fit.
     """
-    return part.encode()[:NAME_SIZE_MAX].decode(errors="ignore") if has_spelling(part) else part
+    return part.encode()[:NAME_SIZE_MAX].decode(errors="ignore") if has_escaped_bytes(part) else part
 
 
 def check_link_target(target: str) -> None:

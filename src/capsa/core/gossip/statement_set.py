@@ -12,7 +12,7 @@ from typing import Final, Generic, Protocol, TypeAlias, TypeVar
 
 from msgspec import Struct
 
-from capsa.core.gossip.values import Statement, Unread
+from capsa.core.gossip.values import Statement, UnknownValue
 from capsa.core.ids import NetworkId, NodeId, OwnerId
 from capsa.core.members.statements import KIND_NAMING
 from capsa.core.signatures import Signed
@@ -54,7 +54,7 @@ class Item(Struct, frozen=True):
     size: int
 
 
-def fitting(items: Iterable[Item], *, account_size_max: int, size_max: int) -> set[bytes]:
+def select_within_quotas(items: Iterable[Item], *, account_size_max: int, size_max: int) -> set[bytes]:
     """Select the values to keep within a quota for each account and a total quota, and return their digests.
 
     The lowest digests stay, in whatever order the values came. So when two nodes compare their sets, either these are
@@ -91,7 +91,7 @@ class Members(Protocol):
         """Whether a statement may affect who is a member."""
         ...
 
-    def answers_for(self, digest: bytes, signer: bytes) -> bytes | None:
+    def quota_account_of(self, digest: bytes, signer: bytes) -> bytes | None:
         """Return the member or invite key whose quota a statement is charged to; None if the statement is exempt."""
         ...
 
@@ -101,7 +101,7 @@ class Members(Protocol):
 
 
 R = TypeVar("R", bound=Members)
-Kept: TypeAlias = Statement | Unread
+Kept: TypeAlias = Statement | UnknownValue
 
 
 class StatementSet(Generic[R]):
@@ -115,7 +115,7 @@ class StatementSet(Generic[R]):
         self._size = 0
         self._certified: set[tuple[bytes, bytes]] = set()
         self._signers: set[bytes] = set()
-        self._unread: dict[bytes, Unread] = {}
+        self._unread: dict[bytes, UnknownValue] = {}
         self._declined: dict[bytes, None] = {}
         self._refused: dict[bytes, tuple[int, bytes]] = {}
         """For each signer, the time and digest of its oldest statement that was dropped for exceeding a quota."""
@@ -160,13 +160,13 @@ class StatementSet(Generic[R]):
         # If all new values would be refused anyway, skip them. Otherwise a flood would make every node evaluate the
         # roster again for each statement.
         for digest, value in new.items() if not all(map(self._is_refused, new, new.values())) else ():
-            if isinstance(value, Unread):
+            if isinstance(value, UnknownValue):
                 self._unread[digest] = value
             elif self._size + len(value.blob) <= STATEMENTS_SIZE_MAX or value.signed.signer == self._leader():
                 self._add(digest, value)
-        self._let_strangers_go()
-        refused = self._hold_to_shares()
-        self._let_unread_go()
+        self._limit_strangers()
+        refused = self._enforce_member_quotas()
+        self._limit_unknown_values()
         gone = [digest for digest in before if digest not in self]
         kept = [value for digest, value in new.items() if digest in self]
         if gone or kept:
@@ -195,7 +195,7 @@ class StatementSet(Generic[R]):
             self._certified.add(statement.certifies)
         self._roster = None
 
-    def _let_strangers_go(self) -> None:
+    def _limit_strangers(self) -> None:
         if self._size <= STRANGERS_SIZE_MAX:
             return
         strangers = [
@@ -203,7 +203,7 @@ class StatementSet(Generic[R]):
             for digest, statement in self._statements.items()
             if not self.roster.matters(digest, statement.signed.signer)
         ]
-        stay = fitting(strangers, account_size_max=STRANGERS_SIZE_MAX, size_max=STRANGERS_SIZE_MAX)
+        stay = select_within_quotas(strangers, account_size_max=STRANGERS_SIZE_MAX, size_max=STRANGERS_SIZE_MAX)
         self._drop({item.digest for item in strangers} - stay)
 
     def _leader(self) -> bytes:
@@ -219,14 +219,14 @@ class StatementSet(Generic[R]):
         """Whether a statement may authorize a signer or another statement that this node already knows."""
         return isinstance(value, Statement) and (value.enables in self._signers or value.enables in self._statements)
 
-    def _hold_to_shares(self) -> dict[bytes, tuple[int, bytes]]:
+    def _enforce_member_quotas(self) -> dict[bytes, tuple[int, bytes]]:
         """Drop each member's newest statements that exceed its quota. Return each signer's oldest dropped statement."""
         refused: dict[bytes, tuple[int, bytes]] = {}
         if self._size <= SHARE_SIZE_MAX:
             return refused
         said: defaultdict[bytes, list[tuple[int, bytes]]] = defaultdict(list)
         for digest, statement in self._statements.items():
-            owner = self.roster.answers_for(digest, statement.signed.signer)
+            owner = self.roster.quota_account_of(digest, statement.signed.signer)
             if owner is not None:
                 said[owner].append((statement.created, digest))
         gone: set[bytes] = set()
@@ -253,7 +253,7 @@ class StatementSet(Generic[R]):
             for digest, statement in left.items():
                 self._add(digest, statement)
 
-    def _let_unread_go(self) -> None:
+    def _limit_unknown_values(self) -> None:
         """Drop the values of unknown format that exceed their quotas, or that no current member has signed.
 
         The leader has a separate quota, because fake members could otherwise evict a change of the network's secret.
@@ -262,8 +262,8 @@ class StatementSet(Generic[R]):
         items = [Item(digest, owner, len(self._unread[digest].blob)) for digest, owner in accounts.items() if owner]
         leaders = [item for item in items if item.account == self._leader()]
         others = [item for item in items if item.account != self._leader()]
-        stay = fitting(others, account_size_max=UNREAD_SIZE_MAX, size_max=UNREAD_TOGETHER_MAX)
-        stay |= fitting(leaders, account_size_max=UNREAD_SIZE_MAX, size_max=UNREAD_SIZE_MAX)
+        stay = select_within_quotas(others, account_size_max=UNREAD_SIZE_MAX, size_max=UNREAD_TOGETHER_MAX)
+        stay |= select_within_quotas(leaders, account_size_max=UNREAD_SIZE_MAX, size_max=UNREAD_SIZE_MAX)
         self._unread = {digest: value for digest, value in self._unread.items() if digest in stay}
 
     def _account(self, signer: bytes) -> OwnerId | None:

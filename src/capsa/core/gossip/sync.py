@@ -22,9 +22,9 @@ from blake3 import blake3
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.core.catalog.heads import Head, hold_to_room, keep
+from capsa.core.catalog.heads import Head, keep, limit_heads_per_owner
 from capsa.core.gossip.statement_set import Kept, R, StatementSet
-from capsa.core.gossip.values import Record, Statement, Unread, Value, check_value, digest_of, read_value
+from capsa.core.gossip.values import Record, Statement, UnknownValue, Value, check_value, digest_of, read_value
 from capsa.core.ids import NetworkId, NodeId, OwnerId
 from capsa.core.messages import LIST_MAX, HeadMark, RecordMark, Sync
 from capsa.core.signatures import Signed, encode_signed
@@ -35,7 +35,7 @@ BLOBS_SIZE_MAX: Final = 768 * 1024
 
 The lists of ids take up to 200 KiB more, and the total stays below `BODY_SIZE_MAX`.
 """
-SUMMED: Final = 32
+HASHED_SHARDS: Final = 32
 """The number of shards for which two nodes exchange hashes, to find out where their gossip state differs."""
 SUM_SIZE: Final = 16
 _SHARDS_MAX: Final = 65536
@@ -48,7 +48,7 @@ def within(name: bytes, shard: int, shards: int) -> bool:
     return int.from_bytes(name[:2], "big") % shards == shard
 
 
-def asking_back(news: Sync, head: Head) -> Sync:
+def with_head_request(news: Sync, head: Head) -> Sync:
     """Make a gossip message also request the smallest shard with a catalog head, to learn whether the peer kept it."""
     return replace(news, shard=int.from_bytes(head.digest[:2], "big"), shards=_SHARDS_MAX)
 
@@ -83,13 +83,13 @@ class GossipList:
 
     @cached_property
     def sums(self) -> bytes:
-        """Return the concatenated hashes of the `SUMMED` shards.
+        """Return the concatenated hashes of the `HASHED_SHARDS` shards.
 
         Two nodes with the same values have the same hashes.
         """
-        parts = [bytearray() for _ in range(SUMMED)]
+        parts = [bytearray() for _ in range(HASHED_SHARDS)]
         for name in self._summed():
-            parts[int.from_bytes(name[:2], "big") % SUMMED] += name
+            parts[int.from_bytes(name[:2], "big") % HASHED_SHARDS] += name
         return b"".join(blake3(part).digest(SUM_SIZE) for part in parts)
 
     def differing(self, sums: bytes) -> list[int]:
@@ -228,10 +228,10 @@ class Gossip(Generic[R]):
         verified = list(values)
         if verified:
             self._listed = None
-        said = {digest_of(value.blob): value for value in verified if isinstance(value, Statement | Unread)}
+        said = {digest_of(value.blob): value for value in verified if isinstance(value, Statement | UnknownValue)}
         kept, gone = self._statements.take(said) if said else ([], [])
         records = [value for value in verified if isinstance(value, Record) and self._keep_record(value, admits)]
-        gone += self._hold_records({record.values.owner for record in records})
+        gone += self._limit_records({record.values.owner for record in records})
         before = self._heads
         heads = self._keep_heads([value for value in verified if isinstance(value, Head)], admits)
         return Learned(
@@ -272,9 +272,9 @@ class Gossip(Generic[R]):
         if len(reply.sums) != len(listing.sums):
             return [self.offer()]
         parts = listing.differing(reply.sums)
-        if not 1 < listing.shards <= SUMMED:
+        if not 1 < listing.shards <= HASHED_SHARDS:
             return [self.offer()] if parts else []
-        return [replace(self._marks(part, SUMMED), sums=listing.sums) for part in parts]
+        return [replace(self._marks(part, HASHED_SHARDS), sums=listing.sums) for part in parts]
 
     def answer(self, sync: Sync) -> Sync:
         """Build the reply to a gossip message: the ids of this node's values, and the values that the sender lacks.
@@ -282,7 +282,7 @@ class Gossip(Generic[R]):
         The reply has as many values as fit. Hashes are answered with this node's hashes, and with the ids in the same
         shard.
         """
-        room = _Room(BLOBS_SIZE_MAX)
+        room = _MessageBudget(BLOBS_SIZE_MAX)
         statements, others = self._statements_beyond(sync)
         records, heads = self._records_beyond(sync), self._heads_beyond(sync)
         others += _grown(records, heads)
@@ -342,7 +342,7 @@ class Gossip(Generic[R]):
         self._records[record.node] = record
         return True
 
-    def _hold_records(self, owners: Iterable[bytes]) -> list[bytes]:
+    def _limit_records(self, owners: Iterable[bytes]) -> list[bytes]:
         """Drop the oldest node records of owners who have more than `RECORDS_MAX`, and return those nodes' ids."""
         gone: list[bytes] = []
         for owner in [owner for owner in owners if self._devices[owner] > RECORDS_MAX]:
@@ -363,13 +363,13 @@ class Gossip(Generic[R]):
         new = [h for h in checked if self.roster.is_member(h.owner) and self._statements.certifies(*h.chain)]
         if not new:
             return ()
-        kept, crowded = hold_to_room(keep((*self._heads.values(), *new)))
+        kept, crowded = limit_heads_per_owner(keep((*self._heads.values(), *new)))
         # Only heads that would be kept are passed to `admits`, because any node can replay an owner's old heads.
         wanted = {head.digest for head in kept}
         refused = {head.digest for head in new if head.digest in wanted and not admits(head)}
         if refused:
             new = [head for head in new if head.digest not in refused]
-            kept, crowded = hold_to_room(keep((*self._heads.values(), *new)))
+            kept, crowded = limit_heads_per_owner(keep((*self._heads.values(), *new)))
         self._crowding |= crowded
         self._heads = {head.digest: head for head in kept}
         return tuple(head for head in new if head.digest in self._heads)
@@ -406,7 +406,7 @@ class Gossip(Generic[R]):
         return blobs[start:] + blobs[:start]
 
 
-class _Room:
+class _MessageBudget:
     """The space left in a message."""
 
     def __init__(self, size: int) -> None:
@@ -427,7 +427,7 @@ def _grown(records: Iterable[Record], heads: Iterable[Head]) -> list[bytes]:
     return [r.signed for r in records if r.grown] + [h.signed for h in heads if h.grown]
 
 
-def _is_statement(value: Statement | Unread) -> bool:
+def _is_statement(value: Statement | UnknownValue) -> bool:
     return isinstance(value, Statement) or value.as_statement
 
 

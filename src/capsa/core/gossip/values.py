@@ -67,7 +67,7 @@ class Record:
     grown: bool = False
 
 
-class Unread(Struct, frozen=True):
+class UnknownValue(Struct, frozen=True):
     """A validly signed gossip value that this release does not understand, and keeps only to forward it.
 
     Feature statements are treated like this too, because capsa 0.1.0 does not know them, and all nodes must keep the
@@ -80,11 +80,11 @@ class Unread(Struct, frozen=True):
     """Whether nodes of capsa 0.1.0 also keep this value, and forward it among the statements."""
 
 
-Value: TypeAlias = Statement | Record | Head | Unread
+Value: TypeAlias = Statement | Record | Head | UnknownValue
 
 
 def read_value(blob: bytes, network: NetworkId) -> Value:
-    """Decode and verify a signed gossip value. A kind of statement that capsa 0.1.0 lacks is returned as `Unread`.
+    """Decode and verify a signed gossip value. A kind of statement that capsa 0.1.0 lacks is an `UnknownValue`.
 
     Raises `FormatError` if it is malformed or does not belong in gossip, `SignatureError` if it is invalid.
     """
@@ -99,7 +99,7 @@ def read_value(blob: bytes, network: NetworkId) -> Value:
     verify_statement(signed, network)
     body = read_statement(signed)
     if body is None or isinstance(body, Features):
-        return Unread(signed, blob, as_statement=True)
+        return UnknownValue(signed, blob, as_statement=True)
     certifies = (signed.signer, body.device) if isinstance(body, Certificate) else None
     if isinstance(body, Admission):
         return Statement(signed, blob, certifies, body.admitted, body.grant)
@@ -123,7 +123,7 @@ def check_value(blob: bytes, network: NetworkId) -> Value | None:
     if signed.kind not in (KIND_HEAD, KIND_RECORD) and not is_statement_kind(signed.kind):
         return None
     passed_on = signed.kind not in _KINDS_OF_THE_FIRST_RELEASE and len(blob) <= STATEMENT_SIZE_MAX
-    return Unread(signed, blob, as_statement=passed_on)
+    return UnknownValue(signed, blob, as_statement=passed_on)
 
 
 def digest_of(blob: bytes) -> bytes:

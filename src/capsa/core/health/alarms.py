@@ -63,7 +63,7 @@ class AlarmEvent(StrEnum):
     OVER = "over"
 
 
-class Trouble(Struct, frozen=True):
+class ProblemHistory(Struct, frozen=True):
     """The history of one ongoing problem, which decides when the owner is alerted."""
 
     since: float
@@ -93,12 +93,12 @@ class Alarm(Struct, frozen=True):
     since: float
 
 
-Troubles = Mapping[Problem, Trouble]
+ProblemHistories = Mapping[Problem, ProblemHistory]
 
 
 def judge(
-    before: Troubles, seen: Mapping[Problem, str], now: float, passed_s: float
-) -> tuple[dict[Problem, Trouble], list[Alarm]]:
+    before: ProblemHistories, seen: Mapping[Problem, str], now: float, passed_s: float
+) -> tuple[dict[Problem, ProblemHistory], list[Alarm]]:
     """Update the history of each problem from the current observations.
 
     Return the histories, and the alerts to send.
@@ -106,18 +106,18 @@ def judge(
     `seen` has a message for each current problem. `passed_s` is how long the node has run since the last call. A wrong
     clock delays a reminder by at most a week.
     """
-    after: dict[Problem, Trouble] = {}
+    after: dict[Problem, ProblemHistory] = {}
     alarms: list[Alarm] = []
     for problem in Problem:
         trouble = before.get(problem)
         if problem in seen:
             if trouble is None:
-                trouble = Trouble(now, seen[problem], now)
+                trouble = ProblemHistory(now, seen[problem], now)
             else:
                 since, told = min(trouble.since, now), min(trouble.told, now)
                 ran_s = 0.0 if now - trouble.seen > _DAY else trouble.ran_s + passed_s
-                trouble = Trouble(since, seen[problem], now, ran_s, told=told, heard=trouble.heard)
-            if _is_to_be_told(problem, trouble, now):
+                trouble = ProblemHistory(since, seen[problem], now, ran_s, told=told, heard=trouble.heard)
+            if _is_alert_due(problem, trouble, now):
                 event = AlarmEvent.LASTS if trouble.heard else AlarmEvent.BEGAN
                 alarms.append(Alarm(problem, event, trouble.message, trouble.since))
                 trouble = replace(trouble, told=now, heard=True)
@@ -129,21 +129,21 @@ def judge(
     return after, alarms
 
 
-def with_unknown(before: Troubles, seen: Mapping[Problem, str]) -> dict[Problem, str]:
+def with_unknown(before: ProblemHistories, seen: Mapping[Problem, str]) -> dict[Problem, str]:
     """Return the `seen` problems, plus the earlier problems that an unreadable health record may be hiding."""
     recorded = (Problem.BACKUP, Problem.DRILL, Problem.CHANGES)
     lasting = {problem: one.message for problem, one in before.items() if problem in recorded and not one.gone_s}
     return {**lasting, **seen}
 
 
-def _is_to_be_told(problem: Problem, trouble: Trouble, now: float) -> bool:
+def _is_alert_due(problem: Problem, trouble: ProblemHistory, now: float) -> bool:
     if trouble.told:
         return now - trouble.told >= AGAIN_S
     lasting_s, ran_s = _GRACE[problem]
     return now - trouble.since >= lasting_s and trouble.ran_s >= ran_s
 
 
-def unheard(trouble: Trouble, alarm: Alarm, retry_s: float = RETRY_S) -> Trouble:
+def after_failed_alert(trouble: ProblemHistory, alarm: Alarm, retry_s: float = RETRY_S) -> ProblemHistory:
     """Return a problem's history after its alert could not be delivered, so that it is retried after `retry_s`."""
     if alarm.event is AlarmEvent.OVER:
         return replace(trouble, gone_s=_OVER_S - retry_s)

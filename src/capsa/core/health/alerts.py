@@ -14,7 +14,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.advice import advise
-from capsa.core.health.alarms import Alarm, AlarmEvent, Problem, Troubles
+from capsa.core.health.alarms import Alarm, AlarmEvent, Problem, ProblemHistories
 from capsa.core.health.status import HealthStatus
 from capsa.core.text.times import show_day
 
@@ -62,13 +62,13 @@ def alert_of(alarm: Alarm, computer: str) -> Alert:
     return Alert(Service.NTFY, {"Title": "capsa: your files need attention", "Priority": "high"}, body)
 
 
-def trial_of(service: Service, computer: str) -> Alert:
+def make_test_alert(service: Service, computer: str) -> Alert:
     """Return the test alert with which the owner checks that a service is set up correctly."""
     body = f"{computer}: This is a test. Alerts of capsa will arrive here."
     return Alert(service, {"Title": "capsa: test"}, body) if service is Service.NTFY else PING
 
 
-def is_all_well(health_status: HealthStatus, troubles: Troubles) -> bool:
+def is_all_well(health_status: HealthStatus, troubles: ProblemHistories) -> bool:
     """Whether to ping the healthcheck URL: the owner need not act, and no current problem has caused an alert.
 
     Backups that reach no other place are no success either. How long that may last is for the check's period to decide,

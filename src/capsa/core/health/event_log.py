@@ -79,10 +79,10 @@ class EventLog:
 
     def __init__(self) -> None:
         self._before: Observation | None = None
-        self._away: dict[NodeId, _Switch] = {}
+        self._away: dict[NodeId, _DebouncedFlag] = {}
         self._silent_s: dict[NodeId, float] = {}
         """For each offline node, the seconds for which it has been offline."""
-        self._full = _Switch(on=False, on_after=0.0)
+        self._full = _DebouncedFlag(on=False, on_after=0.0)
         self._copies: dict[str, _Copies] = {}
         self._awaited: set[str] = set()
         """The ids of the target disks that were unplugged, and have not been brought up to date since."""
@@ -118,7 +118,7 @@ class EventLog:
 
     def _first_others(self, others: Sequence[OtherNode]) -> list[Entry]:
         for other in others:
-            self._away[other.node] = _Switch(on=not other.alive)
+            self._away[other.node] = _DebouncedFlag(on=not other.alive)
             self._silent_s[other.node] = other.silent_s
         if not others:
             return []
@@ -136,7 +136,7 @@ class EventLog:
             facts: dict[str, Fact] = {"node": format_id(other.node), "name": other.name}
             away = self._away.get(other.node)
             if away is None:
-                self._away[other.node] = _Switch(on=not other.alive)
+                self._away[other.node] = _DebouncedFlag(on=not other.alive)
                 entries.append(Entry(f"{_called(other)} joined the network.", facts))
             elif away.turn(not other.alive, now) and away.on:
                 entries.append(Entry(f"{_called(other)} does not answer{_since(other.silent_s)}.", facts))
@@ -164,7 +164,7 @@ class EventLog:
         return entries
 
 
-class _Switch:
+class _DebouncedFlag:
     """A debounced boolean, which changes only after the new value has persisted for a while."""
 
     def __init__(self, *, on: bool, on_after: float = LASTS_SECONDS, off_after: float = LASTS_SECONDS) -> None:

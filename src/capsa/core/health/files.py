@@ -13,11 +13,11 @@ from msgspec.structs import replace
 from capsa.core.control.claims import BinShare
 from capsa.core.control.status import BalanceLine, PeerLine, StatusReply
 from capsa.core.control.targets import Condition, TargetLine
-from capsa.core.copies.grades import FileCount, Grade, GradeSummary, weigh
+from capsa.core.copies.grades import FileCount, Grade, GradeSummary, effective_grade
 from capsa.core.health.targets import Extent, Place, find_places, unchecked_targets
 from capsa.core.pause import PauseReason
 
-_RESTING_SECONDS: Final = 3 * 86400
+_EXPECTED_BACK_SECONDS: Final = 3 * 86400
 """How long a computer may be offline before that is a cause for alarm. It allows for a weekend away."""
 SETTINGS_ENTRIES_MAX: Final = 200
 """A catalog with more entries than this is taken to have files: a change of schedules or targets adds only two."""
@@ -153,14 +153,14 @@ class FileJudgment(Struct, frozen=True):
     """What each target has of the files."""
 
 
-def is_resting(line: PeerLine) -> bool:
+def is_expected_back(line: PeerLine) -> bool:
     """Whether a node that does not answer is expected back."""
-    return bool(line.away_until) or 0 <= line.seen_seconds_ago < _RESTING_SECONDS
+    return bool(line.away_until) or 0 <= line.seen_seconds_ago < _EXPECTED_BACK_SECONDS
 
 
 def judge_files(facts: FileFacts) -> FileJudgment:
     """Return how safe the files are."""
-    grade, count = weigh(facts.summary)
+    grade, count = effective_grade(facts.summary)
     places = find_places(facts.targets, facts.summary)
     return replace(_judge(facts, grade, count, places), grade=grade, count=count, places=places)
 
@@ -236,7 +236,7 @@ def _judge_missing(facts: FileFacts, grade: Grade, count: FileCount | None) -> F
     hanging = tuple(one.name for one in facts.summary.unanswered if one.node not in offline)
     if hanging and (count is None or grade is Grade.UNKNOWN):
         return FileJudgment(Safety.RISK, Situation.UNANSWERED, is_problem=True, names=hanging)
-    if count is None and grade is Grade.UNKNOWN and any(map(is_resting, facts.silent)):  # as after a restart
+    if count is None and grade is Grade.UNKNOWN and any(map(is_expected_back, facts.silent)):  # as after a restart
         return _judge_waiting(Situation.MAYBE_OFFLINE, facts.silent, is_problem=True)
     if count is None:  # it may be the rest of a put that never ended
         return FileJudgment(Safety.RISK, Situation.UNCOUNTED_LOSS, is_problem=True)
@@ -269,6 +269,6 @@ def _judge_lacking_holders(facts: FileFacts) -> FileJudgment:
 
 def _judge_waiting(situation: Situation, silent: tuple[PeerLine, ...], *, is_problem: bool = False) -> FileJudgment:
     """Judge files that depend on offline computers. They are at risk only if none of these is expected back."""
-    if any(map(is_resting, silent)):
+    if any(map(is_expected_back, silent)):
         return FileJudgment(Safety.WORKING, situation, is_problem, nodes=silent)
     return FileJudgment(Safety.RISK, situation, is_problem=True, nodes=silent)

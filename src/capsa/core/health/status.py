@@ -23,7 +23,7 @@ from capsa.core.health.records import UNREADABLE_RECORD
 from capsa.core.health.sentences import describe_files
 from capsa.core.text.quantities import count_of
 
-_TOLD_MAX: Final = 3
+_SUMMARY_FINDINGS_MAX: Final = 3
 """The maximum number of findings that the summary of the health status mentions."""
 _SAFETIES: Final = {Level.NOTE: Safety.WORKING, Level.WARNING: Safety.WORKING, Level.ERROR: Safety.RISK}
 _LEVELS: Final = {Safety.WORKING: Level.NOTE, Safety.RISK: Level.ERROR, Safety.LOST: Level.ERROR}
@@ -114,7 +114,7 @@ def judge(facts: HealthFacts, now: datetime) -> HealthStatus:
     findings += () if reminders else words
     wrong = [finding for finding in findings if finding.level is not Level.OK]
     # Damage to this computer's catalog comes first: no other advice can be followed until it is recovered.
-    told = sorted(wrong, key=lambda one: (one.name != "catalog", -list(Level).index(one.level)))[:_TOLD_MAX]
+    told = sorted(wrong, key=lambda one: (one.name != "catalog", -list(Level).index(one.level)))[:_SUMMARY_FINDINGS_MAX]
     safety = _SAFETIES[told[0].level] if told and files.safety is not Safety.LOST else files.safety
     sentence = " ".join(finding.message for finding in (told if copies in told else (*told, copies)))
     notices = [_notice_of(one) for one in (*told, copies) if one in wrong or not wrong]

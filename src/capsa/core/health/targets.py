@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from capsa.advice import Advice, Hint, advise
 from capsa.core.control.targets import Condition, TargetLine
-from capsa.core.copies.grades import Grade, GradeSummary, weigh
+from capsa.core.copies.grades import Grade, GradeSummary, effective_grade
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.fat32 import FOLDER_IS_FULL, USE_EXFAT
 from capsa.core.health.parity import check_corrections, describe_parity
@@ -70,7 +70,7 @@ def _find_place(line: TargetLine, summary: GradeSummary) -> Place:
     if line.listed is None and not is_complete:
         return Place(line, Extent.UNCHECKED if line.updated else Extent.NOTHING)
     if count is None:
-        if is_complete and weigh(summary)[0] < Grade.UNKNOWN and not summary.unchecked:
+        if is_complete and effective_grade(summary)[0] < Grade.UNKNOWN and not summary.unchecked:
             return Place(line, Extent.EVERYTHING)
         return Place(line, Extent.SOME_FILES if line.has_data else Extent.NOTHING)
     total = sum(count.files)

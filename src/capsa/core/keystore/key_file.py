@@ -61,7 +61,7 @@ _UNTYPED: Final = re.compile("[\x00-\x08\x0a-\x1f\x7f-\x9f\u00ad\u200b\u2028\u20
 """Matches the characters that a new passphrase may not have: controls except the tab, and invisible ones."""
 
 
-class Hardness(Struct, frozen=True):
+class KdfCost(Struct, frozen=True):
     """The Argon2id cost parameters: KiB of memory, passes over that memory, and parallel lanes."""
 
     memory_kib: int
@@ -83,7 +83,7 @@ class Hardness(Struct, frozen=True):
             )
 
 
-STANDARD: Final = Hardness(memory_kib=64 * 1024, passes=3, lanes=4)
+STANDARD: Final = KdfCost(memory_kib=64 * 1024, passes=3, lanes=4)
 """The default Argon2id parameters, which are the second recommended option of RFC 9106, section 4."""
 
 
@@ -105,13 +105,13 @@ class OpenKeystore:
 class SealedKeystore(Struct, frozen=True):
     """A keystore that is encrypted with a passphrase. All its fields, and its owner's id, are authenticated."""
 
-    hardness: Hardness
+    hardness: KdfCost
     salt: bytes
     sealed: bytes
 
     @classmethod
     def seal(
-        cls, entropy: bytes, passphrase: str, *, owner: OwnerId, salt: bytes, hardness: Hardness = STANDARD
+        cls, entropy: bytes, passphrase: str, *, owner: OwnerId, salt: bytes, hardness: KdfCost = STANDARD
     ) -> SealedKeystore:
         """Encrypt an owner's master secret with a passphrase, which takes about a tenth of a second.
 
@@ -203,7 +203,7 @@ def parse_keystore(data: bytes) -> Keystore:
         sealed = _sized(stored.sealed, ENTROPY_SIZE + _TAG_SIZE, ENTROPY_SIZE + _TAG_SIZE)
     except ValueError:  # msgspec's errors are such, too
         raise _damaged() from None
-    hardness = Hardness(stored.memory_kib, stored.passes, stored.lanes)
+    hardness = KdfCost(stored.memory_kib, stored.passes, stored.lanes)
     hardness.check()
     return SealedKeystore(hardness, salt, sealed)
 
@@ -238,7 +238,7 @@ def _spellings(text: str) -> list[bytes]:
     return [normal] if typed == normal or len(typed) > PASSPHRASE_SIZE_MAX else [normal, typed]
 
 
-def _stretch(passphrase: bytes, salt: bytes, hardness: Hardness) -> bytes:
+def _stretch(passphrase: bytes, salt: bytes, hardness: KdfCost) -> bytes:
     """Derive a key of 32 bytes from a passphrase."""
     hardness.check()
     try:
@@ -256,7 +256,7 @@ def _stretch(passphrase: bytes, salt: bytes, hardness: Hardness) -> bytes:
         ) from None
 
 
-def _authenticated(hardness: Hardness, salt: bytes, owner: OwnerId) -> bytes:
+def _authenticated(hardness: KdfCost, salt: bytes, owner: OwnerId) -> bytes:
     numbers = (_VERSION, hardness.memory_kib, hardness.passes, hardness.lanes)
     version, memory, passes, lanes = (number.to_bytes(4, "big") for number in numbers)
     return length_prefixed(Label.KEYSTORE.encode(), version, _SEALED.encode(), memory, passes, lanes, salt, owner)

@@ -25,7 +25,7 @@ _SHORT: Final = 4
 """The number of leading letters that identify a word of the BIP-39 list."""
 _WORD_BITS: Final = 11
 _CHECKSUM_BITS: Final = 8
-_FITTING: Final = 18
+_KNOWN_WORDS_MIN: Final = 18
 """How many of 24 consecutive words must be in the word list for them to be a candidate recovery phrase."""
 _WORDS_IN_A_ROW: Final = 8
 """The number of consecutive BIP-39 words from which text is redacted. capsa's own messages have at most six."""
@@ -93,7 +93,7 @@ class Wordlist:
             runs = [words[place : place + PHRASE_WORDS] for place in places]
             yield tuple(dict.fromkeys(_texts(run) for run in runs if all(word.known for word in run)))
             yield tuple(dict.fromkeys(_texts(run) for run in runs if not all(word.known for word in run)))
-            yield tuple(dict.fromkeys(columns for run in runs if (columns := _downwards(run))))
+            yield tuple(dict.fromkeys(columns for run in runs if (columns := _read_by_columns(run))))
 
     def _words(self, text: str) -> list[_Word]:
         """Return the words of a text, without numbers."""
@@ -150,7 +150,7 @@ def _places(words: Sequence[_Word]) -> Iterator[int]:
     for start in range(len(words) - PHRASE_WORDS + 1):
         end = start + PHRASE_WORDS
         fitting += words[end - 1].known
-        if fitting >= _FITTING:
+        if fitting >= _KNOWN_WORDS_MIN:
             begins, ends = words[start], words[end - 1]
             if (begins.first or (begins.known and not words[start - 1].known)) and (
                 ends.last or (ends.known and not words[end].known)
@@ -159,7 +159,7 @@ def _places(words: Sequence[_Word]) -> Iterator[int]:
         fitting -= words[start].known
 
 
-def _downwards(words: Sequence[_Word]) -> Phrase:
+def _read_by_columns(words: Sequence[_Word]) -> Phrase:
     """Read words that stand in columns of one length, column by column; return nothing if they do not."""
     rows = sum(word.first for word in words)
     if not 1 < rows < PHRASE_WORDS or PHRASE_WORDS % rows:

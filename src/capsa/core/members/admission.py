@@ -67,7 +67,7 @@ def check_joiner(roster: Roster, statements: Sequence[Signed], now: int, *, admi
 
     # Any stranger who knows the network's secret can send this, so the whole roster is evaluated only for
     # a valid invite.
-    may_be_in = roster.may_know(owner, digest(join_statement)) and not roster.keeps_out(owner, statements)
+    may_be_in = roster.may_know(owner, digest(join_statement)) and not roster.is_banned(owner, statements)
     if may_be_in and roster.supposing(statements).owner_of(node) == owner:
         return JoinRequest(owner, node, digest(join_statement), invite.subject, admitted=True)
     if roster.users_of(invite.subject) - {owner}:
@@ -76,9 +76,9 @@ def check_joiner(roster: Roster, statements: Sequence[Signed], now: int, *, admi
         raise NotMemberError("This invite has expired.", "Ask for a new one.")
     if roster.owner_of(admitter) is None:
         raise RefusedError("This node is not a member, and cannot admit others.", "Ask another node.")
-    if roster.keeps_out(owner, statements):
+    if roster.is_banned(owner, statements):
         raise NotMemberError("This owner was revoked.", "Join as a new member, with new recovery words.")
-    if not roster.lets_in(invite_statement):
+    if not roster.is_valid_invite(invite_statement):
         raise NotMemberError("This invite does not come from a member who may invite.", "Ask for a new one.")
     supposed = _supposed_admission(roster, admitter, digest(join_statement), owner, now)
     outcome = roster.supposing((*statements, supposed))

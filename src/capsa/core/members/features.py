@@ -76,7 +76,7 @@ def bin_days_of(names: Iterable[str]) -> int | None:
     return next((int(name[len(_BIN) :]) for name in names if re.fullmatch(f"{_BIN}[1-9][0-9]{{0,3}}", name)), None)
 
 
-def said_features(statements: Iterable[Signed]) -> dict[NodeId, Features]:
+def latest_features(statements: Iterable[Signed]) -> dict[NodeId, Features]:
     """Return each device's newest statement of its supported features. The greater digest breaks a tie."""
     last: dict[NodeId, tuple[int, bytes, Features]] = {}
     for signed in statements:

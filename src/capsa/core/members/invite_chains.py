@@ -54,19 +54,23 @@ InviteChains: TypeAlias = dict[OwnerId, dict[tuple[Scope, bool], InviteChain]]
 
 def derive(ledger: Ledger) -> InviteChains:
     """Find out how each owner became a member; the leader is one even if its inviter was revoked."""
-    chains = _let_in(ledger, InviteChain(ledger.founder, 0, True, ledger.founder_scope(), (ledger.founding.digest,)))
+    chains = _extend_chains(
+        ledger, InviteChain(ledger.founder, 0, True, ledger.founder_scope(), (ledger.founding.digest,))
+    )
     leaders = chains.get(ledger.leader, {})
     if any(each.scope is None and each.invites and each.depth < CHAIN_DEPTH_MAX for each in leaders.values()):
         return chains
-    return _let_in(ledger, *chains[ledger.founder].values(), InviteChain(ledger.leader, 0, True, None, _shown(ledger)))
+    return _extend_chains(
+        ledger, *chains[ledger.founder].values(), InviteChain(ledger.leader, 0, True, None, _leadership_proof(ledger))
+    )
 
 
-def _shown(ledger: Ledger) -> tuple[bytes, ...]:
+def _leadership_proof(ledger: Ledger) -> tuple[bytes, ...]:
     """Return the digests of the statements that prove who leads the network."""
     return (ledger.founding.digest, *ledger.succession.evidence)
 
 
-def _let_in(ledger: Ledger, *roots: InviteChain) -> InviteChains:
+def _extend_chains(ledger: Ledger, *roots: InviteChain) -> InviteChains:
     """Find all owners that valid invites connect to the given roots, in rounds until nothing changes.
 
     A round reads only what earlier rounds found, so its outcome does not depend on the order within it.
@@ -78,7 +82,7 @@ def _let_in(ledger: Ledger, *roots: InviteChain) -> InviteChains:
         touched = sorted({index for owner in changed for index in dependents.get(owner, ())})
         best: dict[tuple[OwnerId, Scope, bool], _Join] = {}
         for index in touched:
-            for entry in ways_of(ledger, ledger.joins[index], chains):
+            for entry in valid_joins(ledger, ledger.joins[index], chains):
                 joiner = OwnerId(entry.join.body.subject)
                 scope = ledger.owner_scope(entry.invite.signer, joiner)
                 key = (joiner, scope, entry.invite.body.may_invite and entry.join.body.may_invite)
@@ -114,7 +118,7 @@ def _dependents(ledger: Ledger) -> Mapping[OwnerId, set[int]]:
     return dependents
 
 
-def ways_of(ledger: Ledger, join: SignedBody[Grant], chains: InviteChains) -> Iterator[_Join]:
+def valid_joins(ledger: Ledger, join: SignedBody[Grant], chains: InviteChains) -> Iterator[_Join]:
     """Yield each valid combination of an invite and an admission for a join, given the members found so far."""
     if join.body.subject == ledger.founder:
         return

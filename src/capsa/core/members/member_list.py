@@ -63,7 +63,7 @@ def list_members(roster: Roster, *, revoked: bool = False) -> list[MemberEntry]:
 
 def _way_of(roster: Roster, owner: OwnerId) -> tuple[OwnerId | None, int]:
     """Return who invited a member, and when it was admitted."""
-    way = roster.way_in(owner)
+    way = roster.admission_of(owner)
     if way is None:
         return None, roster.founding.created
     admission = read_statement(roster.ledger.signed[way[1]])

@@ -65,7 +65,7 @@ def plan_revocation(
         raise UsageError("A device has no invitees.", at_terminal("Leave out --with-invitees, or name an owner."))
     check_revoker(roster, subject, me, device.node)
 
-    works = set(roster.works_of(subject))
+    works = set(roster.statements_to_keep(subject))
     if with_invitees:
         works -= {each.digest for some in roster.ledger.invites.values() for each in some if each.signer == subject}
     kept, renewed = _split(roster, works)
@@ -198,7 +198,7 @@ def _repeat(roster: Roster, body: Admission, device: DeviceKey) -> Signed:
 
 def _admit_again(roster: Roster, owners: Iterable[OwnerId], device: DeviceKey) -> list[Signed]:
     """Repeat the admissions by which these owners are members."""
-    ways = (roster.way_in(owner) for owner in sorted(owners))
+    ways = (roster.admission_of(owner) for owner in sorted(owners))
     bodies = (read_statement(roster.ledger.signed[way[1]]) for way in ways if way is not None)
     return [_repeat(roster, body, device) for body in bodies if isinstance(body, Admission)]
 

@@ -23,7 +23,7 @@ from msgspec import Struct
 
 from capsa.core.ids import NetworkId, NodeId, OwnerId, format_id
 from capsa.core.members.choices import CopyRule, in_order
-from capsa.core.members.invite_chains import InviteChain, closure, derive, inviter_of, ways_of
+from capsa.core.members.invite_chains import InviteChain, closure, derive, inviter_of, valid_joins
 from capsa.core.members.ledger import Ledger
 from capsa.core.members.replacements import find_successors, last_successor
 from capsa.core.members.statements import (
@@ -91,7 +91,7 @@ class Roster:
         new = [each for each in statements if digest(each) not in self.ledger.signed and not self.comes_too_late(each)]
         return Roster.evaluate(self.network, (*self.statements, *new)) if new else self
 
-    def keeps_out(self, owner: OwnerId, statements: Iterable[Signed]) -> bool:
+    def is_banned(self, owner: OwnerId, statements: Iterable[Signed]) -> bool:
         """Whether the leader has revoked an owner, so that the given statements cannot make it a member.
 
         This is false if they may change the leader, which only a full evaluation can tell.
@@ -194,7 +194,7 @@ class Roster:
             found += [old for old, successor in self._successors.items() if successor == new]
         return frozenset(found[1:])
 
-    def lost_places(self, node: NodeId) -> frozenset[NodeId]:
+    def failed_replacements(self, node: NodeId) -> frozenset[NodeId]:
         """Return the computers that a node tried to replace, but that another node replaced instead."""
         own = (each.body for each in self.ledger.replacements if each.signer == self.owner_of(node))
         wanted = {NodeId(each.old) for each in own if each.new == node}
@@ -246,7 +246,7 @@ class Roster:
             or any(self.vouches_for(invite.signer) or invite.digest in self._lasting for invite in invites)
         )
 
-    def answers_for(self, digest: bytes, signer: bytes) -> bytes | None:
+    def quota_account_of(self, digest: bytes, signer: bytes) -> bytes | None:
         """Return the member or invite key whose quota a statement is charged to; None if it is exempt.
 
         The leader's statements, and those that prove a membership, are exempt. An invite's key has its own quota,
@@ -265,7 +265,7 @@ class Roster:
         """Return the last name that an owner, a revoked one too, gave itself; empty if there is none."""
         return self._names.get(owner, (0, ""))[1]
 
-    def way_in(self, owner: OwnerId) -> tuple[OwnerId, bytes] | None:
+    def admission_of(self, owner: OwnerId) -> tuple[OwnerId, bytes] | None:
         """Return who invited a member, and the digest of its admission; None for the founder and for others."""
         chain = self._full.get(owner)
         return (chain.parents[0].owner, chain.statements[-1]) if chain is not None and chain.parents else None
@@ -279,11 +279,11 @@ class Roster:
         for owner in sorted(self._full, key=lambda each: -self._full[each].depth):
             if came[owner] > BRANCH_MAX and owner != self.leader:
                 found.add(owner)
-            elif way := self.way_in(owner):
+            elif way := self.admission_of(owner):
                 came[way[0]] += came[owner] + 1
         return frozenset(found)
 
-    def lets_in(self, invite: Signed) -> bool:
+    def is_valid_invite(self, invite: Signed) -> bool:
         """Whether an invite, which need not be known yet, was signed by a member who may invite."""
         body = read_statement(invite)
         statement = (
@@ -299,7 +299,7 @@ class Roster:
         """Return the owners, including revoked owners, who were admitted with an invite's one-time key."""
         return frozenset(self._users.get(one_time, ()))
 
-    def works_of(self, subject: bytes) -> tuple[bytes, ...]:
+    def statements_to_keep(self, subject: bytes) -> tuple[bytes, ...]:
         """Return what a revocation of this owner or device must keep so that no other member is affected.
 
         Digests of its invites and admissions that count now, and of an owner's revocations.
@@ -336,7 +336,7 @@ class Roster:
             joiner = OwnerId(join.body.subject)
             if any(self.was_admitted(NodeId(each.signer)) for each in self.ledger.admissions.get(join.digest, ())):
                 self._users[join.signer].add(joiner)
-            entries = list(ways_of(self.ledger, join, self._chains))
+            entries = list(valid_joins(self.ledger, join, self._chains))
             if entries or joiner == self.leader != self.founder:  # who leads is one even if all are out who let it in
                 self._names[joiner] = max(self._names.get(joiner, (0, "")), (join.body.created, join.body.name))
             for entry in entries:

@@ -379,7 +379,7 @@ def certify(owner: SigningKey, device: SigningKey, network: NetworkId, *, create
     return sign(owner, KIND_CERTIFICATE, network, encode(replace(body, consent=device.sign(message))))
 
 
-def say_features(
+def sign_features(
     device: SigningKey, network: NetworkId, *, names: tuple[str, ...], created: int, home: bytes = b""
 ) -> Signed:
     """Sign a device's statement of the formats that it can read. For a virtual device, `home` is its computer."""
@@ -389,7 +389,7 @@ def say_features(
 def revoke(
     key: SigningKey, network: NetworkId, *, subject: bytes, created: int, keeps: tuple[bytes, ...] = ()
 ) -> Signed:
-    """Revoke an owner or a device; `keeps` are digests of its statements that stay (see `Roster.works_of`).
+    """Revoke an owner or a device; `keeps` are digests of its statements that stay (see `Roster.statements_to_keep`).
 
     Raises `UsageError` if there are more of them than `KEEPS_MAX`.
     """

@@ -25,7 +25,7 @@ from capsa.core.members.statements import NodeRecord
 from capsa.core.peers.probes import Ask, ProbeSettings, SwimDetector
 from capsa.core.peers.rumours import Rumour
 
-_ENOUGH: Final = 5
+_HEARD_NODES_MIN: Final = 5
 """The number of nodes that must have been heard recently for this node to assume that it is not cut off.
 
 A connected node hears that many within seconds, because it probes one node each second.
@@ -137,7 +137,7 @@ class Isolation:
         self._recent[node] = now
         if self._since is not None:
             self._heard.add(node)
-            if len(self._heard) >= _ENOUGH:
+            if len(self._heard) >= _HEARD_NODES_MIN:
                 self._since, self._cut_off = None, False
 
     def judge(self, now: float, patience_s: float, *, silent: bool) -> None:
@@ -149,7 +149,7 @@ class Isolation:
             del self._recent[next(iter(self._recent))]
         if silent:
             self._heard.clear()
-        elif len(self._recent) >= _ENOUGH:
+        elif len(self._recent) >= _HEARD_NODES_MIN:
             return
         if self._since is None:
             self._since, self._heard = now, set()
@@ -291,7 +291,7 @@ class FailureDetector:
         pings: list[NodeId] = []
         events: list[StateChanged] = []
         elapsed = 0.0 if self._ticked_at is None else now - self._ticked_at
-        self._choose_way(now)
+        self._choose_mode(now)
         asks = self._judge_probed(now, elapsed)
         for node, entry in self._to_judge(now):
             entry.state = self._judge(node, entry, now)
@@ -365,7 +365,7 @@ class FailureDetector:
             return NodeState.SUSPECT if self._swim.suspected(node) else NodeState.ALIVE
         if self.probing and not entry.known:
             return NodeState.SUSPECT  # there are too many to have asked it so far
-        silence, patience = now - entry.silent_since, self._patience()
+        silence, patience = now - entry.silent_since, self._timeout_factor()
         if silence >= self._settings.gone_after_s * patience:
             return NodeState.GONE
         if silence >= self._settings.suspect_after_s * patience or entry.lost:
@@ -398,7 +398,7 @@ class FailureDetector:
     # --- pinging
 
     def _ping_due(self, entry: _Node, now: float) -> bool:
-        settings, patience = self._settings, self._patience()
+        settings, patience = self._settings, self._timeout_factor()
         if entry.state is NodeState.GONE:
             interval = settings.ping_gone_every_s * max(1.0, len(self._entries) / settings.direct_max)
         else:
@@ -406,7 +406,7 @@ class FailureDetector:
         quiet = entry.lost or now - entry.silent_since >= settings.ping_after_s * patience
         return quiet and now - entry.pinged_at >= interval
 
-    def _patience(self) -> float:
+    def _timeout_factor(self) -> float:
         """Return the factor by which timeouts are stretched when too many nodes have to be pinged directly."""
         return max(1.0, len(self._silent) / self._settings.direct_max) if self.probing else 1.0
 
@@ -424,7 +424,7 @@ class FailureDetector:
 
     # --- probing
 
-    def _choose_way(self, now: float) -> None:
+    def _choose_mode(self, now: float) -> None:
         """Switch between direct pings and SWIM probing, according to the number of known nodes."""
         probing = len(self._entries) > self._settings.direct_max
         if probing is self.probing:

@@ -117,7 +117,7 @@ def judge_address(packed: bytes) -> Outcome:
     return Outcome.NO_ADDRESS
 
 
-def most_telling(failures: Iterable[Outcome]) -> Outcome:
+def most_informative(failures: Iterable[Outcome]) -> Outcome:
     """Return the most informative among the failures of several port mapping protocols."""
     return min(failures, key=list(Outcome).index, default=Outcome.SILENT)
 

@@ -20,10 +20,10 @@ from typing import Final
 from msgspec import Struct, field
 
 from capsa.core.ids import NodeId, OwnerId
-from capsa.core.lots import Lots
 from capsa.core.peers.rumours import RUMOURS_MAX, Rumour, RumourQueue
+from capsa.core.seeded_random import SeededRandom
 
-VOICES: Final = 3
+ACCUSERS_NEEDED: Final = 3
 """The number of different owners whose nodes must suspect a node before others believe that it is down.
 
 A network with fewer owners needs fewer.
@@ -102,7 +102,7 @@ def time_to_answer(settings: ProbeSettings, voices: int, *, nodes: int) -> float
     """Return a suspect's seconds to answer, by Lifeguard's formula. `voices` counts the owners who suspect it."""
     least = settings.suspected * settings.every_s * max(1.0, log(nodes, 10))
     most = settings.alone * least
-    confirmed = min(1.0, log(max(1, voices)) / log(VOICES))
+    confirmed = min(1.0, log(max(1, voices)) / log(ACCUSERS_NEEDED))
     return most - (most - least) * confirmed
 
 
@@ -159,7 +159,7 @@ class SwimDetector:
     ) -> None:
         self._me = me
         self._settings = settings or ProbeSettings()
-        self._lots = Lots(seed or me)
+        self._random = SeededRandom(seed or me)
         self._sign = sign
         self._peers: dict[NodeId, ProbedPeer] = {}
         self._owners: Counter[OwnerId] = Counter()
@@ -196,7 +196,7 @@ class SwimDetector:
         self._owner = owner
         if incarnation > self.incarnation:
             self.incarnation = incarnation
-            self._speak()
+            self._announce_alive()
 
     def add(self, node: NodeId, owner: OwnerId, incarnation: int, now: float) -> None:
         """Start monitoring a node that was just heard, or record a higher incarnation of a monitored node."""
@@ -204,7 +204,7 @@ class SwimDetector:
         if peer is None:
             self._peers[node] = ProbedPeer(owner, incarnation, heard_at=now)
             self._owners[owner] += 1
-            self._order.insert(self._lots.draw(len(self._order) + 1), node)
+            self._order.insert(self._random.draw(len(self._order) + 1), node)
         elif incarnation > peer.incarnation:
             peer.incarnation = incarnation
             self._clear(node, peer)
@@ -275,7 +275,7 @@ class SwimDetector:
         if rumour.incarnation < peer.incarnation:
             return peer.word is not None
         owner = self._owner_of(NodeId(rumour.by))
-        known = len(peer.accusers) >= VOICES or owner is None or owner in peer.accusers
+        known = len(peer.accusers) >= ACCUSERS_NEEDED or owner is None or owner in peer.accusers
         return rumour.incarnation == peer.incarnation and not known
 
     def take(self, rumour: Rumour, now: float) -> None:
@@ -284,7 +284,7 @@ class SwimDetector:
             return
         node = NodeId(rumour.node)
         if node == self._me:
-            self._defend(rumour)
+            self._refute(rumour)
             return
         peer = self._peers[node]
         if rumour.alive:
@@ -356,11 +356,11 @@ class SwimDetector:
             self._accused, self._refuted_at = False, now
             self.incarnation += 1
             self.slowness = min(_SLOWNESS_MAX, self.slowness + 1)
-            self._speak()
-        asks = [ask for node, peer in list(self._open.items()) if (ask := self._look_after(node, peer, now))]
+            self._announce_alive()
+        asks = [ask for node, peer in list(self._open.items()) if (ask := self._advance_probe(node, peer, now))]
         for node, peer in self._doubted.items():
             if not peer.gone:
-                self._doubt(node, peer, now)
+                self._update_suspicion(node, peer, now)
         return asks
 
     def probes(self, now: float, connected: Collection[NodeId] = ()) -> list[NodeId]:
@@ -382,7 +382,7 @@ class SwimDetector:
             chosen.append(node)
         return chosen
 
-    def _look_after(self, node: NodeId, peer: ProbedPeer, now: float) -> Ask | None:
+    def _advance_probe(self, node: NodeId, peer: ProbedPeer, now: float) -> Ask | None:
         assert peer.asked_at is not None
         settings, patience = self._settings, 1 + self.slowness
         waited = now - peer.asked_at
@@ -406,7 +406,7 @@ class SwimDetector:
         peer.failed_at = now
         self._doubted[node] = peer
         self._put_first(node, _AGAIN_AFTER)
-        if self._owner is not None and self._owner not in peer.accusers and len(peer.accusers) < VOICES:
+        if self._owner is not None and self._owner not in peer.accusers and len(peer.accusers) < ACCUSERS_NEEDED:
             self._accuse(node, peer, self._sign(Rumour(node, peer.incarnation, self._me)), now)
 
     def _accuse(self, node: NodeId, peer: ProbedPeer, rumour: Rumour, now: float) -> None:
@@ -418,7 +418,7 @@ class SwimDetector:
         self._doubted[node] = peer
         self._queue.add(rumour)
 
-    def _doubt(self, node: NodeId, peer: ProbedPeer, now: float) -> None:
+    def _update_suspicion(self, node: NodeId, peer: ProbedPeer, now: float) -> None:
         """Decide whether a node is suspected, and whether its time is up."""
         if peer.suspected_at is None:
             believed = peer.accused_at is not None and now - peer.heard_at >= self._settings.recent_s
@@ -445,7 +445,7 @@ class SwimDetector:
 
     # --- this node itself
 
-    def _defend(self, rumour: Rumour) -> None:
+    def _refute(self, rumour: Rumour) -> None:
         if rumour.alive:
             self.incarnation, self._accused = rumour.incarnation, True
         elif rumour.incarnation == self.incarnation:
@@ -453,7 +453,7 @@ class SwimDetector:
         elif self._word is not None:
             self._queue.add(self._word)
 
-    def _speak(self) -> None:
+    def _announce_alive(self) -> None:
         self._word = self._sign(Rumour(self._me, self.incarnation, self._me))
         self._queue.add(self._word)
 
@@ -468,7 +468,7 @@ class SwimDetector:
         """Return the next node to probe from a shuffled queue, skipping nodes that were just heard or are gone."""
         for _ in range(len(nodes)):
             if not order:
-                order.extend(self._lots.shuffled(list(nodes)))
+                order.extend(self._random.shuffled(list(nodes)))
             node = order.popleft()
             peer = self._peers.get(node)
             if peer is None or peer.gone or node in self._open:
@@ -481,7 +481,7 @@ class SwimDetector:
 
     def _next_gone(self) -> NodeId | None:
         if not self._gone_order:
-            self._gone_order.extend(self._lots.shuffled([node for node, peer in self._doubted.items() if peer.gone]))
+            self._gone_order.extend(self._random.shuffled([node for node, peer in self._doubted.items() if peer.gone]))
         while self._gone_order:
             node = self._gone_order.popleft()
             if node in self._peers and self._peers[node].gone:
@@ -493,7 +493,7 @@ class SwimDetector:
         nodes = list(self._peers)
         found: list[NodeId] = []
         for _ in range(4 * self._settings.helpers):
-            node = nodes[self._lots.draw(len(nodes))]
+            node = nodes[self._random.draw(len(nodes))]
             if node != target and node not in self._doubted and node not in self._open and node not in found:
                 found.append(node)
             if len(found) == self._settings.helpers:
@@ -503,7 +503,7 @@ class SwimDetector:
     def _needed(self) -> int:
         """Return how many owners' nodes must suspect a node before this one believes it."""
         owners = len(self._owners) + (self._owner is not None and self._owner not in self._owners)
-        return min(VOICES, owners)
+        return min(ACCUSERS_NEEDED, owners)
 
     def _owner_of(self, node: NodeId) -> OwnerId | None:
         if node == self._me:

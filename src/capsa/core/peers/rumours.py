@@ -89,12 +89,12 @@ def is_genuine(network: NetworkId, rumour: Rumour) -> bool:
     return _is_signed(rumour.by, _message(network, rumour), rumour.signature)
 
 
-def prove_there(device: SigningKey, network: NetworkId, nonce: bytes) -> bytes:
+def prove_alive(device: SigningKey, network: NetworkId, nonce: bytes) -> bytes:
     """Prove that this node is alive, by signing the nonce of a node that could not reach it directly."""
     return device.sign(length_prefixed(Label.SIGN_RUMOUR.encode(), network, nonce, b""))
 
 
-def is_there(node: NodeId, network: NetworkId, nonce: bytes, proof: bytes) -> bool:
+def is_proven_alive(node: NodeId, network: NetworkId, nonce: bytes, proof: bytes) -> bool:
     """Whether a node signed this nonce: it was there after the nonce was drawn."""
     return _is_signed(node, length_prefixed(Label.SIGN_RUMOUR.encode(), network, nonce, b""), proof)
 
@@ -144,7 +144,7 @@ class RumourQueue:
     def take(self, count: int, nodes: int) -> list[Rumour]:
         """Return up to `count` rumours for one message, and count them as sent. `nodes` is the network's size."""
         chosen = list(islice(chain.from_iterable(told.values() for told in self._by_times), count))
-        limit = times_told(nodes)
+        limit = retransmit_limit(nodes)
         for rumour in chosen:
             times = self._remove(rumour.node, rumour.by) + 1
             if times < limit:
@@ -169,6 +169,6 @@ class RumourQueue:
         return times
 
 
-def times_told(nodes: int) -> int:
+def retransmit_limit(nodes: int) -> int:
     """Return how often each node forwards a rumour, in a network with the given number of nodes."""
     return _TIMES * len(str(nodes))

@@ -52,7 +52,7 @@ class Differences:
         while trees := [tree for tree in trees if tree.ahead]:
             if len(self._before) == len(self._after) == 1 and _skip_shared(trees):
                 continue
-            first = min(trees, key=_turn)
+            first = min(trees, key=_advance_order)
             if isinstance(item := first.ahead[-1], Place):
                 yield from first.open_next()
                 continue
@@ -118,7 +118,7 @@ def _path_of(item: Place | StoredEntry) -> str:
     return item.child.key if isinstance(item, Place) else item.key
 
 
-def _turn(tree: _Tree) -> tuple[str, int]:
+def _advance_order(tree: _Tree) -> tuple[str, int]:
     """Return a sort key for which tree to advance first: the lowest next path, and then the highest page."""
     item = tree.ahead[-1]
     return _path_of(item), -1 - item.height if isinstance(item, Place) else 0

@@ -8,12 +8,14 @@ from typing import Final
 
 from capsa.core.files.pages import NAME_SIZE_MAX
 from capsa.core.snapshots.moments import local_time
-from capsa.core.snapshots.selector import ID_SHOWN, Dated
+from capsa.core.snapshots.selector import ID_SHOWN, SnapshotLike
 
 LATEST: Final = "latest"
 
 
-def name_folders(snapshots: Sequence[Dated], given: Mapping[str, str], zone: tzinfo | None = None) -> dict[str, str]:
+def name_folders(
+    snapshots: Sequence[SnapshotLike], given: Mapping[str, str], zone: tzinfo | None = None
+) -> dict[str, str]:
     """Map each snapshot's id to its folder name in a mount, keeping the names that were assigned before.
 
     A name is a local time, as `--at` takes it. It never passes to another snapshot: the kernel caches files by path.
@@ -27,7 +29,7 @@ def name_folders(snapshots: Sequence[Dated], given: Mapping[str, str], zone: tzi
     return names
 
 
-def name_links(snapshots: Sequence[Dated], folders: Mapping[str, str]) -> dict[str, str]:
+def name_links(snapshots: Sequence[SnapshotLike], folders: Mapping[str, str]) -> dict[str, str]:
     """Return a mount's symbolic links: from each sanitized snapshot name to its newest snapshot's folder."""
     links: dict[str, str] = {}
     taken = {"", ".", "..", LATEST, *folders.values()}

@@ -33,7 +33,7 @@ from capsa.advice import at_terminal
 from capsa.core.files.names import overlap
 from capsa.core.snapshots.record import SHARED
 from capsa.core.snapshots.runs import PINNED, RunRecord
-from capsa.core.snapshots.selector import Dated
+from capsa.core.snapshots.selector import SnapshotLike
 from capsa.core.text.quantities import join, means_minutes, parse_count, parse_duration, show_seconds
 from capsa.errors import UsageError
 
@@ -49,7 +49,7 @@ _PAUSES_IGNORED: Final = 3
 Further gaps count. Otherwise backups that are rarer than the period would all be kept for ever.
 """
 
-S = TypeVar("S", bound=Dated)
+S = TypeVar("S", bound=SnapshotLike)
 
 
 class KeepRules(Struct, frozen=True):
@@ -132,7 +132,7 @@ def parse_keep_within(text: str) -> int:
     return parse_duration(text)
 
 
-def _by_date(snapshot: Dated) -> tuple[float, ...]:
+def _by_date(snapshot: SnapshotLike) -> tuple[float, ...]:
     return snapshot.created, snapshot.number
 
 
@@ -163,7 +163,7 @@ def apply_rules(
     reasons: dict[int, list[str]] = {index: [] for index in range(len(snapshots))}
     for group in groups.values():
         for index in group:
-            reasons[index] += _spared(snapshots[index], now)
+            reasons[index] += _exemptions(snapshots[index], now)
         past = [index for index in group if not reasons[index]]
         past.sort(key=lambda index: _by_date(snapshots[index]), reverse=True)
         for counted, displaces in ((past, False), ([index for index in past if snapshots[index].displaces], True)):
@@ -205,7 +205,7 @@ def pair_with_successors(
 
 
 def _kept_in_any_case(
-    rules: KeepRules, last_first: Sequence[Dated], copies: Sequence[Mapping[str, int]]
+    rules: KeepRules, last_first: Sequence[SnapshotLike], copies: Sequence[Mapping[str, int]]
 ) -> Iterator[tuple[int, str]]:
     """Yield (index, reason) for the snapshots that are always kept: the last runs, and the best replicated.
 
@@ -231,14 +231,16 @@ def _kept_as_clean(last_first: Iterable[RunRecord | None]) -> Iterator[tuple[int
         yield from ((place, "last clean version") for place in islice(clean, 1))
 
 
-def _spared(snapshot: Dated, now: float) -> list[str]:
+def _exemptions(snapshot: SnapshotLike, now: float) -> list[str]:
     """Return why a snapshot is exempt from the keep rules: it has a name or a future date. Empty if it is not."""
     if snapshot.name:
         return [{SHARED: "others can read it", PINNED: "pinned"}.get(snapshot.name, "has a name")]
     return ["dated in the future"] if snapshot.created > now else []
 
 
-def _kept_by_count(rules: KeepRules, newest_first: Sequence[Dated], zone: tzinfo | None) -> Iterator[tuple[int, str]]:
+def _kept_by_count(
+    rules: KeepRules, newest_first: Sequence[SnapshotLike], zone: tzinfo | None
+) -> Iterator[tuple[int, str]]:
     """Yield (index, rule name) for each snapshot that a rule such as `last` or `daily` keeps."""
     yield from ((place, "last") for place in range(min(rules.last, len(newest_first))))
     local = [datetime.fromtimestamp(one.created, UTC).astimezone(zone) for one in newest_first]
@@ -258,7 +260,7 @@ def _kept_by_count(rules: KeepRules, newest_first: Sequence[Dated], zone: tzinfo
             before, left = this, left - 1
 
 
-def _kept_within(seconds: int, newest_first: Sequence[Dated]) -> Iterator[tuple[int, str]]:
+def _kept_within(seconds: int, newest_first: Sequence[SnapshotLike]) -> Iterator[tuple[int, str]]:
     """Yield (index, reason) for the snapshots within a period before the newest, ignoring a few long gaps.
 
     A jump of the clock cannot be told from a pause in which snapshots were forgotten, or none was made.

@@ -16,8 +16,8 @@ CHANGING_SIZE_MAX: Final = 6 * 1024
 """The maximum bytes of the list `RunRecord.changing`. All lists of a record together must fit into one page."""
 CONTINUED_MAX: Final = 32
 """The maximum number of replaced computers in a backup's version vector (`RunRecord.continues`)."""
-_UPHEAVAL_FILES: Final = 20
-_UPHEAVAL_SHARE: Final = 10
+_MASS_CHANGE_FILES: Final = 20
+_MASS_CHANGE_DIVISOR: Final = 10
 _NEARLY_NONE: Final = 20
 
 
@@ -106,13 +106,13 @@ def decode_texts(encoded: Iterable[bytes]) -> list[str]:
 def covering(stored_paths: Iterable[str], size_max: int = _LIST_SIZE_MAX) -> tuple[str, ...]:
     """Fit paths into a sorted list of limited size, by replacing the deepest paths with their parent folders."""
     paths = {tuple(stored_path.split("/")) for stored_path in stored_paths}
-    while len(taken := first_few(sorted(map("/".join, paths)), size_max)) < len(paths):
+    while len(taken := truncate_to_size(sorted(map("/".join, paths)), size_max)) < len(paths):
         depth = max(map(len, paths))
         paths = {path[: depth - 1] for path in paths}
     return taken
 
 
-def first_few(texts: Iterable[str], size_max: int = _LIST_SIZE_MAX) -> tuple[str, ...]:
+def truncate_to_size(texts: Iterable[str], size_max: int = _LIST_SIZE_MAX) -> tuple[str, ...]:
     """Return as many of the first paths or patterns as fit into `size_max` encoded bytes."""
     taken, size = [], 0
     for text in texts:
@@ -155,7 +155,7 @@ class Tally(Struct):
     def is_mass_change(self) -> bool:
         """Whether more than 20 files, and more than a tenth, were changed or deleted. This pins the last snapshot."""
         lost = self.changed + self.gone
-        return lost > _UPHEAVAL_FILES and lost * _UPHEAVAL_SHARE > self.files
+        return lost > _MASS_CHANGE_FILES and lost * _MASS_CHANGE_DIVISOR > self.files
 
 
 def fewest_files(before: int) -> int:

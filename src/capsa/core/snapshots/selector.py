@@ -26,7 +26,7 @@ _MOUNTED_TIME: Final = re.compile("^[0-9-]{10}t[0-9:]{8}-(?=[0-9a-f]{8}$)")
 """The time that a mount puts before a snapshot's id, in the name of its folder, if two were made in one second."""
 
 
-class Dated(Protocol):
+class SnapshotLike(Protocol):
     """The interface of a snapshot for selection and retention.
 
     - `created` is its Unix time, and `prefix` is the folder that it covers, or empty for all files.
@@ -53,7 +53,7 @@ class Dated(Protocol):
     def number(self) -> int: ...
 
 
-S = TypeVar("S", bound=Dated)
+S = TypeVar("S", bound=SnapshotLike)
 
 
 def means_now(text: str) -> bool:
@@ -66,7 +66,7 @@ def means_latest(text: str) -> bool:
     return text.strip().lower() in _LATEST
 
 
-def means_snapshot(text: str, snapshots: Sequence[Dated]) -> bool:
+def means_snapshot(text: str, snapshots: Sequence[SnapshotLike]) -> bool:
     """Whether a text is the id of a snapshot, or a word for the newest."""
     return text in _LATEST or bool(with_id(text, snapshots))
 
@@ -148,7 +148,7 @@ def find_exactly(text: str, snapshots: Sequence[S], now: float, zone: tzinfo | N
     return found[0]
 
 
-def shows(snapshot: Dated, asked: str) -> bool:
+def shows(snapshot: SnapshotLike, asked: str) -> bool:
     """Whether a snapshot covers a path and everything below it."""
     prefix = snapshot.prefix.rstrip("/")
     return not prefix or f"{asked.rstrip('/')}/".startswith(f"{prefix}/")
@@ -164,11 +164,11 @@ def _newest(snapshots: Sequence[S]) -> S:
     return max(snapshots, key=_age)
 
 
-def _age(snapshot: Dated) -> tuple[float, int]:
+def _age(snapshot: SnapshotLike) -> tuple[float, int]:
     return snapshot.created, snapshot.number
 
 
-def _near(name: str, snapshots: Sequence[Dated], days: str = "") -> Hint:
+def _near(name: str, snapshots: Sequence[SnapshotLike], days: str = "") -> Hint:
     alike = {one.name: _likeness(one.name, name) for one in snapshots if one.name}
     near = " or ".join(map(repr, sorted((one for one in alike if alike[one] > 0.5), key=alike.__getitem__)[-3:][::-1]))
     return (
@@ -184,7 +184,7 @@ def _likeness(*names: str) -> float:
     return 2 * len(one & other) / (len(one) + len(other))
 
 
-def _not_shown(name: str, snapshots: Sequence[Dated], asked: str) -> NotFoundError:
+def _not_shown(name: str, snapshots: Sequence[SnapshotLike], asked: str) -> NotFoundError:
     prefixes = sorted({one.prefix.rstrip("/") for one in snapshots})
     shown = ", ".join(prefixes[:_SHOWN]) + (", …" if len(prefixes) > _SHOWN else "")
     if name:

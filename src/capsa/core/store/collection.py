@@ -2,7 +2,7 @@
 
 Deletion is final, and clocks can be wrong by years. So this node's clock is compared with those of other owners before
 each step. If no other owner's node can confirm it, blocks that were ever retained stay, and the days in the bin are
-counted in time that this node was running (`Unconfirmed`). In a network without other owners, a node may run only for
+counted in the uptime of this node (`UnconfirmedBinTimes`). In a network without other owners, a node may run only for
 the seconds of a command. There, the days also count once two collections have seen them pass (`ClockHistory`), as they
 do on a target.
 """
@@ -121,7 +121,7 @@ class ClockHistory(Struct, frozen=True, array_like=True):
 _Slots: TypeAlias = Annotated[tuple[tuple[int, int], ...], Meta(max_length=_SLOTS_MAX)]
 
 
-class Unconfirmed(msgspec.Struct, frozen=True, array_like=True):
+class UnconfirmedBinTimes(msgspec.Struct, frozen=True, array_like=True):
     """Tracks when blocks entered the bin under an unconfirmed clock, so that they expire by the node's uptime.
 
     If the clock was behind and has been corrected since, their time in the bin would otherwise be over at once.
@@ -132,7 +132,7 @@ class Unconfirmed(msgspec.Struct, frozen=True, array_like=True):
     slots: _Slots = ()
     """Pairs of a slot of uptime (an eighth of the bin's period) and the earliest Unix time of binning in that slot."""
 
-    def passed(self, seconds: float, bin_seconds: float) -> Unconfirmed:
+    def passed(self, seconds: float, bin_seconds: float) -> UnconfirmedBinTimes:
         """Return the state after some more seconds of uptime, without the slots whose bin period is over."""
         up = self.up_seconds + max(0.0, seconds)
         width = bin_seconds / _SLOTS_IN_A_BIN
@@ -141,14 +141,14 @@ class Unconfirmed(msgspec.Struct, frozen=True, array_like=True):
             number = min(slot, int(up / width))  # slots of a shorter bin, before its setting changed, lie in the future
             if up - (number + 1) * width < bin_seconds:
                 slots[number] = min(earliest, slots.get(number, earliest))
-        return Unconfirmed(up, tuple(slots.items()))
+        return UnconfirmedBinTimes(up, tuple(slots.items()))
 
-    def binning(self, now: float, bin_seconds: float) -> Unconfirmed:
+    def binning(self, now: float, bin_seconds: float) -> UnconfirmedBinTimes:
         """Return the state after blocks have entered the bin at a Unix time that no other member confirms."""
         slot = int(self.up_seconds / (bin_seconds / _SLOTS_IN_A_BIN))
         slots = dict(self.slots)
         slots[slot] = min(int(now), slots.get(slot, int(now)))
-        return Unconfirmed(self.up_seconds, tuple(sorted(slots.items())))
+        return UnconfirmedBinTimes(self.up_seconds, tuple(sorted(slots.items())))
 
     def ripe(self, now: float, bin_seconds: float) -> float:
         """Return the Unix time before which blocks must have gone to the bin to be discarded at `now`."""

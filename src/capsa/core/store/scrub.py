@@ -20,7 +20,7 @@ RATE_MIN: Final = 1024 * 1024
 """The minimum speed of scrubbing in bytes per second, so that a small store is read within hours."""
 METERED_RATE_MIN: Final = 4096
 """The minimum speed of scrubbing a bucket in bytes per second. It is low, as daily requests may be limited."""
-HASTE_MAX: Final = 8
+SPEEDUP_MAX: Final = 8
 """The maximum factor by which scrubbing may exceed its even pace, for nodes that run only a few hours a day."""
 _PORTION: Final = 0.7
 """The fraction of the scrubbing period within which a pass should finish, if the node always runs."""
@@ -82,7 +82,7 @@ class ScrubProgress(msgspec.Struct, frozen=True, array_like=True):
         """Return the bytes a second at which the current pass should go on, in a store that holds `held` bytes."""
         left_seconds = max(1.0, period * _PORTION - self.elapsed)
         wanted = max(0, held - self.read) / left_seconds
-        return max(least, min(wanted, HASTE_MAX * held / period))
+        return max(least, min(wanted, SPEEDUP_MAX * held / period))
 
     def percent(self, held: int) -> int:
         """Return how much of the pass is done: 100 once it is over, 0 before the first."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence, Set
 from typing import Final
 
-from capsa.core.catalog.old_heads import thin
+from capsa.core.catalog.old_heads import thin_by_age
 from capsa.core.targets.layout import StateName
 
 SPARE_STATES: Final = 2
@@ -51,7 +51,7 @@ def outdated_states(states: Sequence[StateName], *, now: float, ripe: float) -> 
     return [
         state
         for state, after in zip(older, states[1:], strict=False)
-        if thin([state.time, after.time], now=now, ripe=ripe)
+        if thin_by_age([state.time, after.time], now=now, ripe=ripe)
     ]
 
 

@@ -12,7 +12,7 @@ It applies after a failed update, and after every update of a bucket, whose requ
 """
 
 
-def next_rest(rest_s: float, idle_s: float) -> float:
+def next_update_pause(rest_s: float, idle_s: float) -> float:
     """Return the pause, in seconds, that follows the automatic update of a target disk that begins now.
 
     `rest_s` is the length of the last pause, which ended `idle_s` seconds ago. A single change reaches the disk within

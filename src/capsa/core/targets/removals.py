@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from capsa.core.catalog.entries import Dot, RemovalEntry, StoredEntry
-from capsa.core.catalog.entry_copy import can_be_taken
+from capsa.core.catalog.entry_copy import is_mergeable_entry
 from capsa.core.catalog.notes import is_note
 from capsa.core.catalog.pages import PageRef, Steps
 from capsa.core.catalog.scan import PathRange
@@ -31,7 +31,7 @@ def find_removals(own: Iterable[PageRef | None], others: Iterable[PageRef | None
             listed, remaining = _listed(path, here[1]), _listed(path, [*here[1], *removals])
             # Without the entry that replaced a version, its removal may seem to end more than it does.
             if listed - remaining and (listed - remaining).isdisjoint(_listed(path, [*here[1], *entries])):
-                found += filter(can_be_taken, dict.fromkeys(removals))
+                found += filter(is_mergeable_entry, dict.fromkeys(removals))
     return found
 
 

@@ -29,7 +29,7 @@ RECORDS_MAX: Final = 2**22
 
 A large record counts once more for each full 64 KiB.
 """
-RECORDS_WORN: Final = RECORDS_MAX - 2**17
+RECORDS_BEFORE_RENEWAL: Final = RECORDS_MAX - 2**17
 """The number of records after which a session asks to be replaced. Its key then lasts for 8 GB more."""
 _COUNTED_SIZE: Final = 64 * 1024
 

@@ -15,7 +15,7 @@ from typing import Final, TextIO, TypeAlias
 import msgspec
 from msgspec import Struct
 
-from capsa.core.files.filenames import show_spelt
+from capsa.core.files.filenames import show_escaped_byte
 from capsa.errors import CapsaError, without_secrets
 from capsa.platform import terminal
 from capsa.platform.pipes import is_reader_gone
@@ -175,7 +175,7 @@ def wants_colour(stream: TextIO | None) -> bool:
 def _is_safe(character: str) -> bool:
     if character == "\n":
         return True
-    if show_spelt(character) is not None:
+    if show_escaped_byte(character) is not None:
         return False
     return (
         unicodedata.category(character) not in {"Cc", "Cs"}
@@ -184,7 +184,7 @@ def _is_safe(character: str) -> bool:
 
 
 def _escaped(character: str) -> str:
-    if (spelt := show_spelt(character)) is not None:
+    if (spelt := show_escaped_byte(character)) is not None:
         return spelt
     number = ord(character)
     if 0xDC80 <= number <= 0xDCFF:  # a byte of a file's name that is not UTF-8 (PEP 383)

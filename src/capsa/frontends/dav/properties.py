@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from capsa.api.view.drive import properties_of
 from capsa.api.view.tree import Item
-from capsa.core.files.filenames import unspell
+from capsa.core.files.filenames import unescape_path
 from capsa.core.files.pages import Kind
 from capsa.frontends.dav.locks import Lock
 from capsa.frontends.dav.requests import href_of
@@ -97,7 +97,7 @@ def describe_locks(locks: Sequence[Lock], now: float) -> str:
 
 
 def _active(lock: Lock, now: float) -> str:
-    root = href_of(unspell(lock.path)) + ("/" if lock.is_folder else "")
+    root = href_of(unescape_path(lock.path)) + ("/" if lock.is_folder else "")
     return (
         "<D:activelock><D:locktype><D:write/></D:locktype>"
         f"<D:lockscope><D:{'exclusive' if lock.is_exclusive else 'shared'}/></D:lockscope>"

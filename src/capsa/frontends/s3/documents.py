@@ -7,7 +7,7 @@ import time
 from datetime import UTC, datetime
 from typing import Final
 
-from capsa.core.files.filenames import spell_exactly
+from capsa.core.files.filenames import escape_non_ascii
 from capsa.core.xml_reader import Element, XmlError, XmlLimits, parse_xml
 from capsa.frontends.s3.errors import S3Error
 
@@ -20,7 +20,7 @@ _LIMITS: Final = XmlLimits(elements=60_000, attributes=60_000, depth=8, names_le
 _NAMESPACE: Final = "http://s3.amazonaws.com/doc/2006-03-01/"
 DECLARATION: Final = b'<?xml version="1.0" encoding="UTF-8"?>\n'
 _SPECIAL: Final = re.compile("[&<>\x00-\x1f\ufffe\uffff]")
-_STAND_INS: Final = {character: spell_exactly(character.encode()) for character in "\ufffe\uffff"}
+_STAND_INS: Final = {character: escape_non_ascii(character.encode()) for character in "\ufffe\uffff"}
 """Substitutes for U+FFFE and U+FFFF, which may occur in object names, but which XML 1.0 cannot represent at all."""
 _ESCAPED: Final = {"&": "&amp;", "<": "&lt;", ">": "&gt;", "\t": "&#9;", "\n": "&#10;", "\r": "&#13;", **_STAND_INS}
 

@@ -9,7 +9,7 @@ from typing import Final
 from urllib.parse import quote
 
 from capsa.api.view.objects import ListingEntry, id_of
-from capsa.core.catalog.histories import Layer
+from capsa.core.catalog.histories import HistoryItem
 from capsa.core.catalog.markers import Marker
 from capsa.frontends.s3.buckets import OWNER
 from capsa.frontends.s3.documents import element, escape, fields, read_name, show_time
@@ -131,7 +131,7 @@ def _objects(call: Call, page: Page, found: Sequence[ListingEntry], asked: str, 
     )
 
 
-def _lines(found: Iterable[ListingEntry], name: str, version: str) -> Iterator[tuple[ListingEntry, Layer | None]]:
+def _lines(found: Iterable[ListingEntry], name: str, version: str) -> Iterator[tuple[ListingEntry, HistoryItem | None]]:
     """Flatten a listing into its versions, delete markers and common prefixes, resuming after a given version.
 
     A common prefix is paired with None. If the version no longer exists, all versions of its object are yielded.
@@ -142,14 +142,14 @@ def _lines(found: Iterable[ListingEntry], name: str, version: str) -> Iterator[t
         yield from ((one, layer) for layer in one.layers[listed_before:]) if one.layers else [(one, None)]
 
 
-def _version(page: Page, listed: ListingEntry, layer: Layer) -> str:
+def _version(page: Page, listed: ListingEntry, layer: HistoryItem) -> str:
     about = fields(VersionId=id_of(layer), IsLatest=layer is listed.layers[0])
     return element(
         "DeleteMarker" if isinstance(layer, Marker) else "Version", _facts(page, listed.name, layer), about, _OWNER
     )
 
 
-def _facts(page: Page, name: str, layer: Layer) -> str:
+def _facts(page: Page, name: str, layer: HistoryItem) -> str:
     named = f"<Key>{page.named(name)}</Key><LastModified>{show_time(modified_at(layer))}</LastModified>"
     if isinstance(layer, Marker):
         return named

@@ -8,7 +8,7 @@ from typing import Final
 
 from capsa.api.view.objects import id_of
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.histories import Layer
+from capsa.core.catalog.histories import HistoryItem
 from capsa.core.catalog.labels import FolderRules, Labels, Versioning, labels_of
 from capsa.core.catalog.markers import Marker
 from capsa.frontends.s3 import checksums
@@ -68,7 +68,7 @@ def etag_of(version: VersionEntry, labels: Labels | None = None) -> str:
     return f'"{labels.md5.hex()}-{labels.parts}"' if labels.parts else f'"{labels.md5.hex()}"'
 
 
-def modified_at(layer: Layer) -> int:
+def modified_at(layer: HistoryItem) -> int:
     """Return the `Last-Modified` time of a version or a delete marker, in Unix seconds.
 
     This is the time of the S3 request that created it, or the modification time of a file that capsa stored itself.
@@ -76,7 +76,7 @@ def modified_at(layer: Layer) -> int:
     return max(0, layer.mtime_ns // 10**9)
 
 
-def version_headers(layer: Layer | None, rules: FolderRules) -> dict[str, str]:
+def version_headers(layer: HistoryItem | None, rules: FolderRules) -> dict[str, str]:
     """Return the `x-amz-version-id` and `x-amz-delete-marker` headers. Unversioned buckets get no version id."""
     if layer is None:
         return {}

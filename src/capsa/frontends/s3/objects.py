@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from capsa.api.view.objects import Condition, id_of
 from capsa.api.view.top_folders import keeping_top_folder
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.histories import Edit, Layer
+from capsa.core.catalog.histories import Edit, HistoryItem
 from capsa.core.catalog.labels import Checksum, Labels, labels_of
 from capsa.core.catalog.markers import Marker
 from capsa.core.files.exact_names import stored_form
@@ -195,7 +195,7 @@ async def _delete_one(call: Call, wanted: Element, condition: Condition | None) 
     )
 
 
-def _reported_layer(edit: Edit, version: str | None) -> Layer | None:
+def _reported_layer(edit: Edit, version: str | None) -> HistoryItem | None:
     """Return the entry that a delete response reports: the named version, or else the new delete marker."""
     return next(iter(edit.ended), None) if version is not None else edit.marker
 

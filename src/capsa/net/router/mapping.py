@@ -8,7 +8,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from capsa.core.peers.port_mapping import Outcome, most_telling
+from capsa.core.peers.port_mapping import Outcome, most_informative
 from capsa.net.router.base import Hop, Lease, MappingError, Request, RouterLink
 
 _PROTOCOL_SECONDS: Final = 20.0
@@ -49,7 +49,7 @@ class PortMapping:
                 failures.append(error.outcome)
             except TimeoutError:
                 failures.append(Outcome.SILENT)
-        failure = most_telling(failures)
+        failure = most_informative(failures)
         # A single unanswered renewal does not withdraw the address, because the lease is still valid.
         self._missed = (self.outcome, failure) == (Outcome.OPEN, Outcome.SILENT) and not self._missed
         if not self._missed:

@@ -13,7 +13,7 @@ from urllib.parse import urljoin, urlsplit
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.core.peers.port_mapping import LEASE_SECONDS, Outcome, most_telling, outer_ports
+from capsa.core.peers.port_mapping import LEASE_SECONDS, Outcome, most_informative, outer_ports
 from capsa.net.router.base import Hop, Lease, MappingError, Request, RouterLink, check_public
 
 _GROUP, _PORT = "239.255.255.250", 1900
@@ -85,7 +85,7 @@ async def map_by_upnp(link: RouterLink, request: Request, ipv4: Hop) -> Lease:
         except MappingError as error:
             failures.append(error.outcome)
     # A router also lists WAN connections that are not in use, so their lack of an address explains nothing.
-    raise MappingError(most_telling([one for one in failures if one is not Outcome.NO_ADDRESS] or failures))
+    raise MappingError(most_informative([one for one in failures if one is not Outcome.NO_ADDRESS] or failures))
 
 
 async def _discover(link: RouterLink, hop: Hop, kinds: str) -> list[_Service]:

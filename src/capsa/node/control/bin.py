@@ -10,7 +10,7 @@ from weakref import WeakValueDictionary
 from msgspec import Struct
 
 from capsa.core.catalog.heads import Head
-from capsa.core.catalog.old_heads import by_device, fitting
+from capsa.core.catalog.old_heads import by_device, fit_into_reply
 from capsa.core.control.catalog import CheckPast, FindOldHeads, PastChecked
 from capsa.core.control.claims import (
     BinHolders,
@@ -109,7 +109,7 @@ class BinHandlers(Component):
         on_targets = await self._targets.complete_heads(message.before) if self._targets and not message.nodes else ()
         devices = by_device([*on_targets, *(head for heads, _ in told.values() for head in heads)])
         first = min((first for _, first in told.values() if first), default=0)
-        return OldHeads(fitting([head.signed for head in heads] for heads in devices), first), ()
+        return OldHeads(fit_into_reply([head.signed for head in heads] for heads in devices), first), ()
 
     async def _check_past(self, session: Session, message: CheckPast, payload: memoryview) -> Answer:
         """Answer whether the catalog history is reliably known back to a given time.

@@ -14,7 +14,7 @@ from capsa.core.catalog.heads import Head, keep
 from capsa.core.control import catalog as h
 from capsa.core.control import commands as c
 from capsa.core.control.target_writes import HeldOnTarget, HoldOnTarget
-from capsa.core.gossip.sync import Learned, asking_back
+from capsa.core.gossip.sync import Learned, with_head_request
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.members.named_nodes import NamedNode
 from capsa.core.members.statements import CHAIN_NAME
@@ -181,7 +181,7 @@ class CatalogHandlers(Component):
         """Send a new catalog head to other nodes, and commit it only if one confirms it; return how many have it."""
         await self._offers.begin(request)
         try:
-            told = await self._gossiper.spread(asking_back(self._news_of(head), head))
+            told = await self._gossiper.spread(with_head_request(self._news_of(head), head))
             if not self._offers.confirmed[request.head]:
                 raise UnreachableError("No other computer confirmed the change.")
             await self._commit_head(head, request)

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from capsa.core.control.claims import BATCH_SIZE
 from capsa.core.control.commands import CopiesReply, CountWatched, Done
 from capsa.core.copies import grades as g
-from capsa.core.copies.grades import Grade, Marks, Replication, grade_own, rest_after
+from capsa.core.copies.grades import CountFingerprint, Grade, Replication, grade_own, pause_after_count
 from capsa.core.copies.holder_status import SILENT, HolderStatus
 from capsa.core.copies.locations import grade_with_targets, lacked_by_all
 from capsa.core.copies.redundancy import CopyStatus
@@ -33,7 +33,7 @@ from capsa.node.state.tables import EMPTIED, REFILLING
 from capsa.node.targets.keeper import TargetKeeper
 from capsa.runtime import loop_time
 
-_OUTDATED: Final = Marks(interference=b"returned")
+_OUTDATED: Final = CountFingerprint(interference=b"returned")
 """A state fingerprint that never matches, which marks a cached file count as outdated and a loss as suspected."""
 
 
@@ -149,7 +149,7 @@ class GradeHandlers(Component):
         # claims that the count ignored into files.
         may_name = digests if short or self._uncopied[1] else ()
         interference = await self._on_disk(self._state.value, RELEASED_ELSEWHERE), len(self._members.chain.foreign)
-        marks = Marks(
+        marks = CountFingerprint(
             _hash(digests),
             _hash(sorted(others), may_name, short, lacking, whole, self._uncopied[1], *as_faults),
             _hash(
@@ -298,15 +298,15 @@ class GradeHandlers(Component):
         return recorded, (await self._damage.count(claims, everyone))[0]
 
     async def _save_count(self, session: Session, message: g.KeepCount, payload: memoryview) -> Answer:
-        self._rest_until = loop_time() + rest_after(message.milliseconds / 1000)
+        self._rest_until = loop_time() + pause_after_count(message.milliseconds / 1000)
         others, summary, count = self._census.other_heads(), await self._find_summary(), message.count
         if count.marks.heads == summary.marks.heads:
             if count.marks != summary.marks or summary.uploading:
                 # The state has changed during the count, so the count is saved with a fingerprint that marks it as
                 # outdated.
-                count = replace(count, marks=Marks(count.marks.heads, interference=count.marks.interference))
+                count = replace(count, marks=CountFingerprint(count.marks.heads, interference=count.marks.interference))
             before = (await self._last_count.recall()).count
-            self._provisional_count = count if g.is_passing(count, before, summary) else None
+            self._provisional_count = count if g.is_loss_temporary(count, before, summary) else None
             if self._provisional_count is None:
                 await self._last_count.remember(checked=set(others.values()), count=count)
         return Done(), ()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capsa.core.batches import BATCH_MAX, MEASURED_SECONDS, BlockBatch, batch_at, unpack
+from capsa.core.batches import BATCH_MAX, MEASURED_SECONDS, BlockBatch, batch_size_for_rate, unpack
 from capsa.core.control import commands as c
 from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.copies.redundancy import CopyStatus
@@ -117,7 +117,11 @@ class PutHandlers(Component):
 
         While holders forward blocks, this is 1, because they cannot forward two full batches at once.
         """
-        return 1 if self._sender.uplink.passes_on else batch_at(self._rate.at(loop_time()), self._config.batch_rate)
+        return (
+            1
+            if self._sender.uplink.passes_on
+            else batch_size_for_rate(self._rate.at(loop_time()), self._config.batch_rate)
+        )
 
     async def _stage(self, session: Session, message: c.Stage, payload: memoryview) -> Answer:
         lacking, tried = [BlockId(block) for block in message.ids], set[NodeId]()

@@ -32,7 +32,7 @@ from capsa.core.copies.grades import (
     ShortLine,
     count_other,
     grade_other,
-    rest_after,
+    pause_after_count,
 )
 from capsa.core.copies.holder_status import SILENT, ClaimRange, HolderStatus, bits_of, count_copies
 from capsa.core.copies.inventories import unpack_sums
@@ -402,7 +402,7 @@ class Census(Component):
             self._heads, self._tried, self._looked_at = heads, there, loop_time()
             self._missed, self._fault_summary_until = absent, -math.inf
             self._asked_all_at = began if everything else self._asked_all_at
-            self._rest_until = loop_time() + min(rest_after(loop_time() - began), self._timing.confirm_returned)
+            self._rest_until = loop_time() + min(pause_after_count(loop_time() - began), self._timing.confirm_returned)
         finally:
             self._idle.set()
 

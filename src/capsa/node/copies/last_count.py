@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from capsa.core.catalog.heads import Head, newest
 from capsa.core.claims import ClaimPart
-from capsa.core.copies.grades import FileCount, Grade, KeptCount, unacknowledged
+from capsa.core.copies.grades import FileCount, Grade, StoredCount, unacknowledged
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX, GetPartHolders
 from capsa.errors import DiskError, NoSpaceError
@@ -41,17 +41,17 @@ class LastFileCount(Component):
         self._members = peers.members
         self._census = census
         self._search = search
-        self._kept = KeptCount()
+        self._kept = StoredCount()
         self._recalled = False
         self._writing = asyncio.Lock()
 
-    async def recall(self) -> KeptCount:
+    async def recall(self) -> StoredCount:
         if not self._recalled:
-            stored = await self._load_value(_KEPT, KeptCount, size_max=_KEPT_SIZE_MAX)
+            stored = await self._load_value(_KEPT, StoredCount, size_max=_KEPT_SIZE_MAX)
             self._kept, self._recalled = self._upgrade(stored or self._kept), True
         return self._kept
 
-    def _upgrade(self, kept: KeptCount) -> KeptCount:
+    def _upgrade(self, kept: StoredCount) -> StoredCount:
         """Migrate a file count that an older release stored, by marking revoked computers' catalogs as unchecked.
 
         Those releases did not report lost catalogs.

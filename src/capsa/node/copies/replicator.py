@@ -15,7 +15,7 @@ from typing import Final
 from capsa.core.claims import ClaimPart
 from capsa.core.control.claims import BATCH_SIZE
 from capsa.core.copies.holder_status import HolderStatus, bits_of, counting_holders
-from capsa.core.copies.plan import Need, group_alike, holders_first, missing_size, room_first
+from capsa.core.copies.plan import Need, full_nodes_last, group_alike, holders_first, missing_size
 from capsa.core.copies.redundancy import CopyStatus, Redundancy
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
@@ -325,9 +325,11 @@ class Replicator(Component):
                 else:
                     # No other node is known to have the block, so it can be sent only if there is a local copy.
                     preferred = preferring(block, there | gave) if redundancy.at_home else []
-                    preferred = room_first(preferred, preferring(block, full), refusing - there) if pages else preferred
+                    preferred = (
+                        full_nodes_last(preferred, preferring(block, full), refusing - there) if pages else preferred
+                    )
                 if with_bins:
-                    preferred = room_first(preferred, preferring(block, with_bins), ())
+                    preferred = full_nodes_last(preferred, preferring(block, with_bins), ())
                 yield index, Need(redundancy.elsewhere, there, preferred)
 
         asked = set[NodeId]()

@@ -20,9 +20,9 @@ from capsa.core.catalog.heads import Head
 from capsa.core.gossip.sync import Learned, within
 from capsa.core.gossip.values import check_value
 from capsa.core.ids import NodeId
-from capsa.core.lots import Lots
 from capsa.core.members.statements import AwayRecord, NodeRecord, record
 from capsa.core.messages import LIST_MAX, HeadMark, Sync
+from capsa.core.seeded_random import SeededRandom
 from capsa.core.signatures import encode_signed
 from capsa.errors import CapsaError, NotMemberError, ProtocolError
 from capsa.net.pool import JOINER_SECONDS, Pool
@@ -336,7 +336,7 @@ class Gossiper(Component):
         connected = self._links.connected()
         if not self._members.table.probing or len(connected) <= FANOUT:
             return connected
-        return Lots(self._entropy.take(16)).shuffled(connected)[:FANOUT]
+        return SeededRandom(self._entropy.take(16)).shuffled(connected)[:FANOUT]
 
     async def _send_updates(self, news: Sync, node: NodeId) -> None:
         """Send news to a node, then all later news in one exchange, so that none piles up for a slow node."""

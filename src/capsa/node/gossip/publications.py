@@ -13,7 +13,6 @@ from contextlib import suppress
 from typing import Final
 
 from capsa.core.gossip.values import digest_of
-from capsa.core.lots import Lots
 from capsa.core.members.features import PUBLICATIONS
 from capsa.core.messages import LIST_MAX
 from capsa.core.publications import (
@@ -31,6 +30,7 @@ from capsa.core.publications import (
     newest,
     sum_of,
 )
+from capsa.core.seeded_random import SeededRandom
 from capsa.errors import CapsaError, DiskError, FormatError, IntegrityError, NoSpaceError, RefusedError
 from capsa.net.pool import Pool
 from capsa.net.rpc import Answer
@@ -202,7 +202,7 @@ class PublicationExchange(Component):
         able = [session for _, session in sorted(self._pool.sessions.items()) if supports(session, PUBLICATIONS)]
         if len(able) <= count:
             return able
-        return Lots(self._entropy.take(16)).shuffled(able)[:count]
+        return SeededRandom(self._entropy.take(16)).shuffled(able)[:count]
 
     async def _exchange(self, session: Session) -> bool:
         """Have this node and another keep the same publications; return whether the other one answered."""

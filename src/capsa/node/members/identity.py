@@ -126,7 +126,7 @@ class Identity(Component):
         claimed = self._proven_alone(node, statements)
         if claimed is not None:
             roster = self._members.roster
-            owner = None if roster.keeps_out(claimed, statements) else roster.supposing(statements).owner_of(node)
+            owner = None if roster.is_banned(claimed, statements) else roster.supposing(statements).owner_of(node)
             if owner is None:
                 raise NotMemberError("The other side is no longer a member.")
             self._members.learn_soon(blobs)

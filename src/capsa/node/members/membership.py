@@ -15,16 +15,16 @@ from blake3 import blake3
 from msgspec import Struct
 
 from capsa.core.catalog.chains import leaves
-from capsa.core.catalog.folds import Fold, Folds
-from capsa.core.catalog.heads import Chain, Floors, Head, forked, keep, newest
+from capsa.core.catalog.folds import MergedCatalogs, MergeProgress
+from capsa.core.catalog.heads import Chain, Head, SequenceFloors, forked, keep, newest
 from capsa.core.claims import ClaimPart, ReleaseNote
-from capsa.core.copies.placement import Candidate, Orders
+from capsa.core.copies.placement import Candidate, NodeRankings
 from capsa.core.encoding import encode
 from capsa.core.gossip.sync import Gossip, Learned
-from capsa.core.gossip.values import Record, Statement, Unread, Value, check_value, digest_of
+from capsa.core.gossip.values import Record, Statement, UnknownValue, Value, check_value, digest_of
 from capsa.core.ids import NodeId, OwnerId
 from capsa.core.members.choices import CopyRule
-from capsa.core.members.features import said_features
+from capsa.core.members.features import latest_features
 from capsa.core.members.roster import InviteConflict, Roster
 from capsa.core.members.statements import NodeRecord
 from capsa.core.messages import Sync
@@ -54,7 +54,7 @@ _FOLDS_SIZE_MAX: Final = 16 * 1024 * 1024
 class _StoredFolds(Struct, frozen=True, array_like=True):
     """The saved record of how much of the other devices' catalogs is merged into this node's newest catalog."""
 
-    folds: tuple[Fold, ...]
+    folds: tuple[MergeProgress, ...]
 
 
 class _StoredLeads(Struct, frozen=True, array_like=True):
@@ -83,10 +83,10 @@ class Members(Component):
         )
         """The failure detector: which nodes are there."""
         self._listed: dict[NodeId, Record] | None = None
-        self._orders: tuple[set[NodeId], Orders] | None = None
+        self._orders: tuple[set[NodeId], NodeRankings] | None = None
         self._unsaved: list[Learned] = []
-        self._floors = Floors()
-        self._folds = Folds()
+        self._floors = SequenceFloors()
+        self._folds = MergedCatalogs()
         self._leads: tuple[str, ...] = ()
         self.changes = 0
         """A counter that increases whenever membership statements are added or removed."""
@@ -105,13 +105,13 @@ class Members(Component):
     async def open(self) -> None:
         """Load the saved membership statements, node records and catalog heads from `state.db`."""
         statements, records, heads = await self._on_disk(self._state.known)
-        self._floors = Floors(await self._on_disk(self._state.floors))
+        self._floors = SequenceFloors(await self._on_disk(self._state.floors))
         await self.offers.open()
         if leads := await self._load_value(_LEADS, _StoredLeads, size_max=_LEADS_SIZE_MAX):
             self._leads = leads.addresses
         if stored := await self._load_value(_FOLDS, _StoredFolds, size_max=_FOLDS_SIZE_MAX):
             published = await self._on_disk(self._state.value, NEWEST) or b""
-            self._folds = Folds(published, {fold.head: fold.entries for fold in stored.folds})
+            self._folds = MergedCatalogs(published, {fold.head: fold.entries for fold in stored.folds})
         values = [value for blob in (*statements, *records, *heads) if (value := self._parse_saved(blob)) is not None]
         await self._on_disk(self.chain.recall, [value for value in values if isinstance(value, Head)])
         self.gossip.learn(statements=[*self._config.credentials, *self.chain.own.statements])
@@ -136,7 +136,7 @@ class Members(Component):
         """
         heads = [value for value in values if isinstance(value, Head)]
         outdone = {head.digest for head in heads} - {head.digest for head in keep(heads)}
-        said = (digest_of(value.blob) for value in values if isinstance(value, Statement | Unread))
+        said = (digest_of(value.blob) for value in values if isinstance(value, Statement | UnknownValue))
         outdone |= {digest for digest in said if not self.gossip.keeps(digest)}
         # Older node records may be stored in the table of statements.
         newest_records = {record.signed for record in self.gossip.records()}
@@ -239,9 +239,9 @@ class Members(Component):
     def has_given_up(self, device: NodeId) -> bool:
         """Whether this node has concluded that pages of another device's newest catalog are lost on all nodes."""
         heads = [head for head, _ in self.own_newest() if head.device == device]
-        return any(Fold.giving_up(head) in self._folds.of(heads) for head in heads)
+        return any(MergeProgress.giving_up(head) in self._folds.of(heads) for head in heads)
 
-    def folds(self) -> tuple[Fold, ...]:
+    def folds(self) -> tuple[MergeProgress, ...]:
         """Return how much of each of the owner's other catalogs has been merged into this node's catalog."""
         return self._folds.of(self.own_heads())
 
@@ -262,7 +262,7 @@ class Members(Component):
     def home_of(self, device: NodeId) -> NodeId:
         """Return the computer that writes a catalog under a device id: usually the one with that id."""
         if self._homes is None:
-            said = said_features(self.gossip.statements())
+            said = latest_features(self.gossip.statements())
             self._homes = {chain: NodeId(one.home) for chain, one in said.items() if one.home}
         return self._homes.get(device, device)
 
@@ -334,7 +334,7 @@ class Members(Component):
         """
         return {(owner, device) for owner, device in self.forked() if not self.is_revoked(owner, device)}
 
-    def orders(self) -> Orders:
+    def orders(self) -> NodeRankings:
         """Return the block placement ranking over all nodes, except those that are long absent without announcement."""
         absent = self.table.absent()
         # Nodes that have announced their absence stay in the placement, because they still hold their blocks.
@@ -342,7 +342,7 @@ class Members(Component):
             absent = {node for node in absent if not self.away_until(node)}
         if self._orders is None or self._orders[0] != absent:
             present = (record for node, record in self.records_by_node().items() if node not in absent)
-            self._orders = (absent, Orders(_as_candidate(record) for record in present))
+            self._orders = (absent, NodeRankings(_as_candidate(record) for record in present))
         return self._orders[1]
 
     def joiner_credentials(self) -> list[bytes]:
@@ -382,7 +382,7 @@ class Members(Component):
         claims: Sequence[bytes],
         withheld: Sequence[ReleaseNote],
         change: PageChange,
-        news: Sequence[Fold] = (),
+        news: Sequence[MergeProgress] = (),
     ) -> None:
         """Commit this node's next catalog head, and close the puts of the claims that it records, in one transaction.
 
@@ -400,7 +400,9 @@ class Members(Component):
                 values = {**values, OFFER: b""}
             folds = folds.only({each.digest for each in (*self.gossip.heads(), *chain.branches)})
             if folds.taken != self._folds.taken:
-                stored = _StoredFolds(tuple(Fold(digest, folds.taken[digest]) for digest in sorted(folds.taken)))
+                stored = _StoredFolds(
+                    tuple(MergeProgress(digest, folds.taken[digest]) for digest in sorted(folds.taken))
+                )
                 values = {**values, _FOLDS: encode(stored)}
             job = asyncio.ensure_future(
                 self._on_disk(

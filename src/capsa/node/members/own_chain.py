@@ -7,7 +7,7 @@ import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final
 
-from capsa.core.catalog.chains import KeptChain, OwnChain
+from capsa.core.catalog.chains import OwnChain, StoredChain
 from capsa.core.catalog.heads import Head, forked
 from capsa.core.encoding import decode, encode
 from capsa.core.ids import NodeId
@@ -40,7 +40,7 @@ class CatalogChainStore(Component):
         kept = self._state.value(_CHAIN)
         if kept is not None:
             try:
-                self.own = decode(KeptChain, kept, size_max=_SIZE_MAX).open(self._config.network)
+                self.own = decode(StoredChain, kept, size_max=_SIZE_MAX).open(self._config.network)
                 return
             except IntegrityError:
                 _log.warning("ignored an invalid value in state.db")
@@ -81,7 +81,7 @@ class CatalogChainStore(Component):
         """
         after = self.own.publish(head, has)
         values = {_name(digest): b"" for digest in (head.digest, head.previous, *offered)}
-        return after, {_CHAIN: encode(KeptChain.of(after)), **values}
+        return after, {_CHAIN: encode(StoredChain.of(after)), **values}
 
     async def move(self, device: NodeId, statements: tuple[bytes, ...]) -> None:
         """Switch to signing catalog heads under another device id, and save that."""
@@ -99,7 +99,7 @@ class CatalogChainStore(Component):
 
     def _write(self, own: OwnChain) -> None:
         foreign = {_FOREIGN + digest: b"" for digest in sorted(self.foreign)}
-        self._state.change_values({_CHAIN: encode(KeptChain.of(own)), **foreign}, ())
+        self._state.change_values({_CHAIN: encode(StoredChain.of(own)), **foreign}, ())
 
 
 def _name(head: bytes) -> str:

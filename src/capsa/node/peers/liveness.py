@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from capsa.core.copies.cutoff import VANISHED_MIN, Vanished, assumed_for, find_vanished
+from capsa.core.copies.cutoff import VANISHED_MIN, Vanished, cut_off_seconds, find_vanished
 from capsa.core.copies.holder_status import HolderStatus, status_of_holder
 from capsa.core.ids import NodeId
 from capsa.core.members.named_nodes import AwayLine
@@ -87,7 +87,7 @@ class Liveness(Component):
 
     def vanished(self) -> Vanished:
         """Return how many nodes went offline together, if their number suggests that this node is the one cut off."""
-        assumed_s = assumed_for(self._timing.repair_after)
+        assumed_s = cut_off_seconds(self._timing.repair_after)
         return find_vanished(self._members.views(), least=VANISHED_MIN, assumed_s=assumed_s)
 
     def away(self, nodes: Iterable[NodeId]) -> list[AwayLine]:

@@ -23,8 +23,8 @@ from capsa.core.peers.rumours import (
     ProbePong,
     Rumour,
     is_genuine,
-    is_there,
-    prove_there,
+    is_proven_alive,
+    prove_alive,
 )
 from capsa.errors import BusyError, CapsaError, DeadlineError, NotFoundError
 from capsa.net.pool import Pool
@@ -159,7 +159,7 @@ class Prober(Component):
             _log.debug("node %s did not probe another one: %s", helper.hex()[:8], error.message)
             return
         if isinstance(reply, ProbedFor):
-            there = reply.reached and is_there(ask.target, self._config.network, nonce, reply.proof)
+            there = reply.reached and is_proven_alive(ask.target, self._config.network, nonce, reply.proof)
             self._members.table.helped(ask.target, reached=there)
 
     # --- answering
@@ -169,7 +169,7 @@ class Prober(Component):
         self._take(message.rumours)
         proof = b""
         if len(message.nonce) == NONCE_SIZE:
-            proof = prove_there(self._config.device, self._config.network, message.nonce)
+            proof = prove_alive(self._config.device, self._config.network, message.nonce)
         return ProbePong(self._members.table.rumours(session.peer.node), proof), ()
 
     async def probe_for(self, session: Session, message: ProbeFor, payload: memoryview) -> Answer:

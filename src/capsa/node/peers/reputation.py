@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX, Missed
-from capsa.core.peers.reputation import BROKEN_MAX, Reputation
+from capsa.core.peers.reputation import FAILED_AUDITS_MAX, Reputation
 from capsa.errors import CapsaError
 from capsa.node.context import Component, NodeContext
 from capsa.node.peers.links import Links
@@ -73,7 +73,7 @@ class Reputations(Component):
             since = self._idle_since.setdefault(node, loop_time())
             if loop_time() - since >= _IDLE_AUDITS * self._timing.confirm:
                 del self._idle_since[node]
-                await self._keep(node, Reputation(BROKEN_MAX - 1))
+                await self._keep(node, Reputation(FAILED_AUDITS_MAX - 1))
 
     async def _keep(self, node: NodeId, reputation: Reputation) -> None:
         self._of[node] = reputation

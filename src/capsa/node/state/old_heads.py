@@ -11,7 +11,13 @@ from collections.abc import Iterable
 from typing import Final
 
 from capsa.core.catalog.heads import Head
-from capsa.core.catalog.old_heads import CHARGE_MIN, OLD_HEADS_SIZE_MAX, TOLD_MAX, fitting, thin
+from capsa.core.catalog.old_heads import (
+    CHARGE_MIN,
+    HEADS_PER_DEVICE_MAX,
+    OLD_HEADS_SIZE_MAX,
+    fit_into_reply,
+    thin_by_age,
+)
 from capsa.core.ids import NetworkId, OwnerId
 from capsa.node.state.database import Database
 
@@ -57,7 +63,7 @@ class OldHeads:
     def before(self, owner: OwnerId, time: int) -> tuple[tuple[bytes, ...], int]:
         """Return each of an owner's devices' last catalog heads before a Unix time, and when the history begins."""
         devices = sorted(self._arrivals(f"{_PREFIX}{owner.hex()} ").items(), key=lambda one: one[1][0])
-        heads = fitting(self._last(device, [at for at in times if at < time]) for device, times in devices)
+        heads = fit_into_reply(self._last(device, [at for at in times if at < time]) for device, times in devices)
         return heads, devices[0][1][0] if devices else 0
 
     def of(self, owner: OwnerId) -> list[tuple[int, bytes]]:
@@ -67,18 +73,18 @@ class OldHeads:
         return [(at, signed) for at, key in keys if (signed := self._database.value(key))]
 
     def _last(self, device: str, times: list[int]) -> list[bytes]:
-        """Return up to `TOLD_MAX` of a device's catalog heads from the latest given arrival times, newest first."""
-        keys = [_keys(device, at)[0] for at in reversed(times[-TOLD_MAX:])]
+        """Return up to `HEADS_PER_DEVICE_MAX` of a device's heads from the latest given arrivals, newest first."""
+        keys = [_keys(device, at)[0] for at in reversed(times[-HEADS_PER_DEVICE_MAX:])]
         # The second-last head is included only for the latest second. The remaining places go to older heads, whose
         # pages have had more time to reach the holders.
         if times:
             keys.insert(1, _keys(device, times[-1])[1])
-        return [signed for key in keys if (signed := self._database.value(key))][:TOLD_MAX]
+        return [signed for key in keys if (signed := self._database.value(key))][:HEADS_PER_DEVICE_MAX]
 
     def thin(self, now: float, ripe: float) -> None:
         """Delete the heads that need not be kept any longer; writes nothing if there are none."""
         devices = self._arrivals(_PREFIX).items()
-        seconds = (_keys(device, at) for device, times in devices for at in thin(times, now=now, ripe=ripe))
+        seconds = (_keys(device, at) for device, times in devices for at in thin_by_age(times, now=now, ripe=ripe))
         if gone := [(key,) for keys in seconds for key in keys]:
             self._database.write(lambda: self._database.each("DELETE FROM meta WHERE key=?", gone))
 

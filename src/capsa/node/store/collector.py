@@ -18,7 +18,7 @@ from capsa.core.control import commands as c
 from capsa.core.copies.cutoff import find_vanished
 from capsa.core.encoding import decode
 from capsa.core.ids import BlockId, ClaimId
-from capsa.core.store.collection import Allowance, ClockHistory, Unconfirmed
+from capsa.core.store.collection import Allowance, ClockHistory, UnconfirmedBinTimes
 from capsa.errors import CapsaError, FormatError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
@@ -106,7 +106,7 @@ class Collector(Component):
         self._collecting = asyncio.Lock()
         self._compactor = PeriodicWorker(self.compact_all, pause=None, log=_log, failure="compaction postponed")
         self._compacting = asyncio.Lock()
-        self._unconfirmed: Unconfirmed | None = None
+        self._unconfirmed: UnconfirmedBinTimes | None = None
         self._hindered_by = ""
         """The last logged reason for postponing garbage collection, so that it is logged only once."""
         self._counted_until = loop_time()
@@ -272,17 +272,19 @@ class Collector(Component):
         else:
             self._unconfirmed = after
 
-    async def _load_unconfirmed(self) -> Unconfirmed:
+    async def _load_unconfirmed(self) -> UnconfirmedBinTimes:
         if self._unconfirmed is None:
             kept = await self._on_disk(self._state.value, _UNCONFIRMED)
             try:
-                self._unconfirmed = decode(Unconfirmed, kept, size_max=_UNCONFIRMED_SIZE_MAX) if kept else Unconfirmed()
+                self._unconfirmed = (
+                    decode(UnconfirmedBinTimes, kept, size_max=_UNCONFIRMED_SIZE_MAX) if kept else UnconfirmedBinTimes()
+                )
             # Any block may have entered the bin under an unconfirmed clock, so all must wait a full bin period.
             except FormatError:
-                self._unconfirmed = Unconfirmed().binning(0.0, self._timing.bin)
+                self._unconfirmed = UnconfirmedBinTimes().binning(0.0, self._timing.bin)
         return self._unconfirmed
 
-    async def _save_unconfirmed(self, unconfirmed: Unconfirmed) -> None:
+    async def _save_unconfirmed(self, unconfirmed: UnconfirmedBinTimes) -> None:
         if unconfirmed != self._unconfirmed:
             await self._save_value(_UNCONFIRMED, unconfirmed)
             self._unconfirmed = unconfirmed

@@ -19,7 +19,7 @@ from capsa.core.health.space import SEE_USAGE
 from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId
 from capsa.core.targets.deletion import reaches_back
 from capsa.core.targets.layout import VERSION, Descriptor
-from capsa.core.targets.pacing import REST_SECONDS_MAX, next_rest
+from capsa.core.targets.pacing import REST_SECONDS_MAX, next_update_pause
 from capsa.core.text.quantities import count_of, join
 from capsa.errors import CapsaError, DiskError, NoSpaceError, NotFoundError, UnreachableError
 from capsa.node.context import Component, NodeContext
@@ -509,7 +509,9 @@ class TargetKeeper(Component, TaskOwner):
                     record = self.registry.get(connection.id)
             if loop_time() < connection.next_update_at or (await self.is_current(record) and not is_daily):
                 return
-            connection.update_delay_s = next_rest(connection.update_delay_s, loop_time() - connection.next_update_at)
+            connection.update_delay_s = next_update_pause(
+                connection.update_delay_s, loop_time() - connection.next_update_at
+            )
             await self.work(Task.UPDATE, connection.id, Progress())
             if (
                 is_daily

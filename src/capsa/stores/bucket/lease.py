@@ -14,7 +14,7 @@ from typing import Final
 
 from capsa.advice import advise, at_terminal
 from capsa.core.bucket.objects import OBJECTS, parse_name
-from capsa.core.bucket.writers import WRITERS, Writer, must_yield, parse_writer, ruling
+from capsa.core.bucket.writers import WRITERS, Writer, elect_writer, must_yield, parse_writer
 from capsa.core.ids import ID_SIZE, format_id
 from capsa.errors import CapsaError, NoSpaceError, RefusedError
 from capsa.runtime import Lane, loop_time
@@ -207,7 +207,7 @@ class Lease:
                 return
         writers = await self._list()
         if self._own is None:
-            last = ruling(writers)
+            last = elect_writer(writers)
             if last is not None and not await self._context.is_ours(last.node):
                 raise _prefix_taken_error(last.node)
             self._own = Writer(last.epoch + 1 if last else 1, self._context.node, self._process)
@@ -218,7 +218,7 @@ class Lease:
             try:
                 await self._requests.publish(str(own), [_MARKER])
             except (BucketError, NoSpaceError) as error:
-                self._watch(ruling(writers), copy_error(error))
+                self._watch(elect_writer(writers), copy_error(error))
                 return
             self._watched, self.since = None, math.inf
             await self._check_rival_writers(own, writers := await self._list())

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
-from capsa.core.copies.placement import Candidate, Orders, picks
+from capsa.core.copies.placement import Candidate, NodeRankings, picks
 from capsa.core.ids import BlockId
 from capsa.testing.swarm.promises import Promise
 from capsa.testing.world.members import Grid
@@ -27,7 +27,7 @@ def expected_copies(
     that may no longer know that they should hold it.
     """
     members = {member.device.node: member for member in grid.members.values()}
-    orders = Orders(Candidate(node, one.keys.owner, "", one.config.capacity) for node, one in members.items())
+    orders = NodeRankings(Candidate(node, one.keys.owner, "", one.config.capacity) for node, one in members.items())
     nodes = {grid.members[name].device.node for name in lost_store}
     for promise in promises:
         owner = members[promise.home].keys.owner

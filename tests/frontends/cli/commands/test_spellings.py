@@ -15,7 +15,7 @@ EARLIER = """
 import sys, unicodedata
 unicodedata.normalize = lambda form, text: text  # an older Python knows no character that could be composed
 from capsa.core.files import names
-names.has_spelling = lambda text: False  # and the first capsa reserves none
+names.has_escaped_bytes = lambda text: False  # and the first capsa reserves none
 from capsa.__main__ import main
 sys.exit(main())
 """

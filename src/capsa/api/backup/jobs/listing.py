@@ -55,7 +55,7 @@ from capsa.core.backup.records import (
     mark_of,
     restored_mark_of,
 )
-from capsa.core.files.names import is_sound, last_part
+from capsa.core.files.names import is_valid_path, last_part
 from capsa.core.ids import NodeId, format_id
 from capsa.core.members.roster import Roster
 from capsa.core.snapshots.runs import PINNED, RunRecord
@@ -147,7 +147,9 @@ async def find_backups(connection: CommandContext, circumstances: str = "") -> t
     records[home.node] = settings_record(home.root, home.node, settings_or_defaults(home.root), now)
     await find_late_backups(connection, snapshots := await find_snapshots(connection))
     note_warnings_elsewhere(home.root, snapshots, home.node)
-    snapshots = [one for one in snapshots if one.name in ("", PINNED) and not one.imported and is_sound(one.prefix)]
+    snapshots = [
+        one for one in snapshots if one.name in ("", PINNED) and not one.imported and is_valid_path(one.prefix)
+    ]
     lost = await find_recorded(contents, roster.revoked_devices(home.owner) - records.keys())
     records |= {device: SettingsRecord(VERSION, device) for device in devices - records.keys()}
     computers = _Computers(home, roster, records, snapshots, now, lost)

@@ -29,7 +29,7 @@ from capsa.api.results import Backup, KeptFolder, OtherTarget, WatchedFolder, mo
 from capsa.core.backup.history import FolderHistory, history_of
 from capsa.core.backup.records import VERSION, AlertUrls, FolderRecord, SettingsRecord
 from capsa.core.backup.settings import BackupSettings
-from capsa.core.health.alarms import Problem, Trouble
+from capsa.core.health.alarms import Problem, ProblemHistory
 from capsa.core.ids import NodeId
 from capsa.core.schedule import next_time
 from capsa.core.snapshots.rules import KeepRules
@@ -89,12 +89,12 @@ def write_records(root: Path, records: KeptRecords) -> None:
     _put(root, RUNS, records)
 
 
-def read_troubles(root: Path, name: str = TROUBLES_FILE) -> dict[Problem, Trouble]:
+def read_troubles(root: Path, name: str = TROUBLES_FILE) -> dict[Problem, ProblemHistory]:
     """Return the problems that were seen before; none if the file is missing or damaged."""
-    return _read(root / name, dict[Problem, Trouble]) or {}
+    return _read(root / name, dict[Problem, ProblemHistory]) or {}
 
 
-def write_troubles(root: Path, troubles: Mapping[Problem, Trouble], name: str = TROUBLES_FILE) -> None:
+def write_troubles(root: Path, troubles: Mapping[Problem, ProblemHistory], name: str = TROUBLES_FILE) -> None:
     """Save the current problems and whether they were reported. A disk error is only logged."""
     _write(root / name, troubles)
 

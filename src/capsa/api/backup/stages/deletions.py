@@ -24,7 +24,7 @@ from capsa.client.needs.walk import NeededData
 from capsa.core.catalog.disk_names import full_path
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView
-from capsa.core.files.mirror import ALL_MAY_GO
+from capsa.core.files.mirror import NO_MIRROR_LIMIT
 from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.listing import UNCLAIMED
 from capsa.core.snapshots.selector import ID_SHOWN
@@ -38,7 +38,7 @@ class Deletions:
         self._connection = connection
         self._sources = sources
         self._stored_path, limit = request.settings.key, request.settings.mirror
-        self._limit = limit if request.policy.is_limited_by_schedule and limit != ALL_MAY_GO else None
+        self._limit = limit if request.policy.is_limited_by_schedule and limit != NO_MIRROR_LIMIT else None
         self._unshown = ""
         """The path of a deleted file that is missing from every snapshot, if there is one."""
         self.notices: list[str] = []

@@ -30,7 +30,7 @@ from capsa.core.health.diagnosis import network as judge
 from capsa.core.health.diagnosis.findings import Finding
 from capsa.core.health.diagnosis.home import Process
 from capsa.core.health.diagnosis.routes import check_routes
-from capsa.core.health.files import is_resting
+from capsa.core.health.files import is_expected_back
 from capsa.core.health.status import HealthStatus
 from capsa.core.health.targets import protecting
 from capsa.core.ids import format_id
@@ -136,7 +136,7 @@ async def _successions(connection: CommandContext) -> list[Finding]:
         return []
     follower = roster.succession.follower is not None
     leads, name = roster.leader == connection.home.owner, roster.device_name
-    lost = sorted(roster.lost_places(connection.home.node))
+    lost = sorted(roster.failed_replacements(connection.home.node))
     return [
         *judge.check_follower(leads=leads, members=len(roster.members), follower=follower),
         *(judge.check_replacement(name(old), name(roster.successor_of(old))) for old in lost),
@@ -176,7 +176,7 @@ async def _probe(link: ControlClient, probes: Sequence[tuple[str, str, bytes]]) 
 def _peer(line: q.PeerLine) -> judge.Peer:
     away = show_return_day(line.away_until) if line.away_until else ""
     return judge.Peer(
-        _display_name(line), line.state, heard=line.seen_seconds_ago >= 0, away=away, resting=is_resting(line)
+        _display_name(line), line.state, heard=line.seen_seconds_ago >= 0, away=away, resting=is_expected_back(line)
     )
 
 

@@ -9,7 +9,7 @@ from blake3 import blake3
 _T = TypeVar("_T")
 
 
-class Lots:
+class SeededRandom:
     """A deterministic pseudo-random number generator, whose output depends only on its seed."""
 
     def __init__(self, seed: bytes) -> None:

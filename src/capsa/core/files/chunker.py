@@ -11,7 +11,7 @@ from capsa.core.files.pages import Shape
 from capsa.core.keys import Label, derive
 
 
-class Cutter:
+class Chunker:
     """Splits one file into content-defined chunks. The file may be passed in portions of any size."""
 
     def __init__(self, secret: bytes, shape: Shape) -> None:

@@ -56,7 +56,7 @@ class _Bucket(Struct):
     at: float
 
 
-class Floods:
+class MemberRateLimiter:
     """A node's rate limiter, with a token bucket for each owner and kind of work. Times are monotonic seconds."""
 
     def __init__(self, rates: Mapping[Work, Rate] = RATES) -> None:
