@@ -60,13 +60,15 @@ class UptimeHistory(Component):
         now, shown = loop_time(), self._clock.now()
         passed, by_clock = now - self._looked_at, shown - self._clock_showed
         self._looked_at, self._clock_showed = now, shown
-        if passed > self._brief_s:  # this computer slept, and its monotonic clock went on
+        if passed > self._brief_s:
+            # This computer was asleep, and its monotonic clock kept running, so this time counts as downtime.
             passed, by_clock = 0.0, max(passed, by_clock)
         if by_clock - passed > self._brief_s:
             self._note(self._config.node, by_clock - passed, up=False)
         self._note(self._config.node, passed, up=True)
         views = self._peers.members.table.view(now)
-        if any(view.state is NodeState.ALIVE for view in views):  # else it is this node that is away
+        # If no node answers, this node is probably offline itself, and learns nothing about the others.
+        if any(view.state is NodeState.ALIVE for view in views):
             for view in views:
                 if view.record is not None:
                     self._note(view.node, passed, up=view.state is NodeState.ALIVE)

@@ -53,7 +53,7 @@ _Do = Callable[[Sequence[BlockId], float, Allowance], Awaitable[None]]
 
 
 class ActivePuts(Component):
-    """The claims of the puts under way, by the session of the command: their blocks are no garbage."""
+    """Tracks the claims of running puts by their commands' sessions, so that their blocks are not deleted."""
 
     def __init__(self, context: NodeContext) -> None:
         super().__init__(context)
@@ -112,7 +112,7 @@ class Collector(Component):
         self._counted_until = loop_time()
         self.handlers: Handlers = {c.EmptyBin: self._empty_bin}
 
-    # --- when
+    # --- when to collect
 
     async def run(self) -> None:
         """Collect every `Timing.collect`, and compact, until cancelled."""
@@ -180,7 +180,7 @@ class Collector(Component):
             return "the other nodes do not confirm this computer's clock"
         return ""
 
-    # --- what
+    # --- what to collect
 
     async def _collectable(self, now: float, retained: bool) -> list[BlockId]:
         return await self._store.collectable(now, retained=retained)
@@ -196,7 +196,8 @@ class Collector(Component):
     async def _thin_old_heads(self) -> None:
         ripe = await self._expiry_cutoff(now := self._clock.now())
         if (allowed := self._clocks.allowance(now)) is not Allowance.NOTHING:
-            if allowed is not Allowance.ALL:  # a clock that no other confirms may have jumped
+            # A clock that no other node confirms may have jumped forward, so the heads are kept for twice as long.
+            if allowed is not Allowance.ALL:
                 ripe = min(ripe, now - 2 * self._timing.bin)
             ripe = min(ripe, now - self.longest_target_bin())
             await self._on_disk(self._state.old_heads.thin, now, ripe)
@@ -223,7 +224,9 @@ class Collector(Component):
                     return done + moved
                 try:
                     await do(some, now, allowed)
-                except RefusedError:  # one of them was put or claimed in this moment: they are asked for once more
+                except RefusedError:
+                    # One of these blocks has just been stored or claimed again. The next pass looks the others up once
+                    # more.
                     continue
                 moved += len(some)
             done += moved
@@ -314,7 +317,7 @@ class Collector(Component):
             self._compactor.wake()
         return size
 
-    # --- giving the disk back
+    # --- freeing disk space
 
     async def compact_all(self) -> None:
         """Compact all segments that are worth it. If this is cancelled, the next call continues."""

@@ -55,7 +55,8 @@ class FormerMemberClaims(Component):
             # A node that is not admitted does not know who the members are.
             return
         known, passed = await self._recall(), loop_time()
-        self._judged = None  # claims may have gone meanwhile
+        # The cached result is discarded, because claims may have ended without any change of the membership.
+        self._judged = None
         outsiders, now = await self._find_outsiders(), self._clock.now()
         after = judge(
             known,

@@ -68,7 +68,8 @@ class Balances(Component):
         told: dict[NodeId, int] = {}
 
         async def ask(node: NodeId) -> None:
-            with suppress(CapsaError, TimeoutError):  # it is too old for this, or silent
+            # The node may be too old to know this request, or may not answer.
+            with suppress(CapsaError, TimeoutError):
                 async with asyncio.timeout(self._timing.hedge):
                     if isinstance(reply := await self._peers.links.ask(node, GetKeptSize()), KeptSize):
                         told[node] = reply.size
@@ -107,7 +108,8 @@ class Balances(Component):
         for digest in await self._on_disk(copies.known_parts):
             if sizes.has_enough:
                 break
-            with suppress(IntegrityError, NotFoundError):  # lost here: the other parts stand for it
+            # An unreadable claim part is skipped, and the estimate is based on the other parts.
+            with suppress(IntegrityError, NotFoundError):
                 part = await self._storage.load_part(digest)
                 held = await self._on_disk(copies.held, digest)
                 sizes.add(part, held, set(await self._storage.segments.released_in(digest)))
@@ -202,7 +204,8 @@ class OwnerLimits(Component):
             yield True
         finally:
             self._coming[owner] -= size
-            self._sizes.pop(owner, None)  # some may not have come: they are measured
+            # Some blocks may not have arrived, so the estimate is dropped, and the usage is measured next time.
+            self._sizes.pop(owner, None)
 
     async def check_claim(self, part: ClaimPart, asked: Collection[BlockId]) -> None:
         """Raise `NoSpaceError` if accepting a claim part would exceed its owner's quota.
@@ -246,7 +249,7 @@ class OwnerLimits(Component):
         for block in (*await self._store.missing(here), *await self._store.claimed(here)):
             self._unclaimed.pop(block, None)
             unclaimed.pop(block, None)
-        # What is claimed meanwhile counts twice until the next time, rather than not at all.
+        # The claimed size is read last, so that a block that is claimed meanwhile counts twice rather than not at all.
         kept = await self._balances.kept_for(owner)
         self._sizes[owner] = kept + sum(unclaimed.values()) + coming + self._begun[owner] - begun
         return self._sizes[owner] + size <= self._limit(owner)

@@ -86,7 +86,8 @@ class Refiller(Component):
         """Whether other nodes may have claims of this node that it has not fetched yet."""
         if await self._on_disk(self._state.value, REFILLING):
             return True
-        if self._members.others() and await self._new_foreign_heads():  # without members, these came from a target
+        # If there are no other members, such heads came from a target, and there is no node to ask.
+        if self._members.others() and await self._new_foreign_heads():
             return True
         left_out = await self._on_disk(self._state.value, _LEFT_OUT) or b""
         return self._config.serving and any(map(left_out.count, self._reachable_nodes() - self._asked))
@@ -103,7 +104,8 @@ class Refiller(Component):
         return await self.is_pending() or any(map(left_out.count, self._members.others()))
 
     async def _refill_if_due(self) -> None:
-        self._worker.pause = self._timing.replicate  # should this fail
+        # The short pause is set first, so that a refill that fails is soon retried.
+        self._worker.pause = self._timing.replicate
         await self._mark_missing_blocks()
         if await self.is_due():
             await self._refill()
@@ -116,7 +118,8 @@ class Refiller(Component):
             return
         for digest in await self._store.parts():
             if (part := await self._storage.readable_part(digest)) is None:
-                continue  # lost meanwhile: others give it back
+                # This claim part was lost meanwhile. A refill fetches it again from other nodes.
+                continue
             if missing := await self._store.missing([block for block, _ in await self.wanted(part)]):
                 await self._store.quarantine(missing)
         await self._on_disk(self._state.set_value, _LOOKED_OVER, recovered)
@@ -210,7 +213,8 @@ class Refiller(Component):
         """Start tracking this node's stored claim parts that no other node listed, so that they get replicated."""
         for digest in sorted(await self._claim_recovery.uncounted()):
             if (part := await self._storage.readable_part(digest)) is not None:
-                with suppress(CapsaError):  # it is counted before its blocks are fetched
+                # A failed download is ignored, because the part's copies are tracked before its blocks are fetched.
+                with suppress(CapsaError):
                     await self._take_part(part, lost=False)
 
     async def _forget_lost(self) -> None:
@@ -218,7 +222,8 @@ class Refiller(Component):
 
         From then on, questions about their copies go to the other nodes.
         """
-        # In this order: a put stores its part before it counts the copies, and may do both meanwhile.
+        # The copy records are read before the stored parts. A concurrent put stores its claim part before it creates
+        # the records, so in this order its part is never mistaken for a lost part.
         known = await self._on_disk(self._state.copies.known_parts)
         here = {*await self._store.parts(), *await self._store.lost_parts()}
         if gone := [digest for digest in known if digest not in here]:
@@ -243,9 +248,8 @@ class Refiller(Component):
         """
         whole = True
         await self._pause.wait_until_resumed()
-        if not await self._gossiper.sync_with(
-            node
-        ):  # a new node that knows no other would take all blocks as its share
+        # Learn the members first, because a new node that knows no other node would take all blocks as its share.
+        if not await self._gossiper.sync_with(node):
             return False
         try:
             session = await self._links.session(node)
@@ -268,7 +272,8 @@ class Refiller(Component):
         The claim part is stored even if no block belongs here, if `lost` is true or it covers unclaimed local blocks.
         """
         if part.owner in self._evicted or not self._members.roster.is_member(part.owner):
-            return True  # its owner was revoked: others may still have what it claimed, and this node need not take it
+            # This node keeps nothing for an evicted or revoked owner, even if other nodes still do.
+            return True
         if self._members.is_inherited(part) and await self._inheritance.take(part):
             return True
         store = self._store if self._members.is_own(part) else self._storage.guests
@@ -288,7 +293,8 @@ class Refiller(Component):
         before.
         """
         wanted = [(block, claim) for block, claim in await self.wanted(part) if claim not in ended]
-        if self._storage.bucket is not None:  # it would pay for what only the bins of others keep
+        # Released blocks are skipped, because a bucket would charge for data that is only in other nodes' bins.
+        if self._storage.bucket is not None:
             claims = [item.claim for item in part.items if not item.retain_until]
             released = await self._storage.segments.released(part.owner, claims)
             wanted = [(block, claim) for block, claim in wanted if claim not in released]
@@ -312,7 +318,8 @@ class Refiller(Component):
             store,
             blocks,
             at_once=_AT_ONCE if own else 1,
-            share=1.0 if own else self._config.repair_share,  # others' blocks have copies elsewhere
+            # Other owners' blocks have copies elsewhere, so their download is throttled.
+            share=1.0 if own else self._config.repair_share,
             skipping=(NotFoundError, UnreachableError),
         )
         if errors:
@@ -326,7 +333,9 @@ class Refiller(Component):
         """Store a claim part whose blocks do not all fit, if it protects local blocks from being deleted."""
         if await self._has_unclaimed(part.ids):
             await store.claim(part)
-            if self._members.is_own(part):  # whose own copies count: the rest is fetched as damaged blocks are
+            # The local copies of this node's own claims count as existing. So the missing blocks are marked as damaged,
+            # which makes the repair job fetch them.
+            if self._members.is_own(part):
                 wanted = [block for block, _ in await self.wanted(part)]
                 await self._store.quarantine(await self._store.missing(wanted))
 

@@ -45,7 +45,8 @@ class Scrubber(Component):
         """Return how far the current pass is."""
         if self._progress is None:
             before = await self._load_value(_PROGRESS, ScrubProgress, size_max=_PROGRESS_SIZE_MAX) or ScrubProgress()
-            if self._progress is None:  # no other task loaded it meanwhile
+            # Check again, because another task may have loaded the progress meanwhile.
+            if self._progress is None:
                 self._progress = before.resumed(self._clock.now(), self._timing.scrub)
                 self._counted_until = loop_time()
         return self._progress
@@ -65,7 +66,8 @@ class Scrubber(Component):
         await self._update_progress(await self.progress())
 
     async def _step(self) -> None:
-        self._worker.pause = _FAILED_SECONDS  # unless the step succeeds
+        # This long pause stays in effect only if the step raises an error.
+        self._worker.pause = _FAILED_SECONDS
         self._worker.pause = await self._scrub_next()
 
     async def _scrub_next(self) -> float:

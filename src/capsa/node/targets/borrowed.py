@@ -81,7 +81,8 @@ class BorrowedBlocks(Component):
         if not sizes or 2 * sum(sizes.values()) > await self._storage.store.room_to_spare():
             return
         for block in sorted(sizes):
-            with suppress(IntegrityError, NotFoundError):  # the read has recorded the damage
+            # A damaged or missing block is skipped, because the failed read has recorded the damage.
+            with suppress(IntegrityError, NotFoundError):
                 await self._storage.store.put(NO_CLAIM, [(block, await self._storage.store.get(block))])
                 await self._places.remove_blocks([block])
                 await self._places.add(NOWHERE, {block: sizes[block]})

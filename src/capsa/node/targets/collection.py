@@ -201,7 +201,8 @@ class TargetCollector(Component):
             blocks_of = defaultdict[ClaimId, set[BlockId]](set)
             async for part in self._read_parts(store, await store.parts(self._config.owner)):
                 released = await self._segments.released(self._config.owner, [item.claim for item in part.items])
-                released.update(await store.released_in(part.digest))  # a recovery does not take in all releases
+                # The target's own releases count too, because a recovery does not import all of them.
+                released.update(await store.released_in(part.digest))
                 for block, size, item in part.blocks if released else ():
                     if item.claim in released:
                         sizes[block] = size
@@ -212,7 +213,8 @@ class TargetCollector(Component):
             going = set[BlockId]()
             for some in batched(await self._find_unneeded({*sizes, *unclaimed.binned, *unclaimed.waiting}), LIST_MAX):
                 going |= set(some).difference(await store.missing(some))
-            for block in going - sizes.keys():  # an unfinished update has left it without a claim part
+            # An unfinished update has left these blocks without a claim part, so their sizes are read from the store.
+            for block in going - sizes.keys():
                 with suppress(IntegrityError, NotFoundError):
                     _, sizes[block] = await store.sample(block, 0, 1)
         found.retained = sum(sizes[block] for block in going & retained)
@@ -244,7 +246,8 @@ class TargetCollector(Component):
         """
         if not self._is_safe(progress):
             return
-        # The spool would take the reserve's space. It may also have the last copy of a part that the target has lost.
+        # The spooled writes are dropped first, because they would take the reserve's space. They could also hide that
+        # the target has lost a claim part, if the spool has its last copy.
         await self.drop_unwritten(connection)
         async with self._updater.writing(connection, compare=False) as (store, prefix, states):
             if await self._find_damage(connection, store, states):
@@ -256,7 +259,8 @@ class TargetCollector(Component):
             now = self._clock.now()
             if unneeded := await self._find_unneeded(await store.collectable(now, limit=_BLOCKS_MAX)):
                 await store.bin(unneeded, await states.binning_time(now))
-            with suppress(NoSpaceError):  # what is in its bin already may go all the same
+            # Even if these changes do not fit, the blocks that are already in the target's bin can be deleted.
+            with suppress(NoSpaceError):
                 await store.flush()
 
     async def drop_unwritten(self, connection: TargetConnection) -> None:
@@ -268,7 +272,8 @@ class TargetCollector(Component):
         and again.
         """
         before, now = None, self._clock.now()
-        with suppress(CapsaError):  # the spool must be dropped in any case
+        # An error here is ignored, because the spool must be dropped in any case.
+        with suppress(CapsaError):
             async with self._updater.writing(connection, compare=False) as (store, _, _):
                 before = await self._find_unclaimed(store, retained=True)
         await connection.drop_unwritten()
@@ -281,7 +286,8 @@ class TargetCollector(Component):
                 if block in before.binned:
                     by_time[max(before.binned[block], doubted_at + PENDING_SECONDS)].append(block)
             for since, blocks in by_time.items():
-                with suppress(RefusedError):  # then their period starts with the next collection
+                # If this is refused, the blocks' period in the bin starts with the next collection.
+                with suppress(RefusedError):
                     await store.bin(blocks, since)
             if await self._has_all_parts(connection, store, states):
                 unclaimed = await store.collectable(now, retained=False, limit=_BLOCKS_MAX)
@@ -302,7 +308,8 @@ class TargetCollector(Component):
         async with self._updater.writing(connection) as (store, prefix, states):
             if await self._find_damage(connection, store, states):
                 return
-            with suppress(NoSpaceError):  # a full target takes no marker, from no process
+            # The writer's marker may not fit on a full target, but then no other process can write its marker either.
+            with suppress(NoSpaceError):
                 await store.hold()
             if task is not Task.COLLECT and await self._find_hindrance(connection, store, states):
                 task = Task.COLLECT
@@ -318,7 +325,8 @@ class TargetCollector(Component):
                 await self._updater.unlist_spent_parts(connection, store, states)
             while freed := await store.compact():
                 progress.freed += freed
-            with suppress(NoSpaceError):  # the spool keeps it for the next update
+            # Changes that do not fit stay in the spool until the next update.
+            with suppress(NoSpaceError):
                 await store.flush()
             for name in await states.outdated(now=now, ripe=binned_before):
                 await connection.requests.delete(str(name))
@@ -370,7 +378,8 @@ class TargetCollector(Component):
         places = self._storage.tier.places
         for some in batched(blocks, LIST_MAX):
             relied_on = [block for block, targets in (await places.find(some)).items() if connection.id in targets]
-            await places.remove(connection.id, relied_on)  # first: from now on, a put stores them again
+            # The locations are removed before the claims are checked, so that any later put stores the blocks again.
+            await places.remove(connection.id, relied_on)
             again = await self._segments.covered(some, self._config.owner)
             await places.add(connection.id, {one: len(await store.get(one)) for one in again.intersection(relied_on)})
             await store.discard([block for block in some if block not in again], as_of)
@@ -388,8 +397,9 @@ class TargetCollector(Component):
             return
         requests = connection.requests
         for folder, originals in ((f"{prefix}/{SIDECARS}", f"{prefix}/{OBJECTS}"), (SPARES, STATES)):
-            with suppress(BucketRefusedError):  # trouble with parity never fails a backup
-                # In this order, because a parity file is written after the file that it protects.
+            # A problem with parity files must never fail a backup.
+            with suppress(BucketRefusedError):
+                # The parity files are listed first, because each is written after the file that it protects.
                 parity, existing = await list_sizes(requests, folder), await list_sizes(requests, originals)
                 for path in parity:
                     if prefix_of(path) == prefix and protected_path(path) not in existing:
@@ -401,11 +411,13 @@ class TargetCollector(Component):
             return
         taken = self._registry.get(connection.id).taken
         for prefix, states in (await connection.states(others)).authentic.items():
-            if states.newest is None or states.has_unreadable_newer:  # that state may list data that was not taken in
+            # An unreadable state may list data that was not imported, so its store must stay.
+            if states.newest is None or states.has_unreadable_newer:
                 continue
             if states.newest.name.time <= ripe and str(states.newest.name) in taken:
                 async with connection.using(prefix) as store:
-                    if await store.partial_objects():  # a read error has hidden data, which was not taken in
+                    # Read errors have hidden some of this store's data, which was therefore not imported.
+                    if await store.partial_objects():
                         continue
                 for folder in (OBJECTS, WRITERS, RESERVE):
                     await delete_files(connection.requests, f"{prefix}/{folder}")

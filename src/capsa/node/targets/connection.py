@@ -212,7 +212,8 @@ class TargetConnection(Component):
         was_present, self.is_present = self.is_present, found is not None and found.id == self.id
         if found is None or not self.is_present:
             raise failure
-        if not was_present:  # what is there now may be an older copy of the disk
+        # A disk that has returned may be an older copy of the target, so everything known about it is checked again.
+        if not was_present:
             self.next_update_at, self.are_states_followed = -math.inf, False
             self.reopen()
         return found
@@ -244,7 +245,8 @@ class TargetConnection(Component):
         """
         async with self._opening:
             one = self._open.get(prefix)
-            is_writer = predecessors is not None  # a reader may be part of an update, and must not wait for that
+            # Only a writer waits for a stale store's users. A reader may be part of the update that uses the store.
+            is_writer = predecessors is not None
             if one and (one.is_stale or one.store.is_read_only if is_writer else one.is_stale and not one.users):
                 await self._close(prefix)
             one = self._open.get(prefix) or await self._open_store(prefix, predecessors)
@@ -263,9 +265,11 @@ class TargetConnection(Component):
     ) -> _OpenStore:
         config, disk = self._config, self._disk_of(prefix)
         bucket = Subfolder(whole_target := self._open_bucket(), prefix)
-        bucket.location = self.id  # its index holds wherever it is mounted
+        # The index is tied to the target's id, so that it stays valid wherever the disk is mounted.
+        bucket.location = self.id
         if not bucket.may_lag and not await Requests(bucket, self._clock, self._entropy).page(OBJECTS):
-            await self._on_disk(remove_local_files, disk)  # unlike an empty bucket, this cannot be a wrong address
+            # The store is empty, so its old index is deleted. Unlike an empty bucket, this cannot be a wrong address.
+            await self._on_disk(remove_local_files, disk)
         store = TargetStore(
             disk,
             bucket,
@@ -281,7 +285,8 @@ class TargetConnection(Component):
         )
         try:
             await store.open()
-            if bucket.may_lag:  # only the index knows the objects that are not listed yet, so it must survive a crash
+            # Only the index knows the objects that the bucket does not list yet, so its folders must survive a crash.
+            if bucket.may_lag:
                 for folder in (self._folder, "targets", ""):
                     await self._on_disk(self._storage.disk.sync_folder, folder)
         except BaseException:
@@ -312,7 +317,8 @@ class TargetConnection(Component):
         one.is_stale = True
         one.running.cancel()
         await asyncio.wait([one.running])
-        await one.store.close()  # a task that is cancelled before its first step does not
+        # The store is closed here too, because a task that is cancelled before it starts does not close it.
+        await one.store.close()
         del self._open[prefix]
 
     async def close_idle(self) -> None:
@@ -374,7 +380,8 @@ class TargetConnection(Component):
         if data is None and block not in self._reported_losses:
             await self.report_losses([block], own_prefix)
         elif self._has_new_listing:
-            with suppress(BucketError):  # a failed request is no loss, and must not cost the block that was read
+            # A failed request proves no loss, and must not fail a read that has succeeded.
+            with suppress(BucketError):
                 await self.report_losses(own_prefix=own_prefix)
         return data
 
@@ -399,12 +406,15 @@ class TargetConnection(Component):
                 async with self.using(prefix) as store:
                     if block_id(data := await store.get(block)) == block:
                         return data
-                    await store.quarantine([block])  # the next update writes it again
-            except NotFoundError:  # also after a bad sector, which makes the store count the block as damaged
+                    # Quarantining the damaged block makes the next update write it again.
+                    await store.quarantine([block])
+            except NotFoundError:
+                # This also happens after a bad sector, for which the store marks the block as damaged.
                 pass
             except AbsentError:
                 raise
-            except BucketError as error:  # the store of another computer may have the block
+            except BucketError as error:
+                # The search continues, because another computer's store may have the block.
                 failure = failure or error
         if failure is not None:
             raise failure

@@ -67,7 +67,8 @@ class LocalCopyEviction(Component):
             return set()
         await self._places.add(NOWHERE, here)
         for connection in connections:
-            with suppress(CapsaError):  # the update at the end of the backup reports why
+            # An error is ignored here, because the update at the end of the backup reports it.
+            with suppress(CapsaError):
                 await self._copy(connection, part, here)
         await self._drop(list(here))
         left = set(await self._segments.present(list(here)))
@@ -75,11 +76,13 @@ class LocalCopyEviction(Component):
 
     async def _copy(self, connection: TargetConnection, part: ClaimPart, sizes: Mapping[BlockId, int]) -> None:
         async with connection.write_lock:
-            if connection.id not in self._registry.records:  # it was removed meanwhile
+            # The target may have been removed while this task waited for the lock.
+            if connection.id not in self._registry.records:
                 return
             await connection.locate()
             async with self._updater.writing(connection, compare=False) as (store, _, _):
-                await find_intact(store, sizes)  # the others are written again
+                # This quarantines the target's damaged blocks, so that they are written again below.
+                await find_intact(store, sizes)
                 blocks = await live_blocks(self._segments, part, self._clock.now())
                 await self._updater.copy_part(connection, store, part, blocks, progress := Progress())
                 await store.flush()
@@ -109,9 +112,11 @@ class LocalCopyEviction(Component):
         is_tight = await self._storage.store.room_to_spare() < _ROOM_MIN
         places = await self._places.find(blocks)
         if ready := [block for block, having in places.items() if having & targets and (is_tight or having >= targets)]:
-            await self._segments.settle_pending()  # blocks that were fetched back came under no claim
+            # Blocks that were fetched back are still pending without a real claim, which would keep them on this disk.
+            await self._segments.settle_pending()
             claims = set[ClaimId]().union(*(await self._segments.claims_on(ready, self._config.owner)).values())
-            if claims:  # else the blocks have left this disk already
+            # If no claims are found, the blocks have already left this disk.
+            if claims:
                 async with self._storage.offloading:
                     await self._segments.give_up(ready, self._config.owner, sorted(claims))
             await self._places.remove(NOWHERE, ready)

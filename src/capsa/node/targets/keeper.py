@@ -148,7 +148,8 @@ class TargetKeeper(Component, TaskOwner):
     async def _note_attempt(self, connection: TargetConnection, error: CapsaError | None) -> None:
         """Record the outcome of an attempt to reach a target. A server that answers but lacks it causes a warning."""
         is_unreadable = isinstance(error, RemoteAbsentError) or not isinstance(error, AbsentError | EmptiedError | None)
-        if not isinstance(error, OutOfReachError):  # an earlier warning stands until the server answers again
+        # While a server is unreachable, an earlier warning stays in place until the server answers again.
+        if not isinstance(error, OutOfReachError):
             await self._note(connection.id, is_unreadable=is_unreadable)
         with suppress(DiskError, NoSpaceError):
             await self.registry.note_reach(connection.id, is_out_of_reach=isinstance(error, OutOfReachError))
@@ -158,7 +159,7 @@ class TargetKeeper(Component, TaskOwner):
         with suppress(DiskError, NoSpaceError):
             await self.registry.change(target, **fields)
 
-    # --- how they are
+    # --- the status of targets
 
     async def check_states(self, connection: TargetConnection, *, use_cache: bool = False) -> None:
         """Refresh the record of a target's contents from its state files, unless a task is writing to the target."""
@@ -336,7 +337,9 @@ class TargetKeeper(Component, TaskOwner):
         connection.has_read_error = False
         self.stream.note_updated(connection.id)
         progress.is_collection_due = self.collector.is_due(connection, progress)
-        if progress.lacks_claims:  # a failure would tell the status that the files are not on it, but they may be
+        # Unknown claims are not recorded as a failure. The status would then say that files are missing from the
+        # target, although they may be there.
+        if progress.lacks_claims:
             await self._note_failure(connection.id, "")
         elif progress.lacking:
             await self._note_failure(connection.id, self._describe_lack(name, progress))
@@ -446,10 +449,12 @@ class TargetKeeper(Component, TaskOwner):
             try:
                 await self._eviction.fetch_back(connection, progress)
             except CapsaError:
-                if has_sole_claims:  # else the members have all that could not be fetched
+                # The error can be ignored if the members have everything that could not be fetched.
+                if has_sole_claims:
                     raise
         await self._eviction.give_up(connection.id)
-        await self._note(connection.id, listing=None)  # first, so that no process finds a listing without its rows
+        # The listing is cleared first, so that a crash cannot leave a listing without its rows.
+        await self._note(connection.id, listing=None)
         await self.locations.forget(connection.id)
         await self.registry.remove(connection.id)
         await self.parity.note_removed(connection.id)
@@ -497,13 +502,16 @@ class TargetKeeper(Component, TaskOwner):
     async def _catch_up(self, connection: TargetConnection) -> None:
         """Update an outdated target in the background: at once if it was just plugged in, otherwise after a delay."""
         if connection.address.kind.uses_network and self._pause.reason is not None:
-            return  # a disk is updated all the same, because it may be plugged in for minutes only
-        with suppress(CapsaError):  # the status shows it
+            # An automatic pause holds back only remote targets. A disk may be plugged in for just a few minutes.
+            return
+        # Errors are not raised here, because `capsa status` shows them.
+        with suppress(CapsaError):
             record = self.registry.get(connection.id)
             is_daily = not 0 <= self._clock.now() - record.upkeep < UPKEEP_SECONDS
             if connection.address.kind.is_removable:
                 await connection.locate()
-                if not connection.are_states_followed:  # it may have been emptied while it was away
+                # The disk may have been emptied while it was unplugged.
+                if not connection.are_states_followed:
                     async with connection.write_lock:
                         await self.locations.follow_states(connection, await connection.states())
                     record = self.registry.get(connection.id)
@@ -564,7 +572,8 @@ class TargetKeeper(Component, TaskOwner):
                 if (data := await self.connection(record.id).read(block, short_id(self._config.node))) is not None:
                     return data
             except CapsaError as error:
-                # The status looks for disks itself, but would take an absent server for one that was searched in vain.
+                # The status detects an unplugged disk by itself. An absent server must count as a read error, or the
+                # status would assume that it was searched and lacks the block.
                 is_unplugged = isinstance(error, AbsentError) and record.address.kind.is_removable
                 self.connection(record.id).has_read_error |= not is_unplugged
                 unread += [_with_target_name(error, record.name)] * (record.id in having)
@@ -578,7 +587,8 @@ def _with_target_name(error: CapsaError, name: str) -> CapsaError:
     """Return an error of a target's store with the target's name as its subject, and with advice for a target."""
     message = error.message
     if isinstance(error, NoSpaceError) and message == "The disk is full.":
-        # The store's index and spool are in the data directory, but beside a target's name, "the disk" reads as it.
+        # The full disk is the local one, which holds the store's index and spool. Beside a target's name, "the disk"
+        # would seem to mean the target.
         return NoSpaceError("This computer's disk is full.", "Free some space on this computer." + SEE_USAGE)
     for subject in ("The target", "The bucket"):
         message = message.replace(subject, name, 1) if message.startswith(subject) else message

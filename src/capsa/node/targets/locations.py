@@ -192,7 +192,8 @@ class TargetLocations(Component):
         async with self._changing:
             whole, with_gaps = _listed_parts(found.newest)
             before = await self._on_disk(self._rows.of_target, connection.id)
-            # Only an update finds out which blocks a part with gaps lacks, so such a part needs the gaps of one.
+            # Only an update finds out which blocks an incomplete claim part lacks. So such a part is kept only if an
+            # earlier update has recorded its gaps.
             after = {part: before.get(part, 0) for part in whole}
             after |= {part: before[part] for part in with_gaps - whole if before.get(part)}
             for digest in await self._find_hidden(found.newest, after):
@@ -226,7 +227,8 @@ class TargetLocations(Component):
                 continue
             gaps = None
             if digest not in unreadable:
-                with suppress(CapsaError):  # the recovery reports the store that cannot be read
+                # An error is ignored here, because the recovery itself reports an unreadable store.
+                with suppress(CapsaError):
                     gaps = await self._find_gaps(connection, part)
             if gaps is None:
                 unusable[digest] = bits_of(range(len(part.ids)))
@@ -280,7 +282,8 @@ class TargetLocations(Component):
         """Record that the given blocks are missing or damaged on a target."""
         if target not in self._registry.records:
             return
-        with suppress(DiskError, NoSpaceError):  # the reader's own error says more, and the next read strikes again
+        # If the loss cannot be saved, the reader's own error is more useful, and the next read records the loss again.
+        with suppress(DiskError, NoSpaceError):
             for some in batched(blocks, LIST_MAX):
                 async with self._changing:
                     await self._record_missing(target, some)
@@ -403,7 +406,8 @@ def _find_gone_prefixes(expected: Iterable[str], found: StateListing) -> set[str
 def _find_fault(record: TargetRecord, found: StateListing) -> Condition | None:
     """Return what has happened to a target if it lacks the last state that this computer wrote or recovered from."""
     if not record.state and record.listing and record.listing.fault:
-        return record.listing.fault  # the listing that had the expected states is gone
+        # The recorded fault stays, because the listing that named the expected states has been replaced.
+        return record.listing.fault
     expected = [record.state] if record.state else record.listing.states if record.listing else ()
     if not _find_gone_prefixes(expected, found):
         return None

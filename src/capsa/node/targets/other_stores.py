@@ -78,14 +78,15 @@ class OtherStoreRecovery(Component):
         ) as store:
             parts = await store.parts(owner)
             await self._recovery.take_claims(store, parts, progress, target=None)
-            # Old heads need these, and a bucket's newest head may be some minutes older than its releases.
+            # Released blocks are imported too. Older catalog heads need them, and even a bucket's newest head may be
+            # some minutes older than its releases.
             await self._recovery.take_released(store, parts, progress)
             if isinstance(store, TargetStore):
                 progress.skipped.update(store.skipped_objects)
+        # The claim parts that were already here are gone through too, in order to count the blocks that they still
+        # lack.
         earlier = sorted(set(await self._storage.segments.parts(owner)).difference(parts))
-        await self._recovery.take_claims(
-            self._storage.segments, earlier, progress, target=None
-        )  # counts what they lack
+        await self._recovery.take_claims(self._storage.segments, earlier, progress, target=None)
         await self._on_disk(self._state.database.write, partial(self._add_old_heads, old_heads))
         await self._members.absorb(Sync(heads=tuple(head.signed for head in heads)))
         progress.as_of = max(head.created for head in heads)

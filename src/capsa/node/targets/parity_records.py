@@ -143,7 +143,8 @@ class ParityRecords(Component):
     async def _note(self, records: dict[str, _Record]) -> None:
         if records == self._records:
             return
-        self._records = records  # this process reports them even if they cannot be stored
+        # The records are updated in memory first, so that this process reports them even if they cannot be saved.
+        self._records = records
         try:
             await self._save(records)
         except (DiskError, NoSpaceError) as error:

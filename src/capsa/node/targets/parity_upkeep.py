@@ -152,7 +152,8 @@ class ParityUpkeep:
                 await self._repair_file(path, examined.data)
                 self._bucket.reader.forget(path)
             else:
-                # It cannot be rewritten, so the blocks that only its sidecar keeps readable move to a new object.
+                # The object cannot be rewritten, so the blocks that are readable only through its parity move to a new
+                # object.
                 recovered = examined.knowledge.patches.keys()
                 await self._store.check_object(
                     name, lambda one: not recovered.isdisjoint(shards_in(one.offset, one.stop))

@@ -101,11 +101,14 @@ class TargetRecovery(Component):
         """
         heads, failures = list[Head](), list[BucketError]()
         listing = await list_states(connection.requests, self._registry.key, salvaging=True)
-        connection.reopen()  # so that what an earlier recovery could not read is tried again
+        # Reopen the stores, so that objects which an earlier recovery could not read are tried again.
+        connection.reopen()
         progress.skipped.update(map(str, listing.rejected_newer))
         progress.may_lack_newer = bool(listing.rejected_newer)
         for prefix, states in listing.authentic.items():
-            if states.newest:  # not in `take_in`: a stolen computer must not silence the one that updates its prefix
+            # Acknowledged losses are imported only by a recovery, and not by `take_in`. Otherwise a stolen computer
+            # could silence the warnings of the computer that now updates its store.
+            if states.newest:
                 await self._last_count.acknowledge(states.newest.state.acknowledged)
             try:
                 async with connection.using(prefix) as store:
@@ -121,7 +124,8 @@ class TargetRecovery(Component):
                 progress.may_lack_newer = True
         if failures and len(failures) == len(listing.authentic):
             raise failures[0]
-        progress.lacking = set(await self._storage.store.missing(sorted(progress.lacking)))  # another prefix had some
+        # Blocks that one computer's store lacked may have been found in another store.
+        progress.lacking = set(await self._storage.store.missing(sorted(progress.lacking)))
         if not failures and not progress.lacking and not self._registry.get(connection.id).updated:
             unasked, discoveries = tuple(sorted(progress.unasked)), (await self._last_count.recall()).discoveries
             await self._registry.change(
@@ -241,7 +245,8 @@ class TargetRecovery(Component):
             try:
                 part = self._storage.parse_part(await store.part(digest))
             except (IntegrityError, NotFoundError):
-                progress.lacking.add(BlockId(digest))  # it stands for the blocks that it named
+                # The digest of an unreadable claim part is reported in place of its unknown blocks.
+                progress.lacking.add(BlockId(digest))
                 continue
             if released := await store.released_in(digest):
                 await self._take_releases(await store.releases(owner, released, LIST_MAX))

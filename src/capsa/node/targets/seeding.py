@@ -50,7 +50,8 @@ class Seeder(Component):
         if not (prefixes := await list_unauthenticated_prefixes(connection.requests)):
             raise NotFoundError("No backup to this target was ever finished.", "Ask its owner to update it.")
         try:
-            # Without the key, any prefix may be made up. So only one store is open at a time, and no empty one.
+            # Without the owner's key, any prefix may be forged. So stores are opened one at a time, and empty ones not
+            # at all.
             for prefix in prefixes:
                 try:
                     await self._take_store(connection, prefix, owner, unread, progress)
@@ -62,7 +63,8 @@ class Seeder(Component):
                     progress.skipped.add(prefix)
         finally:
             await connection.forget()
-        for some in batched(sorted(unread - progress.lacking), LIST_MAX):  # another prefix may have had them
+        # Blocks that one store could not supply may have been found in another store.
+        for some in batched(sorted(unread - progress.lacking), LIST_MAX):
             progress.unreadable += len(await self._storage.store.missing(some))
 
     async def _take_store(
@@ -96,11 +98,13 @@ class Seeder(Component):
         """Import a claim part; return the blocks that could not be read. A digest stands for an unreadable part."""
         try:
             part = self._storage.parse_part(await store.part(digest))
-        except (IntegrityError, NotFoundError):  # the owner's node sends what is missing
+        except (IntegrityError, NotFoundError):
+            # The owner's node later sends whatever could not be imported.
             return [BlockId(digest)]
         if part.owner != owner:
             return []
-        await self._releases.learn_all(part)  # the disk may be old
+        # The disk may be old, so the other nodes are asked whether these claims have been released since.
+        await self._releases.learn_all(part)
         live, ours = await live_blocks(store, part, self._clock.now()), dict(await self._refiller.wanted(part))
         ended = await self._storage.segments.released(
             owner, [item.claim for item in part.items if not item.retain_until]

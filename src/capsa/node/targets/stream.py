@@ -85,7 +85,8 @@ class TargetStream(Component):
         """Queue blocks for the targets instead of the local store; return False unless every target is present."""
         async with self._lock:
             for connection in self._usable_connections():
-                if not (self.unsettled and connection.is_present):  # a disk may have been swapped since the last batch
+                # The target is located again for each batch of files, because its disk may have been swapped meanwhile.
+                if not (self.unsettled and connection.is_present):
                     with suppress(CapsaError, TimeoutError):
                         async with self._guarding(connection):
                             await connection.locate()
@@ -167,7 +168,8 @@ class TargetStream(Component):
 
     async def _write_to_all(self, blocks: Mapping[BlockId, PendingBlock]) -> None:
         connections = self._usable_connections()
-        if self.unsettled.isdisjoint(blocks):  # mere copies must not make a snapshot wait for an upload or an update
+        # Blocks that also have a local copy skip remote and busy targets, so that they do not delay the snapshot.
+        if self.unsettled.isdisjoint(blocks):
             connections = [
                 connection
                 for connection in connections
@@ -179,7 +181,8 @@ class TargetStream(Component):
     async def _write(self, connection: TargetConnection, blocks: Mapping[BlockId, PendingBlock]) -> None:
         with suppress(CapsaError, TimeoutError):
             async with self._using(connection) as (store, prefix):
-                # An earlier copy on the target may be damaged, which makes it missing.
+                # Existing copies on the target are verified first, so that damaged blocks count as missing, and are
+                # written again.
                 await find_intact(
                     store, {block: len(blocks[block].data) for block in blocks if block in self.unsettled}
                 )
@@ -211,7 +214,8 @@ class TargetStream(Component):
         """Yield this computer's store on a target, with its prefix, once no other task writes there."""
         async with self._guarding(connection), asyncio.timeout(_LOCK_TIMEOUT_SECONDS) as waiting, connection.write_lock:
             waiting.reschedule(None)
-            self._registry.get(connection.id)  # it may have been removed meanwhile
+            # This raises an error if the target was removed while this task waited for the lock.
+            self._registry.get(connection.id)
             await connection.locate()
             async with self._updater.writing(connection, compare=False) as (store, prefix, _):
                 yield store, prefix
@@ -225,7 +229,8 @@ class TargetStream(Component):
         except (CapsaError, TimeoutError) as error:
             _log.debug("blocks wait for the next update of a target: %r", error)
             if isinstance(error, TimeoutError):
-                connection.reopen()  # the write that was given up may still arrive
+                # The store is reopened, because the write that timed out may still reach the target.
+                connection.reopen()
             self._failed.add(connection.id)
             self.unsettled.clear()
             raise

@@ -152,7 +152,8 @@ class TargetUpdater(Component):
 
         `marks` are the catalog versions whose deletions were copied. Nothing changes if a newer version exists.
         """
-        await self._inheritance_search.wait(_INHERITANCE_SECONDS)  # it may bring further releases
+        # The search for revoked computers' claims must end first, because it may find further releases.
+        await self._inheritance_search.wait(_INHERITANCE_SECONDS)
         noted = await self._on_disk(self._state.values_under, REMOVED_ELSEWHERE)
         own, copied = self._own_devices(), {mark.device: mark.sequence for mark in marks}
         others = (head for head in self._members.own_heads() if head.device not in own)
@@ -203,7 +204,8 @@ class TargetUpdater(Component):
 
         `upkeep` writes pending releases even if that is not due yet. `check` first verifies all the target's objects.
         """
-        if not self._members.roster.is_member(self._config.owner):  # a recovery accepts only the catalogs of members
+        # The backup would be useless, because a recovery accepts only the catalogs of members.
+        if not self._members.roster.is_member(self._config.owner):
             raise RefusedError(
                 "The target cannot give your files back while you are not a member of the network.",
                 advise("If you have just joined, keep `capsa up` running until a member accepts this computer."),
@@ -228,7 +230,9 @@ class TargetUpdater(Component):
             name, newest = states.newest or (None, None)
             progress.skipped.update(map(str, states.rejected_newer))
             is_known = newest is not None and (str(name), newest.digest) == (record.state, record.state_digest)
-            if newest and not is_known:  # it may be newer than this computer, as after a disk image was put back
+            # An unknown state is imported first. It may be newer than this computer's data, as after restoring a disk
+            # image.
+            if newest and not is_known:
                 await self._recovery.take_in(connection, store, states, Progress())
                 # A full target gets no new state, so without this note it would seem to be ahead for ever.
                 if str(name) not in record.taken:
@@ -239,7 +243,8 @@ class TargetUpdater(Component):
             # A reader with an outdated catalog may have missed blocks that another computer was right to delete.
             if may_be_explained and not await self._locations.has_unexplained_loss(connection.id):
                 progress.found_fault = None
-            # Before the parts are listed: this update may miss a claim that is signed again later.
+            # These values are read before the claim parts are listed, because this update may miss a claim that is
+            # renewed later.
             discoveries = (await self._last_count.recall()).discoveries
             lacked_claims = await self._last_count.lacks_claims()
             expected = await self._segments.size_of(self._config.owner) if newest is None else 0
@@ -247,12 +252,13 @@ class TargetUpdater(Component):
             await self._find_damage(connection, store, states, others, check=check)
             copy = await self._begin(store, newest, is_trusted=is_known and not check)
             copy.in_other_stores = await self._find_in_other_stores(connection, others)
-            # The releases of this moment precede the state that is written.
+            # The releases are collected before the heads are read, so that none is newer than the state that is
+            # written.
             releases = await self._recovery.find_releases(self._segments, store) if upkeep else []
             copy.still_listed = await self.still_listed()
             releases = self._without(releases, copy.still_listed)
             await self._repair(connection, store, progress)
-            # Before the heads are read: they may need what is released later.
+            # This is decided before the heads are read, because these heads may need claims that are released later.
             await self._settle_parts(connection, store, newest, copy, progress)
             heads = await self._copy_all(connection, store, copy, progress)
             if self._members.revoked_devices() != revoked:
@@ -271,7 +277,8 @@ class TargetUpdater(Component):
             await store.flush()
             await store.wait_until_listed()
             if newest is None and store.requests.may_lag:
-                await connection.locate()  # another computer may have created a target here at the same time
+                # Check the target's id again, because another computer may have created a target here at the same time.
+                await connection.locate()
             state = self._state_with(heads, copy, unasked if unproven else ())
             state = replace(state, acknowledged=(await self._last_count.recall()).acknowledged)
             following = states.next_name(now, self._recorded_state(connection))
@@ -306,7 +313,8 @@ class TargetUpdater(Component):
                 and record.excuses(copy.incomplete, marks_of(heads))
             ):
                 await done(excused=state.incomplete, upkeep=now)
-                progress.lacking = set()  # only the earlier snapshots that it is known to lack
+                # The missing blocks belong only to earlier snapshots that the target is already known to lack.
+                progress.lacking = set()
 
     def _revoked_heads(self) -> list[Head]:
         """Return the newest heads of the revoked computers, also those that this computer's catalog has merged."""
@@ -320,7 +328,8 @@ class TargetUpdater(Component):
         """
         proven = set[DeviceMark]()
         for record in self._registry.records.values():
-            proven.update(record.inherited, () if record.unasked else record.heads)  # a recovery notes no `inherited`
+            # `heads` counts too, because a recovery from the target does not set `inherited`.
+            proven.update(record.inherited, () if record.unasked else record.heads)
         return [head for head in self._revoked_heads() if DeviceMark(head.device, head.sequence) not in proven]
 
     async def fill_reserve(
@@ -369,7 +378,9 @@ class TargetUpdater(Component):
                 if is_ahead:
                     await self._recovered.note(heads)
                     await self._recovery.take_in(connection, store, states, Progress())
-                else:  # releases reach a store up to a day later than the heads that explain them
+                else:
+                    # There may still be new releases, because they reach a store up to a day later than their catalog
+                    # heads.
                     await self._recovery.follow_releases(store, states)
 
     async def _find_damage(
@@ -415,7 +426,8 @@ class TargetUpdater(Component):
         copy, owner = _CopiedParts(), self._config.owner
         if last is not None and is_trusted:
             devices = {Head.parse(signed, self._config.network).device for signed in last.heads}
-            if devices <= {head.device for head in self.heads()}:  # else it lists parts of a computer that is back
+            # The last state is not reused if it includes a recovered computer that is in use again.
+            if devices <= {head.device for head in self.heads()}:
                 copy.whole = set(last.parts).difference(last.with_gaps).intersection(await store.parts(owner))
             for signed in last.releases:
                 claims = ReleaseNote.parse(signed, self._config.network).claims
@@ -466,10 +478,10 @@ class TargetUpdater(Component):
     async def _copy_all(
         self, connection: TargetConnection, store: TargetStore, copy: _CopiedParts, progress: Progress
     ) -> list[Head]:
-        """Copy all parts that a store lacks; return the heads whose claims it then has.
+        """Copy all claim parts that a target's store lacks, and return the catalog heads whose data it then has.
 
-        Commands go on meanwhile, and may release what older heads need. So the heads must stay while the last parts
-        are read.
+        Commands keep running meanwhile, and may release data that older heads need. So the copying is repeated until
+        the heads do not change while the last claim parts are read.
         """
         tried = set(copy.whole)
         for _ in range(_ROUNDS_MAX):
@@ -565,7 +577,8 @@ class TargetUpdater(Component):
             needed.update(await self._segments.retained(damaged))
             lacking = await self._copy_blocks(store, dict.fromkeys(sorted(needed), NO_CLAIM), {}, progress)
             progress.repaired += len(needed) - len(lacking)
-            if lacking:  # a backup may replace these blocks without any update counting them as repaired
+            # The fault is recorded now, because a backup may replace these blocks without any update counting a repair.
+            if lacking:
                 progress.found_fault = progress.found_fault or Condition.DAMAGED
             await self._note_lacking(connection, lacking, progress)
 
@@ -581,7 +594,8 @@ class TargetUpdater(Component):
                 if block not in found and (data := await self._fetch(block)) is not None:
                     found[block] = data
             lacking.extend(block for block in batch if block not in found)
-            # Under another claim than its own, a block would stay out of the bin for a week, although it is released.
+            # Each block is stored under its own claim. Otherwise it would stay out of the bin for a week after its
+            # release.
             by_claim = defaultdict[ClaimId, list[tuple[BlockId, Buffer]]](list)
             for block, content in found.items():
                 by_claim[blocks[block]].append((block, content))
@@ -595,7 +609,8 @@ class TargetUpdater(Component):
         return lacking
 
     async def _fetch(self, block: BlockId) -> Buffer | None:
-        with suppress(CapsaError):  # only nodes within reach are asked, or each block would wait for the others
+        # Only reachable nodes are asked, because otherwise every block would wait for the offline nodes.
+        with suppress(CapsaError):
             return await self._fetcher.fetch(block, among=set(self._links.within_reach()))
         return None
 
@@ -640,7 +655,8 @@ class TargetUpdater(Component):
             return
         last, state = states.newest
         name = states.next_name(last.time, self._recorded_state(connection))
-        if name.number > last.number + 1:  # a later state is damaged or gone, which older content must not hide
+        # A later state is damaged or gone, and must not be hidden behind a new state with older content.
+        if name.number > last.number + 1:
             return
         if spent := {*await store.spent_parts(state.parts), *self._registry.get(connection.id).spent} & set(
             state.parts
@@ -655,7 +671,8 @@ class TargetUpdater(Component):
         """Pass on releases, and move what nothing keeps any more into the target's bin."""
         for signed in releases:
             await store.release(ReleaseNote.parse(signed, self._config.network))
-        await store.settle_pending()  # or blocks that were repaired in the last week would not enter the bin
+        # Without this, blocks that were repaired in the last week would still be pending, and would not enter the bin.
+        await store.settle_pending()
         now = self._clock.now()
         while blocks := await store.collectable(now):
             await store.bin(blocks, await states.binning_time(now))
@@ -687,7 +704,9 @@ class TargetUpdater(Component):
             await parity.verify_states()
         while True:
             first, position = position, (await store.scrub(position, size or _SCRUB_SIZE)).position
-            if parity:  # after each portion, while the system may still have these objects in its cache
+            # Parity is verified after each portion, while the operating system may still have these objects in its
+            # cache.
+            if parity:
                 await parity.verify_objects(first, position)
             if not position or size is not None:
                 # The daily portion must get past an object whose requests keep failing; a full check reports it.

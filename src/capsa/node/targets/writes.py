@@ -143,7 +143,8 @@ class TargetWrites(Component):
             async with asyncio.timeout_at(deadline):
                 await attempt(connection)
         except TimeoutError:
-            connection.next_update_at = -math.inf  # so that the node goes on with the update by itself
+            # Make the next automatic update due at once, so that the node finishes the work in the background.
+            connection.next_update_at = -math.inf
             raise BusyError(
                 "Its update is taking too long.",
                 advise(
@@ -154,12 +155,14 @@ class TargetWrites(Component):
     # --- one target
 
     async def _stage(self, claim: ClaimId, blocks: Sequence[BlockId], connection: TargetConnection) -> None:
-        if not (connection.address.kind.uses_network and connection.is_present):  # a look may be a paid request
+        # A remote target that was present is not located again, because each request may cost money.
+        if not (connection.address.kind.uses_network and connection.is_present):
             await connection.locate()
         if not blocks:
             return
         async with connection.write_lock:
-            self._registry.get(connection.id)  # it may have been removed meanwhile
+            # This raises an error if the target was removed while this task waited for the lock.
+            self._registry.get(connection.id)
             try:
                 async with self._updater.writing(connection, compare=False) as (store, _, _):
                     left = await store.missing(blocks)
@@ -221,7 +224,8 @@ class TargetWrites(Component):
             run = self._runs[connection.id] = _StateRun([], is_complete)
         replaced = replaced_write_states([*run.states, name])
         run.states = [*run.states, name][-SPARE_STATES:]
-        with suppress(CapsaError):  # a collection thins what is left
+        # States that cannot be deleted now are deleted by a later garbage collection.
+        with suppress(CapsaError):
             for one in replaced:
                 await connection.requests.delete(str(one))
 
