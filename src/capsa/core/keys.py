@@ -43,13 +43,14 @@ class Label(StrEnum):
     OWNER_RECEIVING = "capsa/1 owner receiving"
     OWNER_CONVERGENCE = "capsa/1 owner convergence"
     OWNER_CATALOG = "capsa/1 owner catalog"
-    # Sealing (keyed BLAKE3 and AEAD aad).
+    # The encryption of chunks and pages. Each label is part of the key's hash input, and of the associated data (aad).
     SEAL_CHUNK = "capsa/1 seal chunk"
     SEAL_PAGE = "capsa/1 seal page"
     SEAL_CATALOG_PAGE = "capsa/1 seal catalog page"
     SEAL_PACKED_CHUNK = "capsa/1 seal packed chunk"
     SEAL_PACKED_PAGE = "capsa/1 seal packed page"
-    # The seed of cuts (HKDF info, from the convergence key), and the key of nonces and filler (from a random seed).
+    # The seed of content-defined chunking (HKDF info, from the convergence key), and the key that generates a pack's
+    # nonce and padding (from a random seed).
     CUTS = "capsa/1 cuts"
     PACK_FILLER = "capsa/1 pack filler"
     # The keys of names and values in the deduplication index (HKDF info, from the catalog key).
@@ -62,7 +63,8 @@ class Label(StrEnum):
     OPEN_PUT = "capsa/1 open put"
     # The key under which the fingerprints of stored files are hashed (HKDF info, from the catalog key).
     FILE_STAMP = "capsa/1 file stamp"
-    # The sealing of the index of names, and the key and aad of its table's key (HKDF info, from the catalog key).
+    # The encryption of the search index, and the key and aad that protect the key of its table of contents (HKDF info,
+    # from the catalog key).
     SEAL_NAMES = "capsa/1 seal names"
     NAMES_TABLE = "capsa/1 names table"
     # The key and aad of the records of unfinished uploads (HKDF info, from the catalog key).
@@ -107,7 +109,7 @@ class Label(StrEnum):
     LINE_CHECK = "capsa/1 line check"
     # The key under which the network's nodes announce themselves in a local network (HKDF info, from its secret).
     LAN = "capsa/1 lan"
-    # The keys that encrypt the key of the members and heads in a bucket (HKDF info, from the network's secrets).
+    # The keys that wrap the key of the network state in a bucket (HKDF info, from the network's secrets).
     NETWORK_STATE = "capsa/1 network state"
     # The key by which a device is dialled over QUIC (HKDF info, from the device's seed).
     QUIC = "capsa/1 quic"

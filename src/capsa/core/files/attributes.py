@@ -90,7 +90,8 @@ class Attributes(Struct, frozen=True, array_like=True, gc=False):
         if encoded[:1] != _FOUR_FIELDS:
             try:
                 return decode(NamedAttributes, encoded, size_max=ATTRIBUTES_SIZE_MAX, grows=True)
-            except FormatError:  # the other fields still count
+            # A fifth field that is not a valid name is ignored, so that the first four can still be used.
+            except FormatError:
                 pass
         return decode(cls, encoded, size_max=ATTRIBUTES_SIZE_MAX, grows=True)
 
@@ -143,7 +144,8 @@ def name_in(encoded: bytes) -> bytes:
         return b""
     try:
         return decode(NamedAttributes, encoded, size_max=ATTRIBUTES_SIZE_MAX, grows=True).name
-    except FormatError:  # they are labels
+    # The bytes are the S3 or WebDAV metadata (`Labels`) that some versions have in place of attributes.
+    except FormatError:
         return b""
 
 
@@ -151,7 +153,8 @@ def look_alike(one: bytes, other: bytes) -> bool:
     """Whether two encoded sets of attributes are equal apart from inode and sparseness. True if either is unknown."""
     try:
         return one == other or not (one and other) or Attributes.parse(one).visible == Attributes.parse(other).visible
-    except FormatError:  # one has labels in their place
+    # One of the versions has S3 or WebDAV metadata in place of attributes, so there is nothing to compare.
+    except FormatError:
         return True
 
 

@@ -30,11 +30,13 @@ def escape_filename(name: bytes) -> str:
     Bytes that are not text are escaped, so that `unescape_path` can restore them.
     """
     text = name.decode("utf-8", "surrogateescape")
-    if text.isascii() and text.isprintable():  # as nearly all are
+    # Nearly all names are printable ASCII, and need no conversion.
+    if text.isascii() and text.isprintable():
         return text
     part = _ODD.sub(_escape_match, text)
     normal = unicodedata.normalize("NFC", part)
-    outgrows = normal != part and len(name) <= _NAME_SIZE_MAX < len(normal.encode())  # form C splits some letters
+    # Normal form C decomposes some letters, so normalization can make a name too long.
+    outgrows = normal != part and len(name) <= _NAME_SIZE_MAX < len(normal.encode())
     return escape_non_ascii(name) if outgrows or normal != part != text else normal
 
 

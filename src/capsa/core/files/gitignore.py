@@ -24,7 +24,8 @@ _CLASSES: Final = {
     b"lower": string.ascii_lowercase.encode(),
     b"print": b" " + _VISIBLE,
     b"punct": string.punctuation.encode(),
-    b"space": b" \t\n\r",  # git's own table: no form feed, no vertical tab
+    # Unlike POSIX, git does not count the form feed and the vertical tab as spaces.
+    b"space": b" \t\n\r",
     b"upper": string.ascii_uppercase.encode(),
     b"xdigit": string.hexdigits.encode(),
 }
@@ -69,7 +70,8 @@ def _of_path(pattern: bytes) -> bytes:
             runs[-1].append(_of_part(pieces))
             continue
         runs.append([])
-        if slash != b"/":  # only `**/` may stand for nothing
+        # Only `**/` may match nothing. Any other `**` needs at least one path component.
+        if slash != b"/":
             runs[-1].append(b"[^/]++")
     first, *rest = (b"/".join(run) if run else None for run in runs)
     if not rest:

@@ -49,7 +49,8 @@ def check_path(text: str) -> str:
     """
     if len(text) > _CHARACTERS_MAX:
         raise _too_long()
-    plain = text.isascii() and text.isprintable()  # as nearly all are: no need to look at each character
+    # Nearly all paths are printable ASCII, and need neither normalization nor a search for control characters.
+    plain = text.isascii() and text.isprintable()
     path = text if plain else _normal(text)
     if len(path) > PATH_SIZE_MAX:
         raise _too_long()

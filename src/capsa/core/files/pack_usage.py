@@ -85,9 +85,7 @@ class PackUse:
 
 
 class Rewrite(Struct, frozen=True):
-    """A compaction plan: the packs to rewrite, the bytes that this moves and frees, and the affected snapshot
-    series.
-    """
+    """A compaction plan: the packs to rewrite, the bytes that this moves and frees, and the snapshots' series."""
 
     packs: frozenset[BlockId] = frozenset()
     moved: int = 0
@@ -129,7 +127,7 @@ class PackUsage:
     def add(self, pack: BlockId, size: int, offset: int, stored: int) -> PackUse:
         """Record a needed piece of a pack, and return that pack's usage.
 
-        `size` is the pack's, and `stored` the piece's.
+        `size` is the size of the pack, and `stored` is the size of the piece within it, both in bytes.
         """
         use = self.packs.get(pack) or self.packs.setdefault(pack, PackUse(size))
         self.pieces += use.add_piece(offset, stored)

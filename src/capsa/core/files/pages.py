@@ -315,7 +315,8 @@ def check_name(name: str) -> None:
     size = _utf8_size(name, "A file's name")
     if size > NAME_SIZE_MAX:
         raise FormatError(f"A file's name has {size} bytes where at most {NAME_SIZE_MAX} are allowed.")
-    plain = name.isascii() and name.isprintable()  # as nearly all are: no need to look at each character
+    # Nearly all names are printable ASCII, and need no search for control characters.
+    plain = name.isascii() and name.isprintable()
     if not plain and CONTROLS.search(name):
         raise FormatError("A file's name has control characters.")
 

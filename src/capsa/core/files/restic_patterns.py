@@ -33,14 +33,16 @@ class ResticPatterns:
     def __init__(self, patterns: Sequence[str]) -> None:
         """Compile patterns; `MalformedPatternError` has the first invalid one as its argument."""
         self._groups: list[tuple[bool, set[str], re.Pattern[str]]] = []
-        """The runs of patterns, last first: whether a run excludes, its literal paths, and one regex for its
-        wildcards.
+        """The runs of consecutive patterns with the same effect, with the last run first.
+
+        Each has whether it excludes, its literal paths, and one regular expression for its patterns with wildcards.
         """
         for includes, group in groupby(patterns, lambda pattern: pattern.startswith("!")):
             paths, expressions = set[str](), list[str]()
             for pattern in group:
                 parts = _parts(unicodedata.normalize("NFC", pattern.removeprefix("!")))
-                if not any(map(_WILD.search, parts)):  # generated lists have thousands
+                # Literal paths are looked up in a set, because generated lists contain thousands of them.
+                if not any(map(_WILD.search, parts)):
                     paths.add("/".join(("", *parts)))
                     continue
                 try:

@@ -88,7 +88,8 @@ def _original_of(text: str) -> bytes | None:
         bytes([ord(one) & 0xFF]) if _ESCAPES.match(one) else one.encode("utf-8", "surrogatepass") for one in text
     )
     is_name = name not in (b".", b"..") and b"/" not in name and b"\0" not in name
-    return name if is_name and escape_name(name) == text else None  # the recursion ends: `name` has fewer bytes
+    # `escape_name` may call this function again. The recursion ends, because `name` has fewer bytes than `text`.
+    return name if is_name and escape_name(name) == text else None
 
 
 def _escape(found: re.Match[str]) -> str:

@@ -23,7 +23,8 @@ _HAS_DESCRIPTOR: Final = 1 << 3
 _IS_UTF8: Final = 1 << 11
 _PLAIN, _ZIP64 = 20, 45
 """Versions of the format that an extractor needs."""
-_MADE_BY: Final = 3 << 8 | _ZIP64  # on Unix, so that modes count
+_MADE_BY: Final = 3 << 8 | _ZIP64
+"""ZIP's field "version made by". It names Unix as the system, so that extractors apply the files' modes."""
 _DOS_FOLDER: Final = 0x10
 _DOS_TIMES: Final = (315_619_200, 4_354_646_400)
 """The range of Unix times that a DOS timestamp can represent in every time zone: from 1980 to 2107."""
@@ -143,7 +144,8 @@ class ZipLayout:
         method = _DEFLATED if flags & _HAS_DESCRIPTOR else _STORED
         extra = struct.pack(f"<HH{len(large)}Q", 1, 8 * len(large), *large) if large else b""
         if -(2**31) <= member.mtime < 2**31:
-            extra += struct.pack("<2sHBi", b"UT", 5, 1, member.mtime)  # to the second, and in UTC
+            # Unlike the DOS timestamp, this extended timestamp is in UTC, and is exact to the second.
+            extra += struct.pack("<2sHBi", b"UT", 5, 1, member.mtime)
         flags |= _IS_UTF8 * (name.decode(errors="replace").encode() == name)
         at = datetime.fromtimestamp(min(max(member.mtime, _DOS_TIMES[0]), _DOS_TIMES[1]), UTC).astimezone(self._zone)
         time, day = at.hour << 11 | at.minute << 5 | at.second // 2, at.year - 1980 << 9 | at.month << 5 | at.day

@@ -44,7 +44,8 @@ _GRACE: Final[Mapping[Problem, tuple[float, float]]] = {
     Problem.DISK: (0.0, 0.0),
     Problem.FULL: (3 * _HOUR, _HOUR),
     Problem.DAMAGE: (_DAY, _HOUR),
-    Problem.COPIES: (3 * _DAY, 2 * _HOUR),  # others are away at weekends
+    # Three days allow for other members' computers being off over a weekend.
+    Problem.COPIES: (3 * _DAY, 2 * _HOUR),
     Problem.BACKUP: (2 * _DAY, _HOUR),
     Problem.DRILL: (0.0, 0.0),
     Problem.CHANGES: (0.0, 0.0),

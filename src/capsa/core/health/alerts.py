@@ -86,7 +86,8 @@ def judge_answer(service: Service, status: int, body: bytes) -> str:
         return f"the server redirects to another address (HTTP {status})"
     if not 200 <= status < 300:
         return f"the server answered with HTTP {status}"
-    if service is Service.NTFY:  # a hotel's login page also answers with 200
+    # The body is checked too, because a captive portal, such as a hotel's login page, also answers with 200.
+    if service is Service.NTFY:
         return "" if _PUBLISHED.search(body) else "the answer is not that of an ntfy server"
     if body.startswith(b"OK (not found)"):
         return "the server has no such check"

@@ -206,7 +206,8 @@ def _is_empty(summary: GradeSummary, grade: Grade, count: FileCount | None) -> b
     if not summary.entries:
         return grade < Grade.SHORT
     if count is None and summary.count and summary.count.marks.heads == summary.marks.heads:
-        count = summary.count  # its grades are outdated, but the catalog is the same
+        # The count's grades are outdated, but it still tells whether the unchanged catalog has any files.
+        count = summary.count
     return count is not None and count.is_empty and not summary.unchecked
 
 
@@ -236,9 +237,11 @@ def _judge_missing(facts: FileFacts, grade: Grade, count: FileCount | None) -> F
     hanging = tuple(one.name for one in facts.summary.unanswered if one.node not in offline)
     if hanging and (count is None or grade is Grade.UNKNOWN):
         return FileJudgment(Safety.RISK, Situation.UNANSWERED, is_problem=True, names=hanging)
-    if count is None and grade is Grade.UNKNOWN and any(map(is_expected_back, facts.silent)):  # as after a restart
+    # This is usual after a restart, while the computers that have the data are offline.
+    if count is None and grade is Grade.UNKNOWN and any(map(is_expected_back, facts.silent)):
         return _judge_waiting(Situation.MAYBE_OFFLINE, facts.silent, is_problem=True)
-    if count is None:  # it may be the rest of a put that never ended
+    # Without a file count, this is not called a loss, because the data may belong to a put that never finished.
+    if count is None:
         return FileJudgment(Safety.RISK, Situation.UNCOUNTED_LOSS, is_problem=True)
     if facts.summary.is_loss_outdated and not facts.locked:
         return FileJudgment(Safety.WORKING, Situation.OUTDATED_LOSS, is_problem=True)

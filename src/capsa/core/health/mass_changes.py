@@ -115,7 +115,9 @@ class ChangeTally:
         is_hit = view.current is None or _content(view.current) != _content(before[-1] if before else known[0])
         if before:
             self._old, self._old_hit = self._old + 1, self._old_hit + is_hit
-        elif not is_hit or labels_of(known[0]) is NO_LABELS:  # programs make and delete locks and parts all day
+        # New files that an S3 or WebDAV client has changed or deleted are not counted, because such programs create and
+        # delete lock files and temporary files all the time.
+        elif not is_hit or labels_of(known[0]) is NO_LABELS:
             self._new, self._new_hit = self._new + 1, self._new_hit + is_hit
 
     def result(self, lamport: int, now: float) -> ChangeWatch:
@@ -124,7 +126,8 @@ class ChangeTally:
         `lamport` is the highest Lamport time in the catalog.
         """
         watch = self._watch
-        vanished = max(0, watch.keys - self._paths)  # a thief can sign a catalog without them
+        # Paths that have vanished count as removed, because a thief of the keys can sign a catalog without them.
+        vanished = max(0, watch.keys - self._paths)
         old_hit, old = self._old_hit + vanished, self._old + vanished
         # New files must not hide the loss of old ones: ransomware stores its garbage under new names.
         for hit, files in ((old_hit, old), (old_hit + self._new_hit, old + self._new)):

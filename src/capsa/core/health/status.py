@@ -118,7 +118,8 @@ def judge(facts: HealthFacts, now: datetime) -> HealthStatus:
     safety = _SAFETIES[told[0].level] if told and files.safety is not Safety.LOST else files.safety
     sentence = " ".join(finding.message for finding in (told if copies in told else (*told, copies)))
     notices = [_notice_of(one) for one in (*told, copies) if one in wrong or not wrong]
-    if (reason := facts.files.pause_reason) is not None:  # not a finding: the files are no less safe for it
+    # A pause is mentioned, but is not a finding, because it does not make the stored files less safe.
+    if (reason := facts.files.pause_reason) is not None:
         pause = f"Scheduled backups, repair and incoming copies are paused, because {reason.cause}."
         sentence += f" {pause}"
         notices.append(Notice(pause, Advice()))
@@ -126,7 +127,8 @@ def judge(facts: HealthFacts, now: datetime) -> HealthStatus:
     if facts.can_recover is None:
         advice = join_advice(advice, *map(_in_full, reminders)).text
         notices += map(_notice_of, reminders)
-    for conflict in _check_conflicts(facts.files.summary.conflicts):  # all versions are kept, so none is less safe
+    # Conflicts do not lower the safety, because all conflicting versions are kept.
+    for conflict in _check_conflicts(facts.files.summary.conflicts):
         sentence, advice = f"{sentence} {conflict.message}", advice or conflict.remedy
         findings += (conflict,)
         notices.append(_notice_of(conflict))

@@ -201,7 +201,8 @@ def parse_keystore(data: bytes) -> Keystore:
         stored = msgspec.json.decode(data, type=_Sealed)
         salt = _sized(stored.salt, SALT_SIZE, _SALT_SIZE_MAX)
         sealed = _sized(stored.sealed, ENTROPY_SIZE + _TAG_SIZE, ENTROPY_SIZE + _TAG_SIZE)
-    except ValueError:  # msgspec's errors are such, too
+    # This also catches msgspec's errors, which are `ValueError`s.
+    except ValueError:
         raise _damaged() from None
     hardness = KdfCost(stored.memory_kib, stored.passes, stored.lanes)
     hardness.check()
@@ -316,6 +317,7 @@ def passphrases_in_file(data: bytes, where: str) -> tuple[str, ...]:
         raise UsageError(f"{where} is empty, but should hold a passphrase.", "Check that it is the right file.")
     try:
         exact = data.removesuffix(b"\n").removesuffix(b"\r").decode()
-    except UnicodeDecodeError:  # UTF-16, which was refused before
+    # Earlier releases refused a file in UTF-16, so no keystore can depend on its exact bytes.
+    except UnicodeDecodeError:
         exact = text
     return passphrases_in(text, exact)

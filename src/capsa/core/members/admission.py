@@ -86,7 +86,8 @@ def check_joiner(roster: Roster, statements: Sequence[Signed], now: int, *, admi
         raise NotMemberError(
             "Invalid invite: its signatures do not lead to the network's founder.", "Ask for a new one."
         )
-    outcome.proof(node)  # raises if the new membership could not be proven to others
+    # This raises if the new member would be unable to prove its membership to other nodes.
+    outcome.proof(node)
     return JoinRequest(owner, node, digest(join_statement), invite.subject, admitted=False)
 
 

@@ -17,7 +17,8 @@ from msgspec.structs import replace
 
 from capsa.core.members.statements import CopyChoice, Renaming, SignedBody
 
-if TYPE_CHECKING:  # `ls` needs the rule, and no claims
+# This is not imported at run time, so that `capsa ls`, which only needs `CopyRule`, starts faster.
+if TYPE_CHECKING:
     from capsa.core.claims import ClaimPart
 
 C = TypeVar("C", CopyChoice, Renaming)

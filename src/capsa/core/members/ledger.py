@@ -105,7 +105,8 @@ class Ledger(Struct, frozen=True):
                 case Renaming() as body:
                     renamings[signer, body.device].append(SignedBody(name, signer, body))
                 case _:
-                    pass  # it does not affect who is a member
+                    # Other kinds of statements do not affect who is a member.
+                    pass
         if founding is None:
             raise NotMemberError("The founding statement of the network is missing.", "Ask for a new contact card.")
         succession = follow(OwnerId(founding.signer), namings, takeovers, confirmations, certificates)
@@ -156,10 +157,11 @@ class Ledger(Struct, frozen=True):
 def _newest(
     revocations: list[SignedBody[Revocation]], succession: Succession
 ) -> dict[tuple[bytes, bytes], SignedBody[Revocation]]:
-    """Return the newest revocation of each signer and subject, without those of owners that the leader revoked.
+    """Return the newest valid revocation for each pair of a signer and a subject.
 
-    Those count only if the leader kept them: else a revoked owner could revoke the members that it had invited. The
-    leader's own go before those that it took over from earlier leaders.
+    If the leader has revoked a signer, that signer's revocations only count if the leader has kept them. Otherwise, a
+    revoked owner could revoke the members that it had invited. The leader's own revocations take precedence over those
+    that it took over from earlier leaders.
     """
     leader = succession.leader
     revocations = sorted(revocations, key=lambda each: (each.body.created, each.digest))

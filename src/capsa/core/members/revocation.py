@@ -1,10 +1,10 @@
-"""Decide what a revocation takes: who may make it, which statements it needs, and who leaves with it.
+"""Plan the revocation of a member or device: who may sign it, which statements it needs, and who else leaves.
 
-`plan_revocation` signs all that is to be published, and finds out what that does by deriving the members from it.
+`plan_revocation` signs the statements to publish, and previews their effect by deriving the members from them.
 
-A revocation names the statements of the revoked that still count, at most `KEEPS_MAX`, and of several by one signer
-only the newest counts. So what does not fit is signed again by the revoker: an invite to the same one-time key, an
-admission of the same join. Of two ways in, either is enough.
+A revocation lists up to `KEEPS_MAX` statements of the revoked party that stay valid. A second revocation cannot extend
+that list, because only a signer's newest one counts. So the revoker signs the remaining statements again: an invite to
+the same one-time key, or an admission of the same join. Either the original or its copy is enough for membership.
 """
 
 from __future__ import annotations

@@ -337,7 +337,8 @@ class Roster:
             if any(self.was_admitted(NodeId(each.signer)) for each in self.ledger.admissions.get(join.digest, ())):
                 self._users[join.signer].add(joiner)
             entries = list(valid_joins(self.ledger, join, self._chains))
-            if entries or joiner == self.leader != self.founder:  # who leads is one even if all are out who let it in
+            # The leader stays a member, and keeps its name, even if all who invited or admitted it were revoked.
+            if entries or joiner == self.leader != self.founder:
                 self._names[joiner] = max(self._names.get(joiner, (0, "")), (join.body.created, join.body.name))
             for entry in entries:
                 self._works[entry.invite.signer].add(entry.invite.digest)

@@ -153,7 +153,8 @@ def check_peers(peers: Sequence[Peer], *, copies: int, owners: int, targets: Seq
                 ),
             )
         )
-    elif 0 < owners - 1 < copies:  # a cluster of one owner is meant to have no other member
+    # A network with a single owner gets no note, because it is not meant to have other members.
+    elif 0 < owners - 1 < copies:
         findings.append(
             Finding(
                 "size",
