@@ -221,7 +221,7 @@ class DrillHistory(Struct, frozen=True):
         return bool(self.problem) or not 0 <= now - self.passed < _MONTH
 
     def trying(self, now: float, seed: bytes) -> DrillHistory:
-        """Return the history at the start of an attempt, which continues the drill or begins one with this seed."""
+        """Return the history at the start of an attempt, which continues a drill or begins one with this seed."""
         if self.tries and 0 <= now - self.began < (_WEEK if self.problem else _MONTH):
             return replace(self, tries=self.tries + 1, tried=now)
         return replace(self, began=now, seed=seed, tries=1, tried=now)

@@ -129,7 +129,7 @@ class OwnChain(Struct, frozen=True):
         return replace(self, tip=head, others=_branch_heads(others), left=tuple(left))
 
     def move(self, device: NodeId, statements: tuple[bytes, ...]) -> OwnChain:
-        """Return the state after this computer has left its forked chain for a new one with the given device id."""
+        """Return the state after this computer has left its forked chain for a new chain with this device id."""
         tips = () if self.tip is None else (self.tip,)
         return OwnChain(
             device,

@@ -1,4 +1,4 @@
-"""Track a file version's identity when it gets a new catalog entry, after repacking or for more copies.
+"""Track a file version that is recorded again under a new entry id, after repacking or with more copies.
 
 A removal lists entry ids (dots), and an offline computer knows only the old id. So removing or moving an entry also
 removes the entries that have replaced it, its *successors*. Restoring a file, moving it back or storing it again

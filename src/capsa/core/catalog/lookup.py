@@ -32,7 +32,7 @@ class PathStatus(Struct, frozen=True):
         return self.view.metadata
 
     def clash(self, kind: Kind) -> str | None:
-        """Return the stored path that would have to be both a file and a folder for such an entry here, or None."""
+        """Return a stored path that conflicts with a new entry here, as a file cannot also be a folder; or None."""
         return self.above if self.above is not None or kind is Kind.FOLDER else self.below
 
 
@@ -94,7 +94,7 @@ class _LookaheadCursor:
         return self._has_ended if self._view is None else self._view.path[: len(place)] > place
 
     def first_in(self, paths: PathRange) -> Steps[PathView | None]:
-        """Return the history of the first existing path in a range. Its lower bound counts even if it was deleted.
+        """Return the history of a range's first existing path, or of its lower bound if that has any entries.
 
         The range must not begin lower than in earlier calls. Nothing is read beyond the range, however many paths were
         removed.

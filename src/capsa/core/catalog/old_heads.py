@@ -55,7 +55,7 @@ def by_device(heads: Iterable[Head]) -> list[list[Head]]:
 def find_forgotten(
     old: Sequence[Head], current: Iterable[Head], added: Mapping[NodeId, int], *, before: float, ripe: float
 ) -> list[NodeId]:
-    """Return the devices whose catalog as of the Unix time `before` was superseded, and is not among the old heads.
+    """Return the devices whose catalog of an earlier time has since changed, and is not among the old heads.
 
     A device without an old head may simply have stored nothing until then. That is ruled out if another old head has
     seen one of its heads. It is also not assumed if the device was added earlier and the heads of that time have

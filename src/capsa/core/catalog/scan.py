@@ -31,7 +31,7 @@ class PathRange(Struct, frozen=True):
 
     @classmethod
     def under(cls, prefix: str) -> PathRange:
-        """Return the range of paths with a prefix. `photos/` selects a folder, but `photos` also finds `photos2`."""
+        """Return the range of paths with a prefix: `photos/` is a folder, while `photos` also finds `photos2/a`."""
         stem = prefix.rstrip(_CHARACTER_LAST)
         return cls(prefix, stem[:-1] + chr(ord(stem[-1]) + 1) if stem else None)
 

@@ -110,10 +110,7 @@ class Greeted(Message, frozen=True, array_like=True):
     shut_out: bool = False
     """Whether members close their connections to this node, as they do with a revoked node."""
     raised_by: Count = 0
-    """By how many copies the owner has raised the default.
-
-    A claim that asks for fewer copies than the default, by at most this difference, gets the default number too.
-    """
+    """By how much the owner has raised the default number of copies. Claims within that range are raised too."""
     lowered: Counts = ()
     """The copy counts that the owner has lowered. For claims that ask for such a count, the default is enough."""
 

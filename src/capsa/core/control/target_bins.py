@@ -41,4 +41,4 @@ class TargetBin(Message, frozen=True, array_like=True):
     last: Annotated[bytes, Meta(max_length=16)]
     """The claim after which the next request continues; empty at the end."""
     advice: Text = ""
-    """What to do so that the bin can be emptied; empty if an update, or the health status's advice, is enough."""
+    """What to do so that the bin can be emptied; empty if an update or the health status's advice is enough."""

@@ -24,5 +24,5 @@ class HeldOnTarget(Message, frozen=True, array_like=True):
     code = 331
     is_held: bool
     reason: Text = ""
-    """Why no target has stored the write; empty if targets were not tried because the network has other nodes."""
+    """Why no target has stored the write; empty if targets are not used, because the network has other nodes."""
     hint: Text = ""

@@ -170,7 +170,7 @@ class AddTarget(Message, frozen=True, array_like=True):
 
 
 class TargetAdded(Message, frozen=True, array_like=True):
-    """The reply to `AddTarget`: the target, whether it is new to this computer, and its files' size in bytes."""
+    """The reply to `AddTarget`: the target, whether it is new here, and the bytes of this computer's files."""
 
     code = 303
     line: TargetLine
@@ -199,7 +199,7 @@ class Task(IntEnum):
     ABANDON = 6
     """Stop using the target, and accept the loss of the blocks that exist only there."""
     DROP_UNLISTED = 7
-    """Collect garbage like `COLLECT`, and at once delete released data that no state file has ever listed."""
+    """Collect garbage on the target, and at once delete released data that no state file has ever listed."""
     EMPTY = 8
     """Update the target, and delete all released data from it without waiting for the bin's period."""
 

@@ -29,7 +29,7 @@ class Leave(Message, frozen=True, array_like=True):
     code = 216
     step: LeaveStep = LeaveStep.ASK
     revocation: Annotated[bytes, Meta(max_length=48 * 1024)] = b""
-    """For the last step: this device's signed revocation, which the node stores and sends to the other nodes."""
+    """For the last step: this device's signed revocation, which is stored and sent to all reachable nodes."""
 
 
 class LeaveReply(Message, frozen=True, array_like=True):

@@ -86,7 +86,7 @@ class Replication(Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def has_enough_places(self) -> bool:
-        """Whether reports show the claim as fully copied: on enough nodes, or on targets that stand in for them."""
+        """Whether reports show the claim as fully copied: on nodes, or on targets if these stand in for members."""
         if self.has_enough_targets is None:
             return self.has_enough
         return self.has_enough_targets and not self.is_lost_at_nodes
@@ -176,7 +176,7 @@ def grade_other(
 
 
 def pause_after_count(seconds: float) -> float:
-    """Return the pause after a file count or search of this duration that limits such work to 5 % of the time."""
+    """Return the pause after a file count or search of this duration, which limits these to 5 % of the time."""
     return 20 * seconds if seconds > _QUICK_SECONDS else 0.0
 
 
@@ -365,7 +365,7 @@ class GradeSummary(Message, frozen=True, array_like=True):
 
     @property
     def is_loss_outdated(self) -> bool:
-        """Whether the last file count found data missing, but the catalog has changed and may no longer need it."""
+        """Whether the last file count found data missing, which the changed catalog may no longer need."""
         return (
             self.count is not None and self.count.worst >= Grade.UNKNOWN and self.count.marks.heads != self.marks.heads
         )

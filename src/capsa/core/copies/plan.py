@@ -22,7 +22,7 @@ Plan: TypeAlias = dict[NodeId, list[int]]
 
 
 class Need(Struct, frozen=True, gc=False):
-    """One block's replication: its number of wanted remote copies, its holders, and its ranked candidate nodes."""
+    """The replication state of a block: its wanted remote copies, its holders, and the candidates, best first."""
 
     wanted: int
     holders: Collection[NodeId]

@@ -61,7 +61,7 @@ class Redundancy(Struct, frozen=True, gc=False):
         return max(1, self.elsewhere)
 
     def may_drop(self, proven: int) -> bool:
-        """Whether a node may delete its copy. `proven` counts the verified copies elsewhere, except the owner's."""
+        """Whether a node may delete its copy, given how many other remote holders have proved their copies."""
         return proven >= self.before_drop
 
     def status(self, holders: int, online: int) -> CopyStatus:

@@ -40,7 +40,7 @@ class Uplink:
         self._fast_rate = fast_rate
         self._period_size = period_size
         self._rates: dict[bool, tuple[float, float]] = {}
-        """The last speed in bytes per second and the time of its measurement, by whether holders forwarded blocks."""
+        """The last speed in bytes per second, and its time, keyed by whether holders forwarded the blocks."""
         self._period = Period(passes_on=False)
         self._before: Period | None = None
 

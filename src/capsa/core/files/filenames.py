@@ -72,9 +72,7 @@ def has_escaped_bytes(text: str) -> bool:
 
 
 def is_canonical_escape(part: str) -> bool:
-    """Whether a path component with escaped bytes is exactly what escaping its file name yields, ignoring
-    normalization.
-    """
+    """Whether an escaped path component is exactly what escaping its file name yields, ignoring normalization."""
     name = unescape_path(part)
     return part in (_ODD.sub(_escape_match, name.decode("utf-8", "surrogateescape")), escape_non_ascii(name))
 

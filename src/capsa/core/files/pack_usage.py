@@ -85,7 +85,7 @@ class PackUse:
 
 
 class Rewrite(Struct, frozen=True):
-    """A compaction plan: the packs to rewrite, the bytes that this moves and frees, and the snapshots' series."""
+    """A compaction plan: the packs to rewrite, the bytes moved and freed, and the affected snapshot series."""
 
     packs: frozenset[BlockId] = frozenset()
     moved: int = 0

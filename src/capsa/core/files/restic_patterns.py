@@ -33,10 +33,7 @@ class ResticPatterns:
     def __init__(self, patterns: Sequence[str]) -> None:
         """Compile patterns; `MalformedPatternError` has the first invalid one as its argument."""
         self._groups: list[tuple[bool, set[str], re.Pattern[str]]] = []
-        """The runs of consecutive patterns with the same effect, with the last run first.
-
-        Each has whether it excludes, its literal paths, and one regular expression for its patterns with wildcards.
-        """
+        """The runs of patterns, last first: whether a run excludes, its literal paths, and a regex for the rest."""
         for includes, group in groupby(patterns, lambda pattern: pattern.startswith("!")):
             paths, expressions = set[str](), list[str]()
             for pattern in group:

@@ -59,7 +59,7 @@ class SafeSaves:
         return self._written[path][1] if path in self._written else None
 
     def take_deleted(self, path: str, now: float) -> frozenset[Hashable]:
-        """Return and forget the versions just deleted from a path, so that its next file can inherit them."""
+        """Return and forget the versions just deleted from a path, so that the replacing file can inherit them."""
         deleted, versions = self._deleted.pop(path, (now, frozenset()))
         return versions if is_fresh(deleted, now) else frozenset()
 

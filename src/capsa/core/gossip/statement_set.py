@@ -45,7 +45,7 @@ _DECLINED_MAX: Final = 65_536
 
 
 class Item(Struct, frozen=True):
-    """A gossip value as the quotas see it: its digest, the account that it is charged to, and its size in bytes."""
+    """A gossip value's charge against a quota: its digest, the account that is charged, and its size in bytes."""
 
     digest: bytes
     account: bytes

@@ -399,7 +399,7 @@ class Gossip(Generic[R]):
         return [head for head in self._listing().heads if head.digest not in has and _asked(head.digest, sync)]
 
     def _rotated(self, blobs: list[bytes]) -> list[bytes]:
-        """Rotate a list that is too long for one message, so that values which a peer refuses cannot block others."""
+        """Rotate a list that exceeds one message, so that values which the peer refuses cannot block the rest."""
         start = self._turn % len(blobs) if sum(map(len, blobs)) > BLOBS_SIZE_MAX or len(blobs) > LIST_MAX else 0
         return blobs[start:] + blobs[:start]
 

@@ -104,7 +104,7 @@ class EventLog:
         return entries + self._copied(seen.copied, now) + self._caught_up(seen.disks)
 
     def _caught_up(self, disks: Sequence[TargetDisk]) -> list[Entry]:
-        """Return a "can be unplugged" entry for each disk that has become up to date since it was plugged in."""
+        """Return a "can be unplugged" entry for each disk that is up to date, once each time it is plugged in."""
         ready = [disk for disk in disks if disk.id in self._awaited and disk.is_present and disk.is_ready]
         self._awaited = {
             disk.id for disk in disks if not disk.is_present or (disk.id in self._awaited and not disk.is_ready)

@@ -132,13 +132,12 @@ class Features(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Naming(msgspec.Struct, frozen=True, array_like=True):
-    """The leader's statement of who may take over the network. An empty `follower` withdraws the nomination.
-
-    More than half of `witnesses` (owners) have to confirm a takeover. The leader's newest naming counts.
-    """
+    """The leader's nomination of the member who may take over the network. The newest nomination counts."""
 
     follower: Annotated[bytes, Meta(max_length=32)]
+    """The id of the nominated owner; empty to withdraw the nomination."""
     witnesses: Annotated[tuple[Hash32, ...], Meta(max_length=WITNESSES_MAX)]
+    """The owners of whom more than half must confirm a takeover."""
     created: Seconds
 
 

@@ -36,9 +36,7 @@ class SnapshotState(IntEnum):
     ENDING = 3
     """The snapshot is being deleted."""
     RELEASED = 4
-    """Not a snapshot, but a notice that another device considered this device gone and released its snapshots'
-    claims.
-    """
+    """Not a snapshot, but a notice that another device took this device for lost and released snapshot claims."""
 
 
 class SnapshotRecord(msgspec.Struct, frozen=True, array_like=True):
