@@ -1,10 +1,10 @@
-"""Help texts, messages and the web UI use the standard terms of the field, which readers know and search for."""
+"""Help texts, messages, docstrings and the web UI use the standard terms of the field, which readers know."""
 
 from __future__ import annotations
 
 import ast
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
 import pytest
@@ -36,23 +36,28 @@ STANDARD_TERMS = {
     r"capsa meant|add --meant|backup --meant": "acknowledge",
 }
 """Patterns of terms that only capsa used, and what to write instead."""
+DOCSTRING_TERMS = STANDARD_TERMS | {
+    r"faces?|doors?": "frontend",
+    r"so many": "the number of",
+    r"^the same(?: for| as| with|(?=,))": "a sentence that is understood without the previous docstring",
+}
+"""The patterns for docstrings, which add the phrases that cannot be understood without the code."""
 IDENTIFIERS = {"(list of files)", "this home"}
 """Strings that are stored or that programs read: the name in a certificate, and a name in the node's report."""
 
-_PATTERNS = {re.compile(rf"\b(?:{term})\b", re.IGNORECASE): instead for term, instead in STANDARD_TERMS.items()}
-_ANY = re.compile(rf"\b(?:{'|'.join(STANDARD_TERMS)})\b", re.IGNORECASE)
 _SQL = re.compile(r"\b(SELECT|CREATE TABLE|WHERE)\b")
 _SCRIPT_STRING = re.compile(r'^\s*//.*|"([^"\n]*)"|`([^`]*)`', re.MULTILINE)
 
 
-def private_terms(texts: Iterable[str]) -> list[str]:
+def private_terms(texts: Iterable[str], terms: Mapping[str, str] = STANDARD_TERMS) -> list[str]:
     """Say for each private term in the texts what to write instead. Single words are identifiers, not prose."""
-    prose = [text for text in texts if " " in text and text not in IDENTIFIERS and _ANY.search(text)]
+    any_term = re.compile(rf"\b(?:{'|'.join(terms)})\b", re.IGNORECASE)
+    prose = [text for text in texts if " " in text and text not in IDENTIFIERS and any_term.search(text)]
     return [
         f"write '{instead}' instead of {found[0]!r} in: {text[:200]}"
         for text in prose
-        for pattern, instead in _PATTERNS.items()
-        if (found := pattern.search(text))
+        for term, instead in terms.items()
+        if (found := re.search(rf"\b(?:{term})\b", text, re.IGNORECASE))
     ]
 
 
@@ -68,6 +73,14 @@ def python_strings(source: str) -> Iterator[str]:
             pending += ast.iter_child_nodes(node)
 
 
+def docstrings(source: str) -> Iterator[str]:
+    """Yield each docstring of a module as one line, including those of fields. Names in backticks are masked."""
+    for node in ast.walk(ast.parse(source)):
+        match node:
+            case ast.Expr(value=ast.Constant(value=str(text))):
+                yield re.sub("`[^`]*`", "NAME", " ".join(text.split()))
+
+
 def test_help_and_man_pages_use_standard_terms() -> None:
     texts = [" ".join(show(name).split()) for name in (None, *SUMMARIES) for show in (help_on, page)]
     assert not private_terms(texts)
@@ -79,6 +92,12 @@ def test_messages_use_standard_terms() -> None:
     assert not private_terms(text for file in files for text in python_strings(file.read_text("utf-8")))
 
 
+@pytest.mark.gate
+def test_docstrings_use_standard_terms() -> None:
+    texts = (text for file in SOURCE.rglob("*.py") for text in docstrings(file.read_text("utf-8")))
+    assert not private_terms(texts, DOCSTRING_TERMS)
+
+
 def test_the_web_ui_uses_standard_terms() -> None:
     files = [file for file in (SOURCE / "frontends" / "http" / "page").iterdir() if file.suffix in (".js", ".html")]
     texts = ["".join(found) for file in files for found in _SCRIPT_STRING.findall(file.read_text("utf-8"))]
@@ -86,7 +105,13 @@ def test_the_web_ui_uses_standard_terms() -> None:
     assert not private_terms(texts)
 
 
-def test_a_private_term_is_found_in_a_message_but_not_in_a_docstring() -> None:
+def test_a_private_term_is_found_in_a_message() -> None:
     source = '"""Of this home."""\nraise Error(f"The list of files in {path} is lost.", "Use --home, or home.json.")'
     [found] = private_terms(python_strings(source))
     assert found.startswith("write 'catalog' instead of 'list of files'")
+
+
+def test_a_private_term_is_found_in_the_docstring_of_a_field_but_not_in_a_quoted_name() -> None:
+    source = 'class Limits:\n    """See `verdict`."""\n    files: int\n    """After so\n    many."""'
+    [found] = private_terms(docstrings(source), DOCSTRING_TERMS)
+    assert found.startswith("write 'the number of' instead of 'so many'")
