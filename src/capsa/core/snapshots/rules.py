@@ -1,7 +1,7 @@
 """Say which snapshots to keep: the rules of restic's `forget`, in the calendar of this computer.
 
 The snapshots of each computer and prefix are a group of their own. As with restic, an hour, a day and so on without a
-snapshot does not count, weeks begin on Monday, and the oldest snapshot of a group is kept while a rule has room left.
+snapshot does not count, weeks begin on Monday, and the oldest snapshot of a group is kept until a rule is used up.
 Unlike restic:
 
 - Snapshots that are dated in the future, by a clock that was ahead, are all kept until that time, and no rule counts

@@ -83,7 +83,7 @@ class TargetRecord(Struct, frozen=True, array_like=True):
     unasked: tuple[bytes, ...] = ()
     """The nodes that had not yet reported the revoked computers' claims at the target's last update."""
     discoveries: int = 0
-    """How often files of revoked computers had been discovered when the last update began (`StoredCount.discoveries`)."""
+    """How often files of revoked computers had been found when the last update began (`StoredCount.discoveries`)."""
     listing: Listing | None = None
     """The state files last seen on the target. None until the target is first seen after an upgrade from 0.4.0."""
     revision: int = 0
