@@ -179,7 +179,7 @@ class Admit(Message, frozen=True, array_like=True):
 
 
 class Admitted(Message, frozen=True, array_like=True):
-    """The admission, and all statements that a new member needs."""
+    """The reply to `Admit`: the signed admission, and all membership statements that the new member needs."""
 
     code = 17
     statements: Blobs
@@ -193,7 +193,7 @@ class FindName(Message, frozen=True, array_like=True):
 
 
 class NameFound(Message, frozen=True, array_like=True):
-    """Whether a member has the name."""
+    """The reply to `FindName`: whether a member already uses the name that the joiner has chosen."""
 
     code = 59
     taken: bool
@@ -275,14 +275,14 @@ class Have(Message, frozen=True, array_like=True):
 
 
 class Held(Message, frozen=True, array_like=True):
-    """A proof for each id asked, empty where the block is not held or not claimed."""
+    """The reply to `Have`: a storage proof for each requested block, or empty bytes if it is not stored and claimed."""
 
     code = 23
     proofs: Annotated[tuple[Annotated[bytes, Meta(max_length=32)], ...], Meta(max_length=LIST_MAX)]
 
 
 class Claim(Message, frozen=True, array_like=True):
-    """A signed claim part, and which of its blocks (by index) the receiver is to hold."""
+    """Give a holder a signed claim part, and ask for a receipt for the blocks at `indexes`. The reply is `Claimed`."""
 
     code = 24
     part: Blob
@@ -291,7 +291,7 @@ class Claim(Message, frozen=True, array_like=True):
 
 
 class Claimed(Message, frozen=True, array_like=True):
-    """A receipt over the asked blocks that are held durably, and the indexes that are missing."""
+    """The reply to `Claim`: a signed receipt for the durably stored blocks, and the indexes of the missing ones."""
 
     code = 25
     receipt: Blob
@@ -346,7 +346,7 @@ class Find(Message, frozen=True, array_like=True):
 
 
 class Found(Message, frozen=True, array_like=True):
-    """Indexes of the ids that the sender holds."""
+    """The reply to `Find`: the indexes of the requested blocks that the node stores."""
 
     code = 33
     indexes: Indexes
@@ -356,9 +356,9 @@ class Found(Message, frozen=True, array_like=True):
 
 
 class Inventory(Message, frozen=True, array_like=True):
-    """Ask for the digests of the claim parts that a node holds, in order, after this one (empty: from the first).
+    """List the digests of a node's claim parts in order, starting after the digest `after`. The reply is `Parts`.
 
-    With an `owner`, those of others may be left out.
+    If `owner` is given, the node may leave out the claim parts of other owners.
     """
 
     code = 40
@@ -419,9 +419,10 @@ class HaveWhole(Message, frozen=True, array_like=True):
 
 
 class HeldWhole(Message, frozen=True, array_like=True):
-    """Proofs for the first ids asked, empty where the block is not held or not claimed; indexes of the damaged ones.
+    """The reply to `HaveWhole`: storage proofs for the first requested blocks, and the indexes of damaged blocks.
 
-    There are as many as `WHOLE_SIZE_MAX` allows, at least one; the others are to be asked for again.
+    A proof is empty if its block is not stored and claimed. There are as many proofs as `WHOLE_SIZE_MAX` allows, and at
+    least one. The caller must request the other blocks again.
     """
 
     code = 49

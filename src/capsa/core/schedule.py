@@ -48,7 +48,8 @@ def next_time(settings: BackupSettings, kept: float, zone: tzinfo | None = None)
         return kept + settings.every
     local = datetime.fromtimestamp(kept, UTC).astimezone(zone)
     if zone is None:
-        local = local.replace(tzinfo=None)  # then the rules of the system's zone hold for other days, too
+        # `astimezone` has attached a fixed offset. A naive time follows the system's daylight saving rules instead.
+        local = local.replace(tzinfo=None)
     then = local.replace(hour=settings.at // 60, minute=settings.at % 60, second=0, microsecond=0, fold=0)
     return (then if then.timestamp() > kept else then + timedelta(days=1)).timestamp()
 

@@ -18,7 +18,7 @@ KIND_FOUNDING = "founding"
 
 
 class Signed(msgspec.Struct, frozen=True, array_like=True):
-    """A body, its signer, and the network it is for (empty for a founding)."""
+    """A signed value: its kind, its encoded body, its signer, and its network's id (empty in a founding statement)."""
 
     kind: str
     network: bytes

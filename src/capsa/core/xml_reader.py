@@ -88,7 +88,8 @@ def parse_xml(data: bytes, limits: XmlLimits) -> Element:
         parser.Parse(b"", True)
     except XmlError:
         raise
-    except (expat.ExpatError, ValueError, LookupError) as error:  # the latter two for unknown encodings
+    # An unknown encoding raises `ValueError` or `LookupError`.
+    except (expat.ExpatError, ValueError, LookupError) as error:
         raise XmlError(str(error)) from None
     return builder.document.children[0]
 
@@ -97,7 +98,8 @@ def parse_whole_xml(data: bytes, limits: XmlLimits) -> WholeElement:
     """Parse XML and keep attributes and mixed content, so that parts can be echoed back. Raises `XmlError`."""
     parse_xml(data, limits)
     try:
-        return ElementTree.fromstring(data)  # it has no DTD, and is within its limits
+        # This is safe, because `parse_xml` has just checked that the document has no DTD and is within the limits.
+        return ElementTree.fromstring(data)
     except ElementTree.ParseError as error:
         raise XmlError(str(error)) from None
 

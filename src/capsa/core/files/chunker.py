@@ -20,7 +20,8 @@ class Chunker:
         # boundaries at 3 MB/s.
         from pyfastcdc import FastCDC
 
-        seed = int.from_bytes(derive(secret, Label.CUTS)[:8], "big") >> 1  # the library takes 63 bits
+        # The library accepts a seed of at most 63 bits.
+        seed = int.from_bytes(derive(secret, Label.CUTS)[:8], "big") >> 1
         self._cdc = FastCDC(shape.cut_size, min_size=shape.cut_size // 4, max_size=shape.cut_size_max, seed=seed)
         self._rest = b""
 

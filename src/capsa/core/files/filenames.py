@@ -72,7 +72,10 @@ def has_escaped_bytes(text: str) -> bool:
 
 
 def is_canonical_escape(part: str) -> bool:
-    """Whether an escaped path component is exactly what escaping its file name yields, ignoring normalization."""
+    """Whether a path component's escapes are exactly those that capsa would write for its file name.
+
+    Unicode normalization is not checked.
+    """
     name = unescape_path(part)
     return part in (_ODD.sub(_escape_match, name.decode("utf-8", "surrogateescape")), escape_non_ascii(name))
 

@@ -122,10 +122,10 @@ def read_change(signed: Signed) -> SecretChange | None:
 def order_secrets(
     statements: Iterable[Signed], roster: SecretAuthorities, knows: Callable[[bytes], bool]
 ) -> SecretOrder:
-    """Put the secrets in order by the changes that members signed; `knows` tells whether a statement is known.
+    """Sort the network's secrets from old to new, by the changes that current members have signed.
 
-    A member who signs any number of changes reaches a bound, and can push out only its own: it is revoked, and
-    its changes with it.
+    `knows` tests whether the statement with a given digest is known. The number of changes for each member is limited,
+    and a revoked member's changes no longer count.
     """
     signed = ((digest(one), OwnerId(one.signer), change) for one in statements if (change := read_change(one)))
     found = [(change.number, name, owner, change) for name, owner, change in signed if roster.is_member(owner)]

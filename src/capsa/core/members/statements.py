@@ -402,7 +402,7 @@ def revoke(
 def name_follower(
     leader: SigningKey, network: NetworkId, *, follower: bytes, witnesses: tuple[bytes, ...], created: int
 ) -> Signed:
-    """Name the owner who may take over from the leader; an empty `follower` takes that back."""
+    """Sign the leader's nomination of the member who may take over the network. An empty `follower` withdraws it."""
     return sign(leader, KIND_NAMING, network, encode(Naming(follower, tuple(sorted(witnesses)), created)))
 
 

@@ -1,14 +1,15 @@
-"""Who leads the network: the founder, until an owner whom it named has taken over, and so on.
+"""Decide who leads the network: first its founder, and then each nominated member who has taken over.
 
-The leader revokes any owner, and may always invite. It *names* a follower and some witnesses. The follower *takes
-over*, and that counts once devices of more than half of the witnesses have *confirmed* it. A witness's node does so by
-itself, if that naming is the newest it knows of (`objection`). So a follower whose name was taken back finds no
-majority, and of two halves of a network only one has it.
+The leader can revoke any owner, and may always invite. It nominates a *follower* and some witnesses, in a statement
+called a *naming*. The follower's takeover counts once the devices of more than half of the witnesses have confirmed it.
+A witness's node confirms automatically if that nomination is the newest that it knows (`objection`). So a follower
+whose nomination was withdrawn finds no majority, and only one side of a network partition can have a majority.
 
-`follow` is a pure function of the set of statements, and asks neither clocks nor who is a member. If there should be
-two successors, the older naming counts: each node that confirmed a newer one knew it. Whoever has a former leader's key
-can still sign a naming that looks older, with witnesses of its own. No function of the statements alone can tell that
-from the truth, so nodes that saw a takeover do not take it in (`Succession.comes_too_late`).
+`follow` is a pure function of the set of statements, and depends neither on clocks nor on who is a member. If two
+takeovers are confirmed, the older nomination wins, because each node that confirmed the newer one knew the older one.
+Anyone with a former leader's key can still sign a backdated nomination with witnesses of their own. The statements
+alone cannot reveal that forgery, so nodes that have seen a takeover refuse such a nomination
+(`Succession.comes_too_late`).
 """
 
 from __future__ import annotations
@@ -136,10 +137,10 @@ def objection(
     members: Collection[OwnerId],
     outdated: Collection[NodeId],
 ) -> str:
-    """Return why a witness's node does not confirm a takeover; empty if it does.
+    """Return the reason why a witness's node refuses to confirm a takeover; empty if it confirms it.
 
-    `outdated` are nodes of members, other than the leader's, that do not know succession: they would go on judging by
-    the one who led before.
+    `outdated` are the nodes, apart from the leader's, whose capsa is too old to know takeovers. They would go on
+    following the former leader.
     """
     naming = succession.naming
     if naming is None or takeover.body.naming != naming.digest or takeover.signer != naming.body.follower:

@@ -15,7 +15,7 @@ from capsa.errors import UsageError
 
 ABSENCE_SECONDS_MAX: Final = 400 * 86400
 MARGIN_SECONDS: Final = 86400
-"""How much later than announced a node may be back: days begin at other times elsewhere, and journeys take long."""
+"""The grace period after the announced end of a node's absence, which allows for time zones and long journeys."""
 _ASLEEP_SECONDS: Final = 3600.0
 
 

@@ -212,7 +212,8 @@ class FailureDetector:
             if node in self._swim:
                 self._swim.add(node, OwnerId(record.owner), record.incarnation, now)
             elif entry.state is not NodeState.ALIVE:
-                entry.pinged_at = float("-inf")  # it has just signed this: ping it at once
+                # A new record suggests that the node is back, so it is pinged at once.
+                entry.pinged_at = float("-inf")
 
     def heard(self, node: NodeId, now: float) -> None:
         """Note that something authenticated came from a node: it is alive, and no longer absent."""
@@ -242,9 +243,10 @@ class FailureDetector:
             self._silent[node] = entry
 
     def lost(self, node: NodeId, now: float) -> None:
-        """Note that the session with a node broke: it is asked at the next tick.
+        """Record that the session with a node has broken, so that the node is pinged at the next tick.
 
-        It is suspect until it answers; in a large network, once it does not.
+        In a small network, the node is suspect until it answers. In a large network, it is only suspect once a probe
+        fails.
         """
         entry = self._entries.get(node)
         if node in self._swim:
@@ -300,7 +302,9 @@ class FailureDetector:
                 events.append(StateChanged(node, entry.state))
                 if entry.state is NodeState.ALIVE:
                     self._away.pop(node, None)
-                    self._absences.pop(node, None)  # it may have said so through others
+                    # The absence is also cleared here, because a rumour may have shown the node alive without any
+                    # contact.
+                    self._absences.pop(node, None)
                 else:
                     self._away[node] = entry
             if node not in self._swim and self._ping_due(entry, now):
@@ -364,7 +368,8 @@ class FailureDetector:
                 return NodeState.GONE
             return NodeState.SUSPECT if self._swim.suspected(node) else NodeState.ALIVE
         if self.probing and not entry.known:
-            return NodeState.SUSPECT  # there are too many to have asked it so far
+            # In a large network, the node may not have been pinged yet, so its silence does not show that it is gone.
+            return NodeState.SUSPECT
         silence, patience = now - entry.silent_since, self._timeout_factor()
         if silence >= self._settings.gone_after_s * patience:
             return NodeState.GONE

@@ -68,7 +68,10 @@ class ProbeSettings(Struct, frozen=True):
 
 
 class Ask(Struct, frozen=True):
-    """Ask each of these nodes to probe the target; tell `SwimDetector.helped` what they answer."""
+    """A request for an indirect probe, in which other nodes try to reach a node that did not answer.
+
+    Their answers must be passed to `SwimDetector.helped`.
+    """
 
     target: NodeId
     through: tuple[NodeId, ...]
@@ -264,7 +267,8 @@ class SwimDetector:
         """Whether a rumour may change this node's state, so that its signature is worth verifying."""
         node = NodeId(rumour.node)
         if node == self._me:
-            if rumour.alive:  # signed before a restart that lost count
+            # A newer rumour than our own was signed before a restart, which has reset the incarnation number.
+            if rumour.alive:
                 return rumour.incarnation >= self.incarnation and rumour != self._word
             return rumour.incarnation <= self.incarnation
         peer = self._peers.get(node)

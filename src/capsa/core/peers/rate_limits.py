@@ -110,7 +110,8 @@ class MemberRateLimiter:
     def _filled(self, owner: OwnerId, work: Work, now: float) -> _Bucket:
         """Return an owner's token bucket for a kind of work, refilled for the time since its last use."""
         rate, buckets = self._rates[work], self._buckets.pop(owner, {})
-        self._buckets[owner] = buckets  # the last one is forgotten last
+        # Inserting the owner again moves it to the end, so that the least recently active owner is dropped first.
+        self._buckets[owner] = buckets
         if len(self._buckets) > OWNERS_MAX:
             del self._buckets[next(iter(self._buckets))]
         bucket = buckets.setdefault(work, _Bucket(rate.at_once, now))

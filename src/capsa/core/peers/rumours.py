@@ -53,7 +53,7 @@ class ProbePing(Message, frozen=True, array_like=True):
 
 
 class ProbePong(Message, frozen=True, array_like=True):
-    """Rumours in return, and the proof if one was asked for."""
+    """The reply to `ProbePing`: the receiver's own rumours, and its signature of the nonce if the probe had one."""
 
     code = 65
     rumours: Rumours = ()
@@ -69,7 +69,7 @@ class ProbeFor(Message, frozen=True, array_like=True):
 
 
 class ProbedFor(Message, frozen=True, array_like=True):
-    """Whether the target answered, and its proof; empty if it is of a version that gives none."""
+    """The reply to `ProbeFor`: whether the probed node answered, and its signed proof, which older nodes omit."""
 
     code = 67
     reached: bool

@@ -134,7 +134,8 @@ class Lines:
 def merge_rows(known: bytes, entries: Iterable[StoredEntry], type_of: Callable[[str], int]) -> bytes:
     """Merge more catalog entries of one path into its packed index rows, and return the new rows."""
     entries = [one for one in entries if not (isinstance(one, RemovalEntry) and is_note(one) and not marker_in(one))]
-    if len(entries) == 1 and isinstance(entries[0], VersionEntry):  # as nearly all keys have it
+    # Nearly all paths have a single version, so that case has a fast path.
+    if len(entries) == 1 and isinstance(entries[0], VersionEntry):
         if not _is_file(entries[0]):
             return known
         row = _pack(entries[0], type_of)
