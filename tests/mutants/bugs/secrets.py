@@ -91,7 +91,8 @@ SECRETS: Final[tuple[Mutant, ...]] = (
             """
         hasher = blake3(path.encode(), key=self._name_key)
         if private:
-            hasher.update(length_prefixed(b"", _PRIVATE))  # no path has a zero byte
+            # The suffix contains a zero byte, which no path does, so the name cannot collide with that of another put.
+            hasher.update(length_prefixed(b"", _PRIVATE))
         return hasher.digest()
 """,
             """

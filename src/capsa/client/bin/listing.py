@@ -211,7 +211,8 @@ async def _count_tree_blocks(link: ControlClient, version: VersionEntry, shape: 
             if len(batch) == LIST_MAX:
                 blocks = blocks.plus(await _count_blocks(link, batch))
                 batch.clear()
-    except LostConnectionError:  # the local node is gone, not the file
+    except LostConnectionError:
+        # Losing the connection to the local node must not be mistaken for a loss of the file.
         raise
     except (IntegrityError, NotFoundError, UnreachableError):
         blocks = blocks.plus(BlockCounts(walked=False))

@@ -143,7 +143,8 @@ class Journal:
     def _put_name(self, path: str, private: bool) -> bytes:
         hasher = blake3(path.encode(), key=self._name_key)
         if private:
-            hasher.update(length_prefixed(b"", _PRIVATE))  # no path has a zero byte
+            # The suffix contains a zero byte, which no path does, so the name cannot collide with that of another put.
+            hasher.update(length_prefixed(b"", _PRIVATE))
         return hasher.digest()
 
     # --- what is remembered of files: their fingerprints, whether they are private, and where they came from

@@ -71,7 +71,8 @@ async def update_target(link: ControlClient, path: str) -> None:
 
 async def _ask(link: ControlClient, path: str, request: HoldOnTarget) -> None:
     held = HeldOnTarget(is_held=False)
-    with suppress(UnknownKindError):  # a node of an older capsa still runs
+    # A running node of an older release does not know this request.
+    with suppress(UnknownKindError):
         held = await link.ask(request, HeldOnTarget)
     if not held.is_held:
         raise NoHolderError(path, held.reason, held.hint)

@@ -122,7 +122,7 @@ class CommitQueue:
             self._hopeful = self._hopeful if group.has_all_copies is None else group.has_all_copies
             self._busy_until = loop_time() + _BUSY_SECONDS
             return [*outcomes]
-        except Exception as error:  # noqa: BLE001 - it belongs to the callers
+        except Exception as error:  # noqa: BLE001 - the waiting callers get the error
             return [error] * len(taken)
 
 

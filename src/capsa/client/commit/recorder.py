@@ -211,7 +211,8 @@ class Recorder:
         """Ask the node under which device id it signs catalog heads: its own id, or a new id after a fork."""
         try:
             return await self.link.ask(TellChain(), ChainReply)
-        except UnknownKindError:  # a node of an older capsa still runs
+        except UnknownKindError:
+            # A running node of an older release does not know this request.
             return ChainReply(self.owner.device)
 
     async def _change_chain(self, session: Session) -> None:

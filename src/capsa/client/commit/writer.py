@@ -122,7 +122,8 @@ class Catalog:
         """
         released: set[ClaimId] = set()
         for claims in batched([version.claim for version in versions], LIST_MAX):
-            with suppress(UnknownKindError):  # a node of an older capsa still runs
+            # A running node of an older release does not know this request.
+            with suppress(UnknownKindError):
                 found = await self._link.ask(FindReleased(tuple(claims)), ReleasedFound)
                 released.update(claims[index] for index in found.indexes)
         self._given_up |= released

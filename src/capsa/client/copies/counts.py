@@ -81,7 +81,8 @@ class VersionCopies(Struct, frozen=True):
 
 async def is_own(link: ControlClient, device: NodeId, *, home: NodeId) -> bool:
     """Whether this computer (`home`) is responsible for a device's files: its own, or a revoked device's."""
-    with suppress(UnknownKindError):  # a node of an older capsa still runs
+    # A running node of an older release does not know this request.
+    with suppress(UnknownKindError):
         return device == home or (await link.ask(TellDevice(device), DeviceReport)).revoked
     return False
 
@@ -135,7 +136,8 @@ async def ask_watched(
     Versions whose claims the node does not know completely are left out.
     """
     found: dict[ClaimId, VersionCopies] = {}
-    with suppress(UnknownKindError):  # a node of an older capsa still runs
+    # A running node of an older release does not know this request.
+    with suppress(UnknownKindError):
         for batch in batched([version for version in versions if version.dot.device != home], BATCH_MAX):
             reply = await link.ask(CountWatched(tuple(version.claim for version in batch)), CopiesReply)
             found |= _read_reply(reply, batch, counted=False)

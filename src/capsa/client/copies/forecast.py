@@ -123,7 +123,8 @@ async def prove_remains(
         try:
             async for block in block_ids(link, proof.version):
                 await add(proof, block)
-        except LostConnectionError:  # the local node is gone, not the file
+        except LostConnectionError:
+            # Losing the connection to the local node must not be mistaken for a loss of the file.
             raise
         except (IntegrityError, NotFoundError, UnreachableError) as error:
             proof.now = proof.left = 0

@@ -26,7 +26,8 @@ async def finish_task(link: ControlClient, request: WorkOnTarget, progress: Call
 async def ask_sole_claims(link: ControlClient, target: str) -> set[bytes]:
     """Return the claims that would be lost without a target."""
     found, after = set[bytes](), b""
-    with suppress(UnknownKindError):  # a node of an earlier release still runs
+    # A running node of an older release does not know this request.
+    with suppress(UnknownKindError):
         while claims := (await link.ask(ListSoleClaims(target, after), SoleClaims)).claims:
             found.update(claims)
             after = claims[-1]

@@ -85,7 +85,8 @@ async def prove_each(
             if version.dot.device == home and (await holdings(here_only=True)).least:
                 return None
             return await count_holdings(link, version, await holdings(), home=home)
-        except LostConnectionError:  # the local node is gone, not the file
+        except LostConnectionError:
+            # Losing the connection to the local node must not be mistaken for a loss of the file.
             raise
         except (IntegrityError, NotFoundError, UnreachableError):
             return await count_holdings(link, version, Holdings(), home=home)
@@ -257,7 +258,8 @@ class CopyVerifier:
                 if len(batch) == LIST_MAX:
                     await self._verify_blocks(found, batch, version.dot.device, version.copies)
                     batch.clear()
-        except LostConnectionError:  # the local node is gone, not the file
+        except LostConnectionError:
+            # Losing the connection to the local node must not be mistaken for a loss of the file.
             raise
         except (IntegrityError, NotFoundError, UnreachableError):
             # The unreadable page was listed before it was fetched, so it is verified and reported with the others.

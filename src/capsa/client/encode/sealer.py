@@ -145,7 +145,7 @@ class SecondReading:
     moment between them, whatever is written meanwhile: so the file is stored as it was at that moment. Only files that
     grow are read twice.
 
-    Call `step` until it returns false. Raises `ChangedError` if the bytes differ. Runs on a lane.
+    Call `step` until it returns false. Raises `ChangedError` if the bytes differ. Runs in a worker thread.
     """
 
     def __init__(self, source: Source, size: int, digest: bytes) -> None:

@@ -1,7 +1,7 @@
 """Keep the encrypted blocks of an unfinished restore in a hidden folder, until their files can be written.
 
 The folder is on the disk that is restored to, since the data directory may be on a much smaller one. Each file is named
-by the hash of its content and checked when it is read, so nothing is synced. All methods block, and run on a lane.
+by the hash of its content and checked when it is read, so nothing is synced. All methods block, and need a thread.
 """
 
 from __future__ import annotations

@@ -282,7 +282,7 @@ class PartFile(OpenTarget):
     def flush(self) -> None:
         """Sync what was written, and drop all but the last of it from the page cache.
 
-        Runs beside `write`, on another lane, so that little is left for `finish`. Raises as `sync`.
+        This runs beside `write` in another thread, so that little is left for `finish`. It raises like `sync`.
         """
         if TAKES_CACHE_HINTS and self._size > _CACHED_TAIL_SIZE:
             self.sync()

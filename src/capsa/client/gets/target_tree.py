@@ -1,6 +1,6 @@
 """The folder that a restore writes to: compare, open and create files in it, without following any symbolic link.
 
-Synchronous and for one lane: descriptors from `open` are valid until it is called again.
+This code blocks, and must be used from a single thread. A descriptor from `open` is valid until the next call.
 """
 
 from __future__ import annotations

@@ -142,7 +142,7 @@ class StoredFolder:
     def _entered(self, above: _Level, part: str) -> _Level:
         """List a subfolder. An entry that is no folder, or that the scan would skip, is treated as unreadable."""
         assert above.names is not None
-        path = os.path.join(above.path, above.names[part])  # noqa: PTH118 - bytes that are no text stay as they are
+        path = os.path.join(above.path, above.names[part])  # noqa: PTH118 - undecodable names must stay unchanged
         stored_path = f"{above.stored_path}{SEPARATOR}{part}" if above.stored_path else part
         here = _Level(stored_path, path, above.place, above.rules)
         try:

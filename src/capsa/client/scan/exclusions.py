@@ -308,13 +308,13 @@ def _below(tops: Collection[str], places: Collection[str]) -> str | None:
 
 def _folder_spellings(folder: str) -> frozenset[str]:
     """Return a folder's absolute path with a final slash, as typed and with all links followed."""
-    paths = (Path(os.path.abspath(folder)), Path(folder).resolve())  # noqa: PTH100 - '..' is to go
+    paths = (Path(os.path.abspath(folder)), Path(folder).resolve())  # noqa: PTH100 - this also removes '..'
     return frozenset(f"{path.as_posix().rstrip('/')}/" for path in paths)
 
 
 def _path_spellings(path: str) -> frozenset[str]:
     """Return a path's absolute spellings: as typed, and with the symbolic links among its parents resolved."""
-    typed = Path(os.path.abspath(path))  # noqa: PTH100 - '..' is to go
+    typed = Path(os.path.abspath(path))  # noqa: PTH100 - this also removes '..'
     return frozenset((typed.as_posix(), (typed.parent.resolve() / typed.name).as_posix()))
 
 

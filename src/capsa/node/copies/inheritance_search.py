@@ -102,7 +102,7 @@ class InheritanceSearch(Component):
     async def wait(self, seconds: float) -> None:
         """Wait until the search has ended, or until the timeout has passed."""
         give_up = loop_time() + seconds
-        while self.under_way and loop_time() < give_up:  # noqa: ASYNC110 - any new statement may change it
+        while self.under_way and loop_time() < give_up:  # noqa: ASYNC110 - no event signals the end
             await asyncio.sleep(_POLL_SECONDS)
 
     def wake(self) -> None:
@@ -176,7 +176,7 @@ class InheritanceSearch(Component):
                 _log.debug("node %s could not be asked for its claims: %r", node.hex()[:8], error)
                 self._postpone(node)
                 continue
-            # The claim parts that were already known are counted again. This node may have copies of them too, or a
+            # The claim parts that were already known are counted again. That node may have copies of them too, or a
             # catalog that needs claims which were disregarded.
             while earlier:
                 if part := await self._inherited(earlier.pop()):

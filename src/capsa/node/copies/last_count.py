@@ -110,7 +110,8 @@ class LastFileCount(Component):
         counted = kept.checked if kept.count and kept.count.worst < Grade.UNKNOWN else ()
         settled = {*counted, *kept.acknowledged}
         roots = [one.root_id for one in self._find_revoked_heads() if one.root_id and one.digest not in settled]
-        with suppress(DiskError):  # `status` reports a failed disk
+        # A disk failure is not raised here, because `capsa status` reports it.
+        with suppress(DiskError):
             return bool(roots and await self._storage.store.missing(roots))
         return True
 
@@ -126,7 +127,8 @@ class LastFileCount(Component):
 
         A target can supply such a page without any change to the claims or the catalog head.
         """
-        with suppress(DiskError):  # `status` reports a failed disk
+        # A disk failure is not raised here, because `capsa status` reports it.
+        with suppress(DiskError):
             pages = [BlockId(page) for page in count.lost_pages] if count else []
             return bool(pages) and len(await self._storage.store.missing(pages)) < len(pages)
         return False

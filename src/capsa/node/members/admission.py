@@ -109,7 +109,8 @@ class Admissions(Component):
             async with at_once:
                 if self._members.admitted:
                     return
-                with suppress(CapsaError):  # noted
+                # `_dial` has already recorded the error.
+                with suppress(CapsaError):
                     session = await self._dial(pool, address, returning=True)
                     try:
                         await self._learn_membership(session)

@@ -2,7 +2,7 @@
 
 Each row with a random key falls on another page of a large table. A batch of a thousand rows would rewrite a thousand
 pages, so batches are first appended to a log in the same database, and many of them are merged together. A copy of the
-log is kept in memory for lookups. Everything here is synchronous, and runs on the disk lane.
+log is kept in memory for lookups. Everything here is synchronous, and runs in the disk thread.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """The writing connection to `state.db`, which raises capsa's own errors. The tables are defined elsewhere.
 
-Everything here is synchronous and runs on the disk lane. The connection is opened with `synchronous=FULL`: what was
+Everything here is synchronous and runs in the disk thread. The connection is opened with `synchronous=FULL`: what was
 written is durable when the call returns. A call that fails raises `NoSpaceError` or `DiskError`, and changed nothing.
 """
 

@@ -1,6 +1,6 @@
 """Open `state.db`, the database of everything that the node cannot rebuild from its block store or its peers.
 
-Every method is synchronous and runs on the disk lane, as `capsa.node.state.database` describes.
+Every method is synchronous and runs in the disk thread, as `capsa.node.state.database` describes.
 """
 
 from __future__ import annotations

@@ -346,7 +346,8 @@ class TargetConnection(Component):
         async with self._opening:
             for prefix, one in list(self._open.items()):
                 if not one.store.is_read_only:
-                    await one.store.wait_until_listed()  # the new index has only the objects that are listed
+                    # The index is rebuilt from the target's listing, so all written objects must appear there first.
+                    await one.store.wait_until_listed()
                     doubted_at = (await one.store.stats()).recovered
                     await self._close(prefix)
                     await self._on_disk(remove_local_files, self._disk_of(prefix))
@@ -442,7 +443,8 @@ class TargetConnection(Component):
             async with self.using(prefix) as store:
                 missing = [block for some in batched(missing, LIST_MAX) for block in await store.missing(some)]
                 if missing:
-                    store.check_fully_listed()  # a failed request is no loss
+                    # A request that has failed must not be mistaken for a loss of data.
+                    store.check_fully_listed()
             if not missing:
                 break
         return missing
@@ -474,7 +476,8 @@ class TargetConnection(Component):
 
     async def _is_emptied_bucket(self) -> bool:
         """Whether a bucket has lost the whole target. The status looks at disks itself, but asks no bucket."""
-        with suppress(CapsaError):  # a failed request is no loss
+        # A request that has failed must not be mistaken for a loss of data.
+        with suppress(CapsaError):
             return not self.address.kind.may_be_absent and await read_descriptor(self._places, self.address) is None
         return False
 
