@@ -163,7 +163,9 @@ class ChangeSet:
         return changed
 
     async def _find_no_holder(self, changes: Sequence[Change]) -> NoHolderError | None:
-        """Return why the changes that need a target are refused; None if there are none, or a target is there."""
+        """Return the error for the writes that need a backup target; None if none needs a target, or one is
+        available.
+        """
         try:
             if path := next((change.path for change in changes if change.needs_target), None):
                 await require_target(self._recorder.link, path)

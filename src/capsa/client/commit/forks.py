@@ -109,7 +109,10 @@ async def next_branch_entries(
 async def _read_entries(
     before: CurrentContents, head: Head, start: int, into: PageRef | None, *, is_own: bool
 ) -> MergeBatch:
-    """Return the next entries of a branch from position `start` on, as they fit into the catalog at `into`."""
+    """Read the next batch of entries to merge from a branch of a forked catalog, beginning at index `start`.
+
+    The entries are reconciled with those of the destination catalog, whose root page is `into`.
+    """
     source = before.root_of(head)
     share = await before.drive(next_entry_batch(into, source, start, LEAVES_AT_ONCE))
     entries = list(share.entries)

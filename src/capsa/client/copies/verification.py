@@ -61,7 +61,7 @@ async def find_holdings(
 async def count_holdings(
     link: ControlClient, version: VersionEntry, holdings: Holdings, *, home: NodeId
 ) -> VersionCopies:
-    """Return the copies of a version, given what `find_holdings` found."""
+    """Convert the nodes' proofs of storage, as `find_holdings` returns them, into a version's copy counts."""
     for known in await ask_copies(link, [version], home=home, prove=False) if holdings.drops_local_copies else ():
         # Only the node knows whether an additional remote copy is wanted in place of the local copy.
         if known.offloaded:

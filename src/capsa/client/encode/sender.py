@@ -60,7 +60,7 @@ class Draft(NewVersion, kw_only=True):
 
 
 class Task(Struct, frozen=True):
-    """One file to send."""
+    """A file to encrypt and send, with its record in the journal and its storage policy."""
 
     opening: OpenPut
     policy: StoragePolicy

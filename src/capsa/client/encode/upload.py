@@ -137,7 +137,10 @@ class Upload:
         pool: Buffers,
         workers: Workers,
     ) -> T:
-        """Have chunks encrypted into buffers of a pool, and send the blocks; return what else `seal` returns."""
+        """Encrypt chunks into pooled buffers by calling `seal` in a worker thread, and start sending the blocks.
+
+        `seal` returns the blocks and a second value, which this method returns.
+        """
         buffers = await pool.take(len(chunks))
         try:
             blocks, result = await workers.run(Lane.CIPHER, seal, chunks, buffers)

@@ -42,7 +42,7 @@ class BatchBlockSource(BlockSource, Protocol):
 
 
 class StalledError(UnreachableError):
-    """A block could not be reached, and no other arrived meanwhile: the connection is to blame, not the block."""
+    """A block stayed unreachable while no other block arrived either, so the connection is probably down."""
 
 
 class PostponedError(UnreachableError):

@@ -63,7 +63,7 @@ class RestoredOrigins:
                     await self._journal.forget_origins(some)
 
     async def add(self, restored: Restored) -> None:
-        """Note a file that was restored, or was there already."""
+        """Buffer the location on disk of a restored or already existing file, to be written to the journal."""
         if restored.error is None and restored.place and self._counts(restored.version):
             self._waiting.append((restored.version, restored.place))
         if len(self._waiting) == LIST_MAX:

@@ -303,7 +303,7 @@ class Restorer:
     # --- folders with files
 
     async def _files_of(self, versions: AsyncIterator[VersionEntry]) -> AsyncIterator[VersionEntry]:
-        """Yield the files among some versions, and note the folders around them."""
+        """Yield only the regular files among the versions, and queue the non-empty folders for creation."""
         async for version in versions:
             if version.kind is Kind.FILE:
                 yield version

@@ -1,7 +1,8 @@
 """Keep the encrypted blocks of an unfinished restore in a hidden folder, until their files can be written.
 
 The folder is on the disk that is restored to, since the data directory may be on a much smaller one. Each file is named
-by the hash of its content and checked when it is read, so nothing is synced. All methods block, and need a thread.
+by the hash of its content and checked when it is read, so nothing is synced. All methods block, and run in a worker
+thread.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ class Spool:
         """The subfolder of each file, by its hash."""
 
     def add_folder(self, folder: Path) -> None:
-        """Use what an earlier run left in a folder, and write there from now on."""
+        """Add a spool folder: index the files that an earlier restore left there, and write new files to it."""
         self.folders = [*(other for other in self.folders if other != folder), folder]
         for kind in Spooled if _is_ours(folder) else ():
             subfolder = long_path(folder) / kind

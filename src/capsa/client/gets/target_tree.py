@@ -268,10 +268,10 @@ class TargetTree:
             raise from_os_error(error, f"{self.path_of(place)} cannot be deleted") from error
 
     def begin_folder(self, place: RestorePath, *, adopt: bool = False) -> None:
-        """Make a folder, if there is none, that only its owner can use until `finish_folder`, even after a crash.
+        """Create a missing folder, which stays private to its owner until `finish_folder`, even after a crash.
 
-        With `adopt`, the caller will finish every folder, so that none needs the mark `UNFINISHED`. One that is there
-        then counts as made here if it is empty, and is made writable otherwise.
+        `adopt` says that the caller will finish every folder, so that no folder needs the mark `UNFINISHED`. An
+        existing folder is then treated as new if it is empty, and is made writable otherwise.
         """
         parent, mode = self.open(place.folders, make=True), stat.S_IRWXU if adopt else UNFINISHED
         self._check_stub(parent, place.folders, place.name)

@@ -368,7 +368,7 @@ def _is_target(folder: Path) -> bool:
 class FoundTag(NamedTuple):
     name: str
     reason: str
-    """Why the rest of its folder is `Skipped`."""
+    """Why the marker file excludes the other contents of its folder: "cache" or "tagged"."""
 
 
 def find_tag(folder: str, names: Container[str], tags: Iterable[str]) -> FoundTag | None:

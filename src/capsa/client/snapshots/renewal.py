@@ -208,7 +208,7 @@ def _is_listed(view: PathView, version: VersionEntry) -> bool:
 
 
 def _stand_in(lost: VersionEntry, intact: Mapping[object, VersionEntry]) -> VersionEntry | None:
-    """Return a version that restores exactly as a lost one would have, if one of the `intact` ones allows that."""
+    """Return a replacement for a lost version that uses an intact version's data; None if there is no exact match."""
     same = intact.get((lost.key, file_of(lost)))
     if same is not None and same.media_type == lost.media_type:
         return replace(same, dot=lost.dot) if lost.kind is Kind.FOLDER else same

@@ -38,6 +38,7 @@ from capsa.node.state.copies import PendingQuery
 from capsa.stores.base import BlockStore, take_up_to_size
 
 _AT_ONCE = 2
+"""The initial maximum number of nodes that are asked for the same block concurrently."""
 _GATHERED_AT_ONCE = 8
 _NAMED_MAX = 3
 _DIAL_AGAIN_SECONDS = 30.0

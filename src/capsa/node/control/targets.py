@@ -82,7 +82,7 @@ class TargetHandlers(Component):
                 del self._jobs[ticket]
 
     def explain_missing(self, error: NotFoundError) -> NotFoundError:
-        """Return the error for a block that was not found. It is not called lost while a target is absent."""
+        """Return the error for a missing block, reworded to name any disconnected targets that may have the block."""
         records = self._registry.records.values()
         if not (absent := [one for one in records if not self._keeper.connection(one.id).is_present]):
             return error

@@ -199,7 +199,7 @@ class Census(Component):
     def _absent(self) -> list[NodeId]:
         return sorted(node for node, status in self._peers.liveness.holders().items() if status in SILENT)
 
-    # --- what is known
+    # --- queries on the monitored claims
 
     def __len__(self) -> int:
         return len(self._parts)
@@ -369,7 +369,7 @@ class Census(Component):
         claims = self._state.copies.claims_of(digest)
         return WatchedPart.at_home(self._config.node, claims, self._state.copies.held(digest)) if claims else None
 
-    # --- asking
+    # --- polling the holders
 
     async def _poll_holders(self) -> None:
         try:

@@ -106,7 +106,7 @@ class InheritanceSearch(Component):
             await asyncio.sleep(_POLL_SECONDS)
 
     def wake(self) -> None:
-        """Look at once for revocations, and for members that can be asked."""
+        """Wake the background search, so that it checks for new revocations and for nodes to query."""
         self._worker.wake()
 
     async def open(self) -> None:

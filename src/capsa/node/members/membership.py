@@ -277,7 +277,10 @@ class Members(Component):
         return part.owner == self._config.owner and part.home in self.revoked_devices()
 
     def has_inherited(self, node: NodeId, part: ClaimPart) -> bool:
-        """Whether a node has inherited a claim part, too, and so may drop its local copy without telling this one."""
+        """Whether another of the owner's computers has also taken over a revoked computer's claim part.
+
+        That computer may drop its local copy of the blocks without notifying this node.
+        """
         return self.is_inherited(part) and self.roster.owner_of(node) == part.owner
 
     def copy_rule(self, owner: bytes) -> CopyRule:

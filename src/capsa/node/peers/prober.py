@@ -79,7 +79,7 @@ class Prober(Component):
             self._members.table.able(session.peer.node, able=supports(session, PROBES))
 
     def closed(self, session: Session) -> None:
-        """Note that a session ended; in a large network, idle ones do so without a reason to worry."""
+        """Report a closed session to the failure detector, unless it was closed on purpose or for being idle."""
         node = session.peer.node
         expected = session.retiring or loop_time() - session.used_at > IDLE_SECONDS
         if node not in self._pool.sessions and not (expected and self._members.table.is_probed(node)):

@@ -162,7 +162,7 @@ class ClaimRecords:
         return [ClaimId(claim) for claim in self.database.blobs("SELECT claim FROM puts UNION SELECT claim FROM stale")]
 
     def any_open(self, claims: Sequence[bytes]) -> bool:
-        """Whether any of these puts is open."""
+        """Whether any of the given claims belongs to an unfinished put."""
         return bool(self.database.among(f"{_STILL_OPEN} LIMIT 1", claims))
 
     def _close(self, claims: Sequence[bytes]) -> None:
@@ -344,7 +344,7 @@ class ClaimRecords:
         return set(self.database.blobs("SELECT DISTINCT node FROM releases"))
 
     def queued_releases(self, node: NodeId) -> list[tuple[bytes, bytes]]:
-        """Return (digest, signed) of at most 1,024 releases that this node has not confirmed."""
+        """Return up to 1,024 releases that the given node has not confirmed, as pairs of digest and signed release."""
         rows = self.database.rows("SELECT digest, signed FROM releases WHERE node=? LIMIT 1024", node)
         return [(bytes(a), bytes(b)) for a, b in rows if isinstance(a, bytes) and isinstance(b, bytes)]
 

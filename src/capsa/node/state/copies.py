@@ -355,12 +355,12 @@ class CopyRecords:
         return [found.get(ClaimId(claim)) for claim in claims], offline
 
     def parts_with(self, claims: Sequence[bytes]) -> list[bytes]:
-        """Return the digests of the parts in which any of these claims are counted."""
+        """Return the digests of the tracked claim parts that contain any of the given claims."""
         sql = "SELECT digest FROM parts WHERE number IN (SELECT part FROM claims WHERE claim IN carray(?1))"
         return [digest for (digest,) in self.database.among(sql, claims) if isinstance(digest, bytes)]
 
     def block_counts(self, claims: Sequence[bytes]) -> list[int]:
-        """Return how many blocks of each claim are counted here."""
+        """Return, for each given claim, the number of its blocks whose copies this node tracks."""
         sql = "SELECT claim, sum(blocks) FROM claims WHERE claim IN carray(?1) GROUP BY claim"
         counts = {claim: int(str(blocks)) for claim, blocks in self.database.among(sql, claims)}
         return [counts.get(claim, 0) for claim in claims]
@@ -413,7 +413,7 @@ class CopyRecords:
         return int(str(self.database.rows(f"SELECT count(DISTINCT claim) FROM {_short(rule)}")[0][0]))
 
     def alone_count(self, present: Container[NodeId]) -> int:
-        """Return how many claims have blocks that none of the nodes that are `present` has, as far as is known."""
+        """Return how many claims have a block without a recorded copy on any of the nodes in `present`."""
         found = set(self.database.blobs(_ALONE))
         absent = [node for node in self.holders() if node not in present]
         for digest in {part.digest for node in absent for part in self.parts_of(node)}:

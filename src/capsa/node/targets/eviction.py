@@ -138,7 +138,10 @@ class LocalCopyEviction(Component):
         return False
 
     async def _doubted_claims(self, *, with_local_damage: bool) -> AsyncIterator[Sequence[bytes]]:
-        """Yield, in batches, the claims without a counted copy, and perhaps those with damaged local blocks."""
+        """Yield, in batches, the claims with a block that has no recorded copy on any node.
+
+        With `with_local_damage`, the claims with damaged local blocks follow.
+        """
         after = b""
         while True:
             after, claims = await self._on_disk(self._state.copies.without_copies, after)

@@ -66,13 +66,16 @@ class _StateRun(Struct):
     """Whether the series consists of complete backups. The last complete state must outlive later incomplete ones."""
 
     def is_continued_by(self, name: StateName, *, is_complete: bool) -> bool:
-        """Whether a state belongs to this run. Its number starts again if an older copy of the disk was put back."""
+        """Whether a new state file continues this series.
+
+        It does not if its number has started again, as after an older copy of the disk was restored.
+        """
         last = self.states[-1]
         return is_complete == self.is_complete and name.prefix == last.prefix and name.number > last.number
 
 
 class Keeper(Protocol):
-    """What is needed of `capsa.node.targets.keeper.TargetKeeper`."""
+    """The part of `TargetKeeper`, the manager of this computer's targets, that `TargetWrites` uses."""
 
     registry: TargetRegistry
     locations: TargetLocations
