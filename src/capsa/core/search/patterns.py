@@ -134,7 +134,8 @@ def _joined(parts: list[str], regexes: list[str]) -> str:
     *before, last = [("/".join(run), bool(place)) for place, run in enumerate(runs)]
     anywhere = rf"(?:{_ANY}+/)*?"
     result = "".join(f"(?>{anywhere if free else ''}{run}/)" for run, free in before if run)
-    if not last[0]:  # it ends with `**`: all below
+    # A pattern that ends with `**` matches everything below the preceding folder.
+    if not last[0]:
         return result + r"[^\n]+"
     return result + (anywhere if last[1] else "") + last[0]
 
@@ -159,7 +160,8 @@ def _of_part(part: str) -> tuple[str, list[str]]:
     first, *rest = pieces
     if not rest:
         return first, [*runs, run]
-    # As in `fnmatch`: what follows a star is taken where it fits first, and only the last must reach the end.
+    # As in `fnmatch`, the text after a star matches at its first position, without backtracking. Only the text after
+    # the last star must reach the end.
     middle = "".join(f"(?>{_ANY}*?{piece})" for piece in rest[:-1] if piece)
     return f"{first}{middle}{_ANY}*{rest[-1]}", [*runs, run]
 

@@ -125,7 +125,8 @@ class Selector:
 
     def _by_name(self, part: Part, types: Sequence[str], pattern: Pattern) -> list[Hit]:
         text = pattern.fold(part.text) if pattern.capitals else part.plain
-        paths = None if part.text.isascii() else part.text.split("\n")  # whose places are those of the folded text
+        # Folding keeps the offsets of ASCII text, so its paths can be sliced out. Other paths are found by line number.
+        paths = None if part.text.isascii() else part.text.split("\n")
         with_folders, every = self._query.finds_folders, self._query.scope is Scope.ALL
         found = list[Hit]()
         for line, start, end, at in _candidates(text, pattern.literal):

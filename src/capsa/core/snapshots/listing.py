@@ -103,10 +103,12 @@ class ListingWriter:
     def add(self, entry: VersionEntry) -> None:
         """Append a version to the listing. Versions must be added in the order of path and dot."""
         entries = as_entries(entry)
-        may_be_noted = len(entries) > 1 or entry.kind is Kind.FOLDER  # only a folder's key has two versions
+        # Only a folder's path can have a second version, which may have a note even if this one has none.
+        may_be_noted = len(entries) > 1 or entry.kind is Kind.FOLDER
         room = 2 * (_ENTRY_SIZE_MAX + _NOTE_SIZE_MAX * may_be_noted)
         ends = self._ends.reached or page_size(self._size) > PAGE_SIZE_MAX - room
-        if ends and self._entries and entry.key != self._entries[-1].key:  # a key is never on two leaves
+        # The entries of one path are never split between two leaves.
+        if ends and self._entries and entry.key != self._entries[-1].key:
             self._close_leaf()
         self._entries += entries
         self._size += sum(len(encode(one)) for one in entries)
@@ -128,10 +130,12 @@ class ListingWriter:
         """Write the remaining pages, and return the listing's root page; None if the listing is empty."""
         if self._entries:
             self._close_leaf()
-        for height, row in enumerate(self._rows):  # which grows on the way
+        # The list of levels grows during this loop, because writing a page adds it to the level above.
+        for height, row in enumerate(self._rows):
             if row.full is None and len(row.open) == 1:
                 return row.open[0].page
-            if row.full is not None and len(row.open) == 1:  # an inner page has two children at least
+            # An inner page needs at least two children, so a single leftover child joins the previous page.
+            if row.full is not None and len(row.open) == 1:
                 row.full, row.open = [*row.full, *row.open], []
             for children in (row.full, row.open):
                 if children:

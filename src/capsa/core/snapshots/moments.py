@@ -122,7 +122,8 @@ def parse_retention(text: str, now: float, zone: tzinfo | None = None) -> tuple[
     """
     if _YEAR.fullmatch(text.strip()):
         raise UsageError(f"{text!r} is a year, not a date.", f"Write {text.strip()}-12-31, or a duration such as 10y.")
-    period = None if text.strip().isdecimal() else parse_period(text, now, UTC)  # a number may be meant as seconds
+    # A plain number is never read as a date, because it may be meant as seconds.
+    period = None if text.strip().isdecimal() else parse_period(text, now, UTC)
     if period and period.has_year and period.days == 1:
         until, slack = int(parse_instant(text, now, zone if period.precision_s else UTC)), 0
     elif period or not text.strip()[:1].isdecimal() or re.search(r"[-/:]|\s[0-9]{4}\s*$", text):
@@ -185,7 +186,8 @@ def _period_of_time(found: re.Match[str], day_text: str, now: float, zone: tzinf
     today, first = local_time(now, zone).date(), _clock(found)
     if day_text:
         day = _day(day_text, today)
-    else:  # in the morning, 23:00 means the evening before
+    # A time without a day is its most recent occurrence, so in the morning, 23:00 means the evening before.
+    else:
         day = today if _start_of(today, first.replace(second=0), zone) <= now else today - timedelta(days=1)
     if day is None:
         return None
@@ -280,7 +282,8 @@ def _named_day(text: str, today: date) -> date | None:
         if weekday not in (None, day.weekday()):
             raise ValueError(text)
         return day
-    day = date(2000, months[0] + 1, days[0])  # a leap year
+    # The year 2000 is a leap year, so that 29 February is accepted.
+    day = date(2000, months[0] + 1, days[0])
     while (day.month, day.day) == (2, 29) and not _is_leap(today.year):
         today = date(today.year - 1, 12, 31)
     that = day.replace(year=today.year)
@@ -311,9 +314,11 @@ def _end_of(day: date, at: time, zone: tzinfo | None) -> float:
     """Return the Unix time at which a local second ended for the last time, or at which a clock change skipped it."""
     wall = datetime.combine(day, at)
     first, last = (_unix(wall.replace(fold=fold), zone) for fold in (0, 1))
-    if last >= first:  # it comes once, or twice
+    # The local time exists: it occurs once, or twice if the clocks were put back.
+    if last >= first:
         return last + 1
-    while first - last > 1:  # clocks skipped it between these two
+    # The clocks skipped this local time, so the moment of their change is found by bisection.
+    while first - last > 1:
         middle = (first + last) // 2
         first, last = (first, middle) if local_time(middle, zone) <= wall else (middle, last)
     return first

@@ -36,7 +36,7 @@ class SnapshotState(IntEnum):
     ENDING = 3
     """The snapshot is being deleted."""
     RELEASED = 4
-    """Not a snapshot, but a notice that another device took this device for lost and released snapshot claims."""
+    """A notice, not a snapshot: another device took this device for gone, and released its snapshots' claims."""
 
 
 class SnapshotRecord(msgspec.Struct, frozen=True, array_like=True):
