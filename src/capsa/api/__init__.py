@@ -239,7 +239,7 @@ _PLACES: Final = (
 
 
 def __getattr__(name: str) -> object:
-    # Imported when asked for: `capsa ls` needs the connection only, and is typed most.
+    # Modules are imported on demand, so that frequent commands such as `capsa ls` start quickly.
     if name in __all__:
         for place in _PLACES:
             module = import_module(f"capsa.api.{place}")

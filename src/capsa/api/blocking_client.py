@@ -68,7 +68,8 @@ def _blocking_iterator(
 
     signature = inspect.signature(method)
     returned = str(signature.return_annotation).removeprefix("Async")
-    vars(each)["__signature__"] = signature.replace(return_annotation=returned)  # as `help` shows it
+    # This makes `help` show the return type of the blocking method.
+    vars(each)["__signature__"] = signature.replace(return_annotation=returned)
     return each
 
 
@@ -121,7 +122,8 @@ class Client:
         with self._lock:
             if self._closed:
                 raise UsageError("This client is closed.", "Make a new one.")
-            if self._loop is None or self._loop.process != os.getpid():  # after a fork no thread is left
+            # A forked process does not inherit the background thread, so it needs a new thread.
+            if self._loop is None or self._loop.process != os.getpid():
                 self._loop = _ClientThread(self._make)
                 weakref.finalize(self, self._loop.end).atexit = False
             return self._loop
@@ -285,7 +287,8 @@ class _ClientThread:
             raise self._why_ended() from None
         try:
             return future.result()
-        except CancelledError:  # with the loop
+        except CancelledError:
+            # The coroutine was cancelled because the event loop shut down.
             raise self._why_ended() from None
         except BaseException:
             future.cancel()
@@ -317,7 +320,8 @@ class _ClientThread:
     def end(self) -> None:
         """Ask the thread to shut down, without waiting. A finalizer may call this from any thread."""
         if self.process == os.getpid() and self._thread.is_alive():
-            with suppress(RuntimeError):  # it has just ended
+            # The event loop may have closed since the check above.
+            with suppress(RuntimeError):
                 self._loop.call_soon_threadsafe(self._closing.set)
 
     def _work(self, opened: Future[None]) -> None:

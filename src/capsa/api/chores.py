@@ -25,7 +25,8 @@ async def repeat(seconds: float, job: Callable[[], Awaitable[None]], what: str, 
     Failures are only logged, with `what` as the message. `level` is the log level for expected errors.
     """
     while True:
-        await asyncio.sleep(seconds)  # first: a node that has just started has no sessions yet
+        # The pause comes first, because a node that has just started is not connected to its peers yet.
+        await asyncio.sleep(seconds)
         try:
             await job()
         except (CapsaError, OSError) as error:
@@ -37,7 +38,8 @@ async def repeat(seconds: float, job: Callable[[], Awaitable[None]], what: str, 
 async def drill_if_due(root: Path, clock: Clock, size: int, share: float, backing_up: Callable[[], bool]) -> None:
     """Attempt an automatic test restore if one is due. See `UnattendedDrill` for the arguments."""
     if read_drills(root).is_due(clock.now()):
-        from capsa.api.drill.unattended import UnattendedDrill  # here, since an idle node is to be small
+        # These imports are deferred to keep the memory use of an idle node low.
+        from capsa.api.drill.unattended import UnattendedDrill
         from capsa.api.home.connection import connect_running_node
 
         async with connect_running_node(root) as connection:

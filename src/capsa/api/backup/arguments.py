@@ -61,15 +61,17 @@ class BackupArguments(TypedDict, total=False):
     time: str | datetime
     """Import the folder's contents as a snapshot dated at this earlier time. The current stored files do not change."""
     copies: int
+    """The number of remote copies to keep of each file."""
     retain: str
     """How long the backed-up files are protected from removal, such as `30d`."""
     one_file_system: bool
+    """Do not enter other file systems that are mounted inside the folder."""
     caches: bool
     """Also store folders that have a `CACHEDIR.TAG`."""
     download_cloud_files: bool
     """Download and store the files that are only in the cloud, such as those of OneDrive or iCloud."""
     local_copy: Literal["auto", "yes", "no"]
-    """Whether this computer's store keeps a copy; by default unless that takes over half of the free space."""
+    """Whether to keep an encrypted local copy. The default, `auto`, does unless it needs over half the free space."""
     before: str
     """A shell command to run before the backup. If it fails, the backup is not made."""
     after: str
@@ -89,6 +91,7 @@ class BackupArguments(TypedDict, total=False):
     adopt: bool
     """Continue an existing backup of the same name from this folder, although it was made from another folder."""
     dry_run: bool
+    """Only report what the backup would do."""
     to: str | os.PathLike[str]
     """A target that must get the backup: its name, or a place as for `add_target`. A new one is remembered."""
     endpoint: str
@@ -179,7 +182,10 @@ def apply_arguments(
 
 
 def _exclusions(path: Path, options: Mapping[str, Any]) -> dict[str, list[str]]:
-    """Return the given exclusions so that they mean the same to the node, which runs in another folder."""
+    """Return the exclusion options in a form that does not depend on the working directory.
+
+    The node, which runs the scheduled backups, has another working directory.
+    """
     found = {name: _as_list(value) for name, value in options.items() if name in EXCLUSIONS}
     if "exclude" in found:
         found["exclude"] = _anchored(found["exclude"], path.parent if os.path.isfile(path) else path)  # noqa: PTH113
@@ -205,8 +211,9 @@ def _as_list(value: str | os.PathLike[str] | Sequence[str | os.PathLike[str]]) -
 
 
 def _anchored(patterns: Sequence[str], folder: Path) -> list[str]:
-    """Return patterns in which paths begin at a folder, instead of at the working directory."""
-    spellings = (folder, without_links(folder.parent) / folder.name)  # the working directory is known without links
+    """Rewrite exclude patterns that are relative to the working directory, so that they are relative to a folder."""
+    # The system reports the working directory with its symbolic links resolved, so try both spellings.
+    spellings = (folder, without_links(folder.parent) / folder.name)
     typed = next((os.path.relpath(one) for one in spellings if one.is_relative_to(Path.cwd())), str(folder))
     return Exclusions(patterns, [typed]).resolved_patterns(typed)
 
@@ -224,6 +231,7 @@ def _check_exclusions(settings: BackupSettings) -> None:
     paths = [str(local(one)) for one in settings.exclude_file]
     for path in filter(is_transient, paths):
         raise UsageError(f"The exclude file {path} is not a regular file.", "A schedule reads it again for each run.")
-    if not settings.before:  # that command may create the files
+    # A `before` command may create the source or the exclude files, so they cannot be checked yet.
+    if not settings.before:
         check_not_excluded(settings)
         ExcludeFiles().patterns_for(paths, settings.folder, lambda warning: None, for_node=True)

@@ -108,7 +108,7 @@ async def backup(
     flags["exclude_files"] = exclude_files or ExcludeFiles()
     request = BackupRequest(settings, report=report, progress=progress, begin=begin, on_copying=on_copying, **flags)
     if "time" in options:
-        # Without the lock, a put of the same paths would take the import's claims for stale.
+        # Without the lock, a concurrent put of the same paths would treat the import's claims as abandoned.
         async with named_lock(root, lock_of(stored_path)):
             time = parse_past_time(options["time"], began)
             request, target_warnings = await _with_target(connection, request, options, on_target)
@@ -155,21 +155,26 @@ async def backup(
         done.warnings += (
             f"The new exclusions of {stored_path} replace these, which no longer apply: {', '.join(dropped)}",
         )
-    if "local_copy" in options and not dry_run:  # only now, since a full disk could not have recorded it before
+    # The choice is saved after the backup, because the disk may have been too full for that before.
+    if "local_copy" in options and not dry_run:
         await choose_local_copy(connection, stored_path, options["local_copy"])
     if request.acknowledged and not dry_run:
         # Pinned snapshots stay pinned, because an earlier change may have been unintended.
         await accept_changes(connection, stored_path)
     done.schedule = describe_schedule(FolderRecord.of(settings)) if is_scheduled else ""
     is_as_scheduled = is_scheduled or is_moved or (saved and saved.folder == settings.folder)
-    if is_as_scheduled and not dry_run:  # the node need not do the same again
+    # Record this backup as a run of the schedule, so that the node does not repeat it.
+    if is_as_scheduled and not dry_run:
         records = read_records(root)
         history = run_of(done).after(history_of(settings, records.folders, began), began)
         write_records(root, replace(records, folders={**records.folders, stored_path: history}))
     if not dry_run:
-        await _store_and_copy_settings(connection)  # as each scheduled run does: the stored settings may be lost
+        # The settings that are stored in the network may have been lost, so every backup checks them.
+        await _store_and_copy_settings(connection)
         if any((one.key, one.state) == (stored_path, "paused") for one in known_backups(root).folders):
-            with suppress(CapsaError):  # this run may have continued it, which a status with locked keys cannot see
+            # This run may have continued a paused backup. Refresh the cached list of backups, which `capsa status`
+            # reads while the keys are locked.
+            with suppress(CapsaError):
                 await list_backups(connection)
     return done
 

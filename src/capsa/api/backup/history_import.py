@@ -87,14 +87,15 @@ async def import_folder(connection: CommandContext, request: BackupRequest, time
     async with snapshot_service(connection) as service:
         before, tally = await _compare(connection, settings.key, contents, time, verbose=request.verbose)
         if before and before.created == time and not (tally.new or tally.changed or tally.gone):
-            made = before  # an import of many snapshots is repeated after an interruption
+            # This state was imported already, as when a series of imports is repeated after an interruption.
+            made = before
         else:
-            run = RunRecord(
-                portable(settings.folder), whole=False, imported=True
-            )  # what the other program excluded is unknown
+            # The run is not marked as whole, because the other program's exclusions are unknown.
+            run = RunRecord(portable(settings.folder), whole=False, imported=True)
             made = await service.make(settings.key, run=run, past=(contents, time))
         gate = ReleaseGate(await NeededData.open(connection.link, await connection.contents()))
-        for some in batched(entries, LIST_MAX):  # the snapshot has claims of its own
+        # The snapshot has its own claims, so the claims that were signed for the upload can be released.
+        for some in batched(entries, LIST_MAX):
             await files.recorder.release(sorted((await gate.check(some)).free))
     done.snapshot = await check_snapshot(connection, Snapshot.of(made))
     done.files, done.new, done.changed, done.gone = done.snapshot.files, tally.new, tally.changed, tally.gone

@@ -26,7 +26,7 @@ from capsa.errors import CapsaError, LockedError, RefusedError
 
 
 class Overlap(Struct, frozen=True):
-    """An access key that may write, and a backed-up folder within its reach."""
+    """A writable access key (an S3 or WebDAV login), and a backed-up folder that overlaps the key's folder."""
 
     key: AccessKey
     backup: str

@@ -85,7 +85,7 @@ async def _sample(contents: CatalogView, stored_path: str) -> list[VersionEntry]
 
 
 def _resembles(folder: Path, stored_path: str, sample: list[VersionEntry]) -> bool:
-    """Whether a folder has at least half of some stored files."""
+    """Whether at least half of a sample of stored files exist, by name, in a local folder."""
     names, depth = DiskNames(), stored_path.count(SEPARATOR) + 1
     for one in sample:
         names.learn(one)

@@ -91,7 +91,8 @@ async def run_pipeline(connection: CommandContext, request: BackupRequest, sourc
     summary.warnings += tuple(deletions.notices)
     if rereads and not request.dry_run:
         summary.warnings += rereads.warnings
-        rereads.remember(has_announced=summary.snapshot is not None)  # the node logs warnings only with a snapshot
+        # The node logs a run's warnings only if the run made a snapshot, so they must be repeated otherwise.
+        rereads.remember(has_announced=summary.snapshot is not None)
     return summary
 
 
@@ -122,7 +123,8 @@ class _FinalSteps(Struct):
         summary, snapshot = self.summary, self.snapshot
         await self.changes.note_stored()
         tally = await snapshot.compare(verbose=self.request.verbose)
-        summary.new, summary.changed = summary.new + tally.new, summary.changed + tally.changed  # a dry run has counted
+        # The counts are added, because a dry run stores nothing and has counted its new and changed files already.
+        summary.new, summary.changed = summary.new + tally.new, summary.changed + tally.changed
         summary.gone, summary.away, summary.changes = tally.gone, tuple(snapshot.away), tally.changes or {}
         if failed := snapshot.record(owns=True).failed:
             summary.failed = max(summary.failed, failed)
@@ -139,7 +141,8 @@ class _FinalSteps(Struct):
             change = FolderChange(snapshot.stored_path, tally.changed + tally.gone, tally.files)
             note_folder_change(self.connection.home.root, change)
             summary.pinned = await snapshot.pin_before()
-        await self._repair()  # first, since the new snapshot builds on the last one
+        # The repair must come first, because the new snapshot builds on the last snapshot.
+        await self._repair()
         if request.settings.mirror and tally.unshown and not self.changes.sources.unfinished:
             await self.deletions.follow()
             self._note_deletions()
@@ -184,7 +187,9 @@ class _FinalSteps(Struct):
             self.request.on_waited(loop_time() - began)
 
     async def _repair(self) -> None:
-        """Have damaged snapshots claim the content that was stored again."""
+        """Repair damaged snapshots by renewing their claims (pins), now that lost content may have been stored
+        again.
+        """
         has_stored = self.summary.stored > 0
         if has_stored and self.losses == Losses():  # storing may have revealed a loss
             self.losses = await read_cached_losses(self.connection)

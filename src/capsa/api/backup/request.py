@@ -37,7 +37,7 @@ class SnapshotRule(Enum):
 
 
 class RunPolicy(Struct, frozen=True):
-    """All that manual and scheduled backups do differently."""
+    """The behaviour that differs between manual backups, scheduled backups and the runs of a watched folder."""
 
     snapshot: SnapshotRule
     waits_for_each_file: bool = False
@@ -108,6 +108,7 @@ class BackupSummary(Struct):
     key: str
     """The stored path of the folder."""
     folder: str
+    """The local path that was backed up."""
     new: int = 0
     """The number of files that were added since the previous snapshot."""
     changed: int = 0
@@ -115,13 +116,15 @@ class BackupSummary(Struct):
     gone: int = 0
     """The number of files that the previous snapshot had, and that this backup no longer has."""
     files: int = 0
+    """The number of files in the backup, including unchanged files."""
     stored: int = 0
     """The number of files for which a new version was stored."""
     sent: int = 0
     """The bytes of new data that the backup stored."""
     remote: int = 0
-    """The bytes that are only on other computers."""
+    """The total size in bytes of the files that have no local copy."""
     failed: int = 0
+    """The number of files that could not be stored. It is at least 1 if the snapshot is damaged."""
     failure: str = ""
     """The error message of the first file that could not be stored."""
     busy: int = 0
@@ -129,6 +132,7 @@ class BackupSummary(Struct):
     copies: Copies | None = None
     """The copies of the least replicated file, including the local copy."""
     holders: tuple[str, ...] = ()
+    """The names of the other members, and of your other computers, that store copies of this computer's data."""
     away: tuple[str, ...] = ()
     """The disks in the folder that are not mounted. Their files are kept."""
     unmatched: tuple[str, ...] = ()
@@ -138,10 +142,11 @@ class BackupSummary(Struct):
     forgotten: int = 0
     """How many older snapshots the keep rules removed."""
     left_undone: str = ""
-    """Why deleted files are still listed, or what else failed at the end."""
+    """The error of a step after the files were stored, such as removing deleted files from the catalog; or empty."""
     schedule: str = ""
     """A description of the schedule that this call saved; empty if it saved none."""
     snapshot: Snapshot | None = None
+    """The snapshot that the backup made; None if it made none, as in a dry run."""
     full: tuple[str, ...] = ()
     """The computers that have no space for the missing copies."""
     repaired: bool = False
@@ -172,7 +177,7 @@ class BackupSummary(Struct):
     Any such file makes the exit status 1.
     """
     has_enough_targets: bool | None = None
-    """Whether the targets that have the backup are enough; None unless targets take the place of members."""
+    """Whether enough targets have the backup; None unless this computer relies on targets instead of members."""
     local_copy: bool = True
     """Whether the backup is meant to keep a local copy."""
     local_copy_waits: bool = False

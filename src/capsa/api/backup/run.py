@@ -61,11 +61,13 @@ async def run_with_hooks(connection: CommandContext, request: BackupRequest) -> 
             if before:
                 request.exclude_files.forget_regular_files()
             done = await _run(connection, request)
-            if await _find_late_damage(connection, done) and not settings.stdin_from:  # the command is not run twice
+            # A second pass would run the user's `--stdin-from` command twice, so such a backup is not repeated.
+            if await _find_late_damage(connection, done) and not settings.stdin_from:
                 done = await _run_again(connection, request, done)
             if request.policy.waits_for_each_file:
                 await name_holders(connection, done)
-            if not request.is_interim:  # before the hook, which may unmount the disk
+            # The targets are updated before the `after` command, because that command may unmount their disk.
+            if not request.is_interim:
                 await update_targets_after(connection, request, done)
                 done = await _replace_lost_data(connection, request, done)
                 done = await _fill_from_folder(connection, request, done)
@@ -103,16 +105,18 @@ async def _run(connection: CommandContext, request: BackupRequest) -> BackupSumm
         done.warnings += (f"A restore of {settings.key} {state} finished, so its missing files stay in the backup.",)
     if not request.dry_run:
         root, findings = connection.home.root, sources.findings
-        has_history = any(
-            one.key == settings.key for one in settings_or_defaults(root).scheduled
-        )  # which has its failures
+        # The failures of a scheduled backup are recorded in its history, so they are not recorded here too.
+        has_history = any(one.key == settings.key for one in settings_or_defaults(root).scheduled)
         failed = findings.failed if findings and not has_history else ()
         note_file_warnings(root, settings.key, done.changing, failed, done.not_backed_up)
     return done
 
 
 async def _find_late_damage(connection: CommandContext, done: BackupSummary) -> bool:
-    """Fail a run whose snapshot has turned out to be damaged, as when compaction found rot; return whether it has."""
+    """Check whether a backup's new snapshot has turned out to be damaged, and if so mark the backup as failed.
+
+    That can happen when compaction finds a corrupt block. Returns whether new damage was found.
+    """
     if done.snapshot is None or done.snapshot.damaged or not (await read_cached_losses(connection)).are_suspected:
         return False
     done.snapshot = await check_snapshot(connection, done.snapshot)
@@ -139,7 +143,8 @@ async def _run_again(connection: CommandContext, request: BackupRequest, first: 
     )
     if first.snapshot is None or again.snapshot is None:
         return first if first.snapshot else again
-    is_first_listing_lost = again.new > again.files - first.files + again.gone  # every file seemed new
+    # If the first snapshot's listing is lost, the second pass has counted every file as new.
+    is_first_listing_lost = again.new > again.files - first.files + again.gone
     if is_first_listing_lost:
         again.new, again.changes = max(0, again.files - first.files), {}
     if not (again.changed or again.gone or again.failed):
@@ -168,7 +173,8 @@ async def _replace_lost_data(connection: CommandContext, request: BackupRequest,
         return done
     if done.snapshot is not None and not await _find_late_damage(connection, done):
         return done
-    if request.settings.stdin_from:  # the command is not run twice
+    # A second pass would run the user's `--stdin-from` command twice, so such a backup is not repeated.
+    if request.settings.stdin_from:
         return done
     first, done = done.targets, await _run_again(connection, request, done)
     await update_targets_after(connection, request, done)
@@ -185,7 +191,8 @@ async def _fill_from_folder(connection: CommandContext, request: BackupRequest, 
     first = done.targets
     async with relying_only_on(connection, short[0]):
         done = await _run_again(connection, request, done)
-    done.repaired = False  # nothing was damaged
+    # The data was only treated as lost in order to store it again, so no repair is reported.
+    done.repaired = False
     await update_targets_after(connection, request, done)
     done.targets = tuple(one.after(first) for one in done.targets)
     return done

@@ -63,4 +63,5 @@ class SettledSources(PutSources, frozen=True, kw_only=True):
     def _is_busy(self, job: Job) -> bool:
         if job.folder_metadata or job.fingerprint is None:
             return False
-        return 0 <= self.clock.now() - job.fingerprint.ctime_ns / 1e9 < self.quiet_s  # a time to come proves nothing
+        # A change time in the future is no evidence that the file is still being written.
+        return 0 <= self.clock.now() - job.fingerprint.ctime_ns / 1e9 < self.quiet_s

@@ -96,7 +96,7 @@ async def with_unfinished_restores(
 
 
 async def _assume_restore(connection: CommandContext, settings: BackupSettings) -> UnfinishedRestore:
-    """Return the restore that stands in for an unreadable record: that of this folder's last backup, in place."""
+    """Return a substitute for an unreadable restore record: an in-place restore of the folder's last backup."""
     backups = newest_first(one for one in await find_recorded_snapshots(connection) if one.prefix == settings.key)
     target = os.fsencode(without_links(Path(settings.folder)))
     return UnfinishedRestore(settings.key, target, backups[0].id if backups else "", in_place=True)

@@ -65,7 +65,7 @@ class _Deletable(Struct, frozen=True):
     advice: str = ""
 
     def without(self, left: _Deletable) -> _Deletable:
-        """Return the part of this that was deleted, given what is `left` afterwards."""
+        """Return the data that was really deleted, by subtracting the data that is still on the target afterwards."""
         size = max(0, self.size - left.size)
         dropped = self.dropped - left.dropped if size else set()
         return _Deletable(size, left.retained, self.claims - left.claims, self.only_there, dropped)
@@ -93,7 +93,8 @@ async def empty_target_bin(
         if is_absence(error):
             raise NotFoundError(f"{line.name} is not there.", error.advice) from None
         raise
-    if left.size >= before.size > 0 and (left.hindrance or not is_full):  # the node has met a reason to delete nothing
+    # If the bin has not shrunk, the node has refused to delete anything.
+    if left.size >= before.size > 0 and (left.hindrance or not is_full):
         raise _refusal(line, left.hindrance or "this computer cannot tell which of its data is needed", left.advice)
     return replace(await _describe(connection, line, before.without(left)), full=is_full)
 
@@ -149,13 +150,14 @@ async def _count_files(
 
 
 async def _empty(connection: CommandContext, line: TargetLine, progress: Progress) -> bool:
-    """Empty the bin, and return whether the update has fitted.
+    """Empty a target's bin and update the target. Return False if it still has no space for the update.
 
     The files of the last finished update are given up only in a second attempt, so that a renamed and changed file
     keeps a copy on the target whenever its new version fits beside that copy.
     """
     for drop_removed in (False, True):
-        with suppress(NotFoundError, IntegrityError, UnreachableError):  # what is in its bin may go all the same
+        # Even if this fails, the data that is already in the target's bin can be deleted.
+        with suppress(NotFoundError, IntegrityError, UnreachableError):
             await offer_releases(connection, line.id, drop_removed=drop_removed)
         with suppress(NoSpaceError):
             done = await run_task(connection, Task.EMPTY, line.id, progress=progress)

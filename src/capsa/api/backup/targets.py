@@ -66,7 +66,8 @@ async def store_targets(connection: CommandContext, forget: Collection[str] = ()
         if is_lost or isinstance(stored, MixedRecord) or (targets, marks) != (stored.targets, stored.forgotten):
             record = TargetsRecord(VERSION, home.node, int(connection.clock.now()), targets, marks)
             await write_settings_record(connection.files(), record)
-            await count_needed(connection)  # or with locked keys, the status would take the record for a file
+            # Count the files again. Otherwise a status with locked keys would mistake the new record for a file.
+            await count_needed(connection)
 
 
 async def sync_targets(
@@ -84,7 +85,8 @@ async def sync_targets(
     may_delete = None
     if connection.opened is not None:
         with suppress(CapsaError):  # the next update tries again
-            await store_targets(connection)  # first, or the targets would lack this change
+            # The record is written before the update, so that the targets get this change too.
+            await store_targets(connection)
     if connection.opened is not None and await ask_targets(connection):
         await _copy_removals(connection)
         may_delete = partial(is_safe_to_delete, connection)
@@ -92,7 +94,8 @@ async def sync_targets(
         connection, names, check=check, may_delete=may_delete, drop_removed=drop_removed, progress=progress
     )
     if done and connection.opened is not None:
-        await refresh_late_backups(connection)  # an update takes in the catalogs of replaced computers
+        # The update may have found newer catalogs of replaced computers on the targets.
+        await refresh_late_backups(connection)
         is_renewed = await _claim_inherited(connection, done)
         if is_joined := await _join_fork(connection):
             with suppress(CapsaError):  # the next backup tries again
@@ -124,7 +127,8 @@ async def _copy_removals(connection: CommandContext) -> None:
 async def _claim_inherited(connection: CommandContext, updates: Sequence[TargetUpdate]) -> bool:
     """Renew the claims of revoked computers that these updates may have lacked; return whether there were any."""
     if any(one.state == "failed" or one.may_lack_inherited for one in updates):
-        with suppress(CapsaError):  # the updates have said that files may be missing
+        # An error can be ignored, because the updates' results already say that files may be missing.
+        with suppress(CapsaError):
             return await renew_for_targets(connection) > 0
     return False
 
@@ -167,7 +171,8 @@ async def is_safe_to_delete(connection: CommandContext) -> bool:
         contents, chain = await connection.contents(), await connection.link.ask(TellChain(), ChainReply)
         if any(head.device == chain.device and one is Branch.BEYOND for head, one in contents.branches.items()):
             return False
-        watch = await look_for_changes(connection, contents)  # a full disk may keep this from being stored
+        # The returned result is checked too, because a full disk may have prevented saving it.
+        watch = await look_for_changes(connection, contents)
         is_pinned = any(Snapshot.of(one).pinned for one in await find_recorded_snapshots(connection))
     except CapsaError:
         return False

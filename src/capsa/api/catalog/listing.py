@@ -97,7 +97,8 @@ async def look_up(connection: CommandContext, path: str, version: str | None) ->
 
 async def list_versions(connection: CommandContext, path: Spellings) -> list[tuple[Version, VersionCopies]]:
     """Return the versions of a file, newest first, each with its copies as the members prove them."""
-    from capsa.client.copies.verification import find_copies  # here, since `capsa ls` walks no file's tree
+    # This import is deferred so that `capsa ls`, which does not need it, starts quickly.
+    from capsa.client.copies.verification import find_copies
 
     view = await find_view(await connection.shown(), path)
     found = with_conflicts(await find_copies(connection.link, view.versions, home=connection.home.node), [view])

@@ -33,7 +33,8 @@ async def view_now(connection: CommandContext, asked: Spellings = ("",)) -> Comm
     the errors of `open_published`.
     """
     if connection.view is None and usual(asked).startswith("@"):
-        from capsa.api.publications.folders import means_published, open_published  # here, since it is rarely needed
+        # This import is deferred because it is rarely needed.
+        from capsa.api.publications.folders import means_published, open_published
 
         if await means_published(connection, usual(asked)):
             return replace(connection, view=await open_published(connection, usual(asked)))
@@ -42,7 +43,8 @@ async def view_now(connection: CommandContext, asked: Spellings = ("",)) -> Comm
 
 async def find_paths(connection: CommandContext, paths: Sequence[Spellings]) -> list[str]:
     """Return, for each path, the Unicode spelling under which a file is or was stored."""
-    if all(len(spellings) == 1 for spellings in paths):  # as nearly always: the catalog need not be read
+    # Nearly all paths have only one Unicode spelling, and then the catalog need not be read.
+    if all(len(spellings) == 1 for spellings in paths):
         return [spellings[0] for spellings in paths]
     contents = await connection.contents()
     return [await contents.spelling(spellings) for spellings in paths]

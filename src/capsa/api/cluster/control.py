@@ -137,7 +137,8 @@ class Cluster:
             await _wait_ready(process)
 
     def _launch(self, name: str, peers: Sequence[str]) -> NodeProcess:
-        self.kill(name)  # collects the exit status of its earlier process
+        # Collect the exit status of the node's previous process, if there was one.
+        self.kill(name)
         _configure(self.folder / name, peers)
         environment = {variable: "" for variable in os.environ if variable.startswith(_USERS_VARIABLES)}
         environment["PYTHONSAFEPATH"] = "1"  # a file such as random.py in the current folder must not be imported
@@ -212,7 +213,8 @@ class Cluster:
 def _configure(home: Path, peers: Sequence[str]) -> None:
     """Write the addresses to connect to, and the cluster's default for each setting that the user has not chosen."""
     chosen = {name: value for name, value in asdict(read_settings(home)).items() if value is not None}
-    chosen["peers"] = expand_wildcards(peers, lambda: ["127.0.0.1"])  # the user may have opened a node to the network
+    # Peers may have wildcard addresses, if the user has configured a node to listen on all interfaces.
+    chosen["peers"] = expand_wildcards(peers, lambda: ["127.0.0.1"])
     write_settings(home, replace(_DEFAULT_SETTINGS, **chosen))
 
 

@@ -154,9 +154,11 @@ def delete_nodes(folder: Path, manifest: Manifest) -> None:
         _empty(home, keep=(_MARK_FILE,))
         (home / _MARK_FILE).unlink()
     for home in homes:
-        with suppress(OSError):  # it is missing, or it is the user's
+        # This fails if the folder is already gone, or if the user has put something else in its place.
+        with suppress(OSError):
             home.rmdir()
-        if not os.path.lexists(home):  # else the log may be the user's, too
+        # If the user has replaced the folder, the log file may belong to the user too, so it is kept.
+        if not os.path.lexists(home):
             log_of(home).unlink(missing_ok=True)
     (folder / MANIFEST_FILE).unlink()
 

@@ -47,7 +47,7 @@ class NodeProcess:
         self.log = log_of(home)
         self._ready: dict[str, Any] | None = None
         with self.log.open("ab") as log:
-            # Detached: Ctrl-C at the terminal is for its parent, which then stops it in order.
+            # The child is detached so that Ctrl-C reaches only the parent, which then shuts the child down cleanly.
             self._process = start_detached(
                 command(home, "up", *options, module=module),
                 stdin=subprocess.DEVNULL,
@@ -132,7 +132,7 @@ class NodeProcess:
 
     @property
     def listen(self) -> list[str]:
-        """Return the addresses it listens on, once it is ready."""
+        """Return the addresses on which the node listens. The node must be ready."""
         return list(self._facts["listen"])
 
     @property

@@ -8,7 +8,7 @@ import sys
 def main(folder: str) -> None:
     """Wait for the end of stdin, and then stop and delete the cluster."""
     sys.stdin.buffer.read()
-    # Imported only now, because a program that ends in order kills this process while it waits.
+    # These imports are deferred, because a program that exits normally kills this process before they are needed.
     import asyncio
     import shutil
     from pathlib import Path
@@ -16,7 +16,8 @@ def main(folder: str) -> None:
     from capsa.api.cluster.control import Cluster
     from capsa.api.cluster.layout import read_manifest
 
-    if read_manifest(Path(folder)) is not None:  # else the program was killed before it had created any node
+    # If there is no manifest, the program was killed before it had created any node.
+    if read_manifest(Path(folder)) is not None:
         asyncio.run(Cluster(Path(folder)).remove())
     shutil.rmtree(folder, ignore_errors=True)
 

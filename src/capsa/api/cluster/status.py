@@ -31,7 +31,7 @@ class ClusterNode(Struct, frozen=True):
 
     name: str
     home: str
-    """Its data directory."""
+    """The path of the node's data directory."""
     state: Literal["running", "stopped", "unresponsive", "missing"]
     """A node is missing if its data directory was deleted, damaged or replaced."""
     node: str | None = None
@@ -39,9 +39,9 @@ class ClusterNode(Struct, frozen=True):
     pid: int | None = None
     listen: tuple[str, ...] = ()
     peers: int | None = None
-    """How many other nodes it considers alive."""
+    """The number of other nodes that this node considers online."""
     size: int | None = None
-    """The bytes in its block store."""
+    """The size of the node's block store in bytes."""
 
 
 async def inspect_node(root: Path) -> ClusterNode:
@@ -71,7 +71,8 @@ async def locate_blocks(nodes: Sequence[ClusterNode], path: str) -> Holders:
             try:
                 async with connect_home(Path(node.home), unlock=unlock_with(only_unlocked)) as connection:
                     return await find_holders(connection, path, None)
-            except NotFoundError as error:  # in the demo's cluster, each node has an owner of its own
+            except NotFoundError as error:
+                # Another node may know the file, because each node of the demo's cluster has its own owner.
                 failure = error
     raise failure
 
@@ -82,7 +83,8 @@ async def wait_until_connected(nodes: Sequence[ClusterNode]) -> None:
         connections = [await stack.enter_async_context(connect_running_node(Path(node.home))) for node in nodes]
         async for is_last in attempts(_MEETING_SECONDS, pause_max=_POLL_SECONDS_MAX):
             late = [one.home.root.name for one in connections if not await _is_connected(one, nodes)]
-            # Gossip now instead of at the nodes' next turn. The round after the last connection brings the catalogs.
+            # Make the nodes gossip now instead of at their next interval. The round after the last connection spreads
+            # the catalogs.
             for connection in connections:
                 await connection.link.ask(HearAll(), HeardAll)
             if not late:

@@ -68,7 +68,8 @@ class LocalCluster:
         name = self._name(node)
         self._close_client(name)
         self._cluster.kill(name)
-        self.stop(node)  # also ends a node that another program has started
+        # `kill` reaches only this object's own processes, so also stop a node that another program has started.
+        self.stop(node)
 
     def close(self) -> None:
         """Close all clients. The end of the `with` statement does this."""
@@ -94,7 +95,8 @@ def local_cluster(nodes: int = NODES_DEFAULT) -> Iterator[LocalCluster]:
     Every stored file can be read on every node. Files get three remote copies, or as many as there are other nodes. The
     nodes and their temporary folder are removed at the end of the `with` statement, and also if this process is killed.
     """
-    numbered(nodes)  # refuses a wrong number before anything is created
+    # Validate the number of nodes before anything is created.
+    numbered(nodes)
     with temporary_cluster("capsa-cluster-") as cluster:
         run_in_thread(cluster.create(nodes))
         run_in_thread(cluster.start())
@@ -124,6 +126,7 @@ def temporary_cluster(prefix: str, *, keep: bool = False) -> Iterator[Cluster]:
 def _discard(cluster: Cluster) -> None:
     cluster.kill_all()
     with suppress(CapsaError):  # the cluster may not have been created yet
-        run_in_thread(cluster.stop())  # the nodes that other programs have started
+        # Also stop the nodes that other programs have started.
+        run_in_thread(cluster.stop())
     with suppress(FileNotFoundError):
         shutil.rmtree(cluster.folder)

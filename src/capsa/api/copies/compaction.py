@@ -121,7 +121,8 @@ async def compact_if_due(connection: CommandContext) -> None:
         return
     note_attempt = partial(notes.write, _NOTE, now.to_bytes(8, "big"))
     if last:
-        # An attempt that fails must not be repeated every hour. One that a restore keeps from beginning does not count.
+        # The attempt is recorded when it begins, so that a failure is not repeated every hour. An attempt that a
+        # running restore prevents is not recorded.
         await _compact(connection, puts=False, asked=False, progress=ignore_progress, on_begin=note_attempt)
     else:
         note_attempt()
@@ -153,7 +154,8 @@ async def _compact(
                 break
             left, survey = left - rewrite.moved, await _survey(connection, puts=puts, earlier=survey)
     if done and not (await cached_summary(connection.link)).is_all_replicated:
-        await release_claims(connection)  # else the old claims would wait for more copies than they had themselves
+        # Release the old claims now. Otherwise they would stay until the new packs had more copies than the old packs.
+        await release_claims(connection)
     # Unused pieces leave the deduplication index only if all of it is cleared. The next put then rebuilds it from the
     # catalog.
     if may_pack:

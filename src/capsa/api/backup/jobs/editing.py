@@ -66,7 +66,7 @@ async def schedule_local_copy(
 async def choose_local_copy(connection: CommandContext, stored_path: str, choice: Literal["auto", "yes", "no"]) -> None:
     """Save whether a folder keeps a local copy, for all its later backups, both manual and scheduled."""
     note_choice(connection.home.root, stored_path, choice)
-    # A schedule with `auto` follows the note.
+    # A schedule with `auto` follows the choice that was just saved, so it need not be changed.
     if any(
         job.key == stored_path and job.local_copy not in (choice, "auto")
         for job in read_schedules(connection.home.root)
@@ -79,7 +79,8 @@ def find_job(root: Path, text: str, stored_path: str | None) -> tuple[Path, str,
 
     The schedule is None if that stored path has none.
     """
-    if not text:  # to the file system it would be the folder that we are in
+    # The file system would interpret an empty path as the working directory.
+    if not text:
         raise UsageError("A path is empty.", "Write . for the current folder.")
     jobs, path = read_schedules(root), normalize_typed_path(text)
     named = next((job for job in jobs if job.key == text.rstrip("/")), None)
@@ -105,7 +106,8 @@ async def save_schedule(connection: CommandContext, settings: BackupSettings, *,
         return
     async with named_lock(connection.home.root, RESUME_LOCK):
         add_folder(connection.home.root, record, KeepRules(), more)
-        with suppress(NotFoundError, RefusedError):  # it takes the place of one that is paused
+        # The new schedule replaces a paused backup with the same stored path, if there is one.
+        with suppress(NotFoundError, RefusedError):
             await dismiss_backup(connection, settings.key)
     await _try_to_store_settings(connection)
 

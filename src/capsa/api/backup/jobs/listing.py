@@ -224,7 +224,8 @@ class _Computers(Struct, frozen=True):
             stored_paths -= continued | {one.key for one in record.folders}
         else:
             stored_paths = {one.prefix for one in self.snapshots if one.maker == device}
-            if device not in self.lost:  # a release that records its runs would have recorded a schedule, too
+            # Every capsa version that records its runs also stores its schedules, so these folders had none.
+            if device not in self.lost:
                 stored_paths -= continued & backed_up
         return [FolderRecord(f"~/{last_part(stored_path)}", stored_path) for stored_path in sorted(stored_paths)]
 
@@ -296,7 +297,7 @@ class _Computers(Struct, frozen=True):
 
 
 def _place_of(run: RunRecord | None) -> str:
-    """Return the path of the folder that a run read; nothing if it is unknown, or could not be in a `FolderRecord`."""
+    """Return a backup run's source folder; an empty string if it is unknown, or invalid for a `FolderRecord`."""
     with suppress(UnicodeError):
         if run and b"\0" not in run.folder and run.folder.startswith((b"/", b"~/")):
             return run.folder.decode()
@@ -304,7 +305,10 @@ def _place_of(run: RunRecord | None) -> str:
 
 
 def _suggest_place(stored_path: str, root: Path) -> str:
-    """Return a harmless place for a folder whose old place is refused or unknown, or else a placeholder."""
+    """Suggest a safe restore destination for a folder whose original path is unsafe or unknown.
+
+    Returns the placeholder `PATH` if there is no safe suggestion.
+    """
     place = local(f"~/{last_part(stored_path)}")
     return "PATH" if explain_unsafe_path(place, root) else str(place)
 

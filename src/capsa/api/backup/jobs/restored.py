@@ -21,18 +21,18 @@ _PREFIX: Final = "restored-"
 
 
 class _Note(Struct, frozen=True, array_like=True):
-    """One complete restore. If this note is lost, the restore is offered again."""
+    """The record of one completed restore. If the record is lost, the restore is offered again."""
 
     path: bytes
     """Where the folder was restored."""
     snapshot: str
     """The id of the folder's newest snapshot at that time."""
     written: int
-    """When the folder's computer had last written its record. A later record shows that the computer is in use."""
+    """When the folder's computer had last stored its backup settings. A later time shows that it is still in use."""
 
 
 def note_restored(root: Path, record: SettingsRecord, stored_path: str, snapshot: str, place: Path) -> None:
-    """Note that a computer's folder, whose newest snapshot has this id, was restored completely to a place."""
+    """Record where another computer's folder was fully restored. `snapshot` is the id of its newest snapshot."""
     note = _Note(os.fsencode(place), snapshot, record.written)
     StateFiles(root).write(_name_of(record.device, stored_path), msgspec.msgpack.encode(note))
 

@@ -177,13 +177,16 @@ async def restore_backup(
                 count(0, result.is_counted)
 
     await visits.spool_beside(real)
-    with suppress(CapsaError):  # if the data directory is full: no backup reads this folder before it is complete
+    # A full data directory need not stop the restore: no backup reads this folder before it is complete.
+    with suppress(CapsaError):
         note_begun(connection.home.root, record)
     await visits.write(contents, stored_path, write_round)
-    note_finished(connection.home.root, record)  # the backup stays paused while files are missing
+    # The record can be removed even if files failed, because the backup stays paused while files are missing.
+    note_finished(connection.home.root, record)
     used = next((one for one in backup.snapshots if one.id == record.snapshot), None)
     if continued := used or next(iter(backup.snapshots), None):
-        with suppress(CapsaError):  # resuming the backup notes it again
+        # A failure is harmless, because resuming the backup records the snapshot again.
+        with suppress(CapsaError):
             await note_continued_from(connection, continued, is_restored=not done.failed)
     if done.complete and backup.shown.state != "paused":
         note_restored(connection.home.root, backup.record, stored_path, backup.snapshots[0].id, place)
@@ -259,7 +262,8 @@ async def resume_backup(
     if not anyway:
         awaited = [gap for gap in connection.link.gaps.since(mark) if gap.revoked]
         if not awaited and (device := NodeId(backup.record.device)) in (await connection.contents()).awaited:
-            awaited = [Gap(device, backup.shown.computer, revoked=True)]  # readers skip its newest list without a word
+            # Readers silently skip that computer's newest catalog while it is unavailable, so no gap was logged.
+            awaited = [Gap(device, backup.shown.computer, revoked=True)]
         if awaited:
             raise incomplete(awaited, f"{stored_path} is not resumed")
         await _check_restored(connection, whole.contents, backup, place, () if snapshot else later.lost)
@@ -291,10 +295,12 @@ async def resume_backup(
         )
     current_targets = await find_current_targets(connection)
     async with named_lock(root, RESUME_LOCK):
-        is_of_backup = not job.caches or job.local_copy != "yes"  # earlier releases had neither setting
+        # These values show that `capsa backup` created the job, since earlier releases had neither setting.
+        is_of_backup = not job.caches or job.local_copy != "yes"
         used = None if backup.is_unscheduled else add_folder(root, job, rules, {"movable": is_of_backup}).forget
         await _mark_handled(connection, found, is_taken_over=backup.is_unscheduled)
-    for begun in read_unfinished(root):  # the folder is complete, or the owner does without the rest
+    # The restore is over: either the folder is complete, or the owner has accepted that files are missing.
+    for begun in read_unfinished(root):
         if begun.affects(stored_path, str(place)):
             note_finished(root, begun)
     if continued := snapshot or next(iter(backup.snapshots), None):
@@ -333,12 +339,12 @@ def _note_inherited_backup(root: Path, stored_path: str, made: float, now: float
 
 
 async def find_current_targets(connection: CommandContext) -> list[str]:
-    """Return the ids of the targets that have everything."""
+    """Return the ids of the backup targets that are up to date."""
     return [line.id for line in await ask_targets(connection) if line.is_current]
 
 
 async def copy_settings(connection: CommandContext, targets: Sequence[str]) -> None:
-    """Update the targets that lack only the changed settings, or the status would say that they lack files.
+    """Copy changed backup settings to the given targets, so that the status does not report them as outdated.
 
     Nothing is deleted on them, and those that are unplugged are skipped.
     """
@@ -421,11 +427,13 @@ async def _mark_handled(
     if is_taken_over:
         marks.append(restored_mark_of(connection.home.node, found[0].shown.key))
     await store_settings(connection, marks)
-    await list_backups(connection)  # for `status` with locked keys
+    # Refresh the cached list of backups, which `capsa status` reads while the keys are locked.
+    await list_backups(connection)
 
 
 def _may_read(file: Path, folder: Path, root: Path) -> bool:
-    if is_share(file):  # looking it up would contact a computer that only the record names
+    # Resolving a network share's path would contact a host that only the untrusted record names.
+    if is_share(file):
         return file.is_relative_to(folder) and ".." not in file.parts
     return without_links(file).is_relative_to(without_links(folder)) or not explain_unsafe_path(file, root)
 
@@ -446,7 +454,7 @@ def _place(backup: FoundBackup, folder: str | os.PathLike[str] | None, root: Pat
 
 
 def _has_watch_runs(backup: FoundBackup) -> bool:
-    """Whether later runs may have added files to the last snapshot."""
+    """Whether the folder was watched for changes, so that files may have been stored after its last snapshot."""
     return backup.folder.watch and any(one.run for one in backup.snapshots[:1])
 
 
@@ -568,4 +576,5 @@ def _needs_restore(order: RestoreOptions, version: VersionEntry) -> bool:
             return is_unfinished(path, stat.S_IMODE(found.st_mode)) and (stored and stored.mode) != UNFINISHED
         is_older = found.st_mtime_ns < version.mtime_ns - _TIME_RESOLUTION_NS
         return version.kind is Kind.FILE and (is_older or found.st_size == 0 < version.size)
-    return not version.is_folder_metadata  # its files are counted
+    # A missing folder is not counted, because each of its missing files is counted.
+    return not version.is_folder_metadata

@@ -41,9 +41,8 @@ async def check_first_run(connection: CommandContext, settings: BackupSettings) 
     """Raise if a folder would replace a paused backup, or mix with another computer's."""
     async with named_lock(connection.home.root, RESUME_LOCK):
         backups = await list_backups(connection)
-    if any(
-        (one.key, one.state) == (settings.key, "paused") for one in backups.folders
-    ):  # its table was written by hand
+    # A paused backup has a job on this computer only if the user has added it to `capsa.toml` by hand.
+    if any((one.key, one.state) == (settings.key, "paused") for one in backups.folders):
         raise RefusedError(
             f"The backup of {settings.key} is paused.",
             advise("Run `capsa resume {path}`.", web="Choose Restore my folders.", path=settings.key),

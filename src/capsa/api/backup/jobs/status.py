@@ -122,7 +122,8 @@ def _write(path: Path, value: object) -> None:
 
 def job_histories(root: Path, now: float) -> list[tuple[BackupSettings, FolderHistory]]:
     """Return each scheduled backup in `capsa.toml` with the results of its last runs."""
-    from capsa.api.home.settings import (  # here: all clients load this module, few ask for it
+    # This import is deferred because every client loads this module, but few call this function.
+    from capsa.api.home.settings import (
         SETTINGS_FILE,
         read_settings,
     )
@@ -130,7 +131,8 @@ def job_histories(root: Path, now: float) -> list[tuple[BackupSettings, FolderHi
     try:
         jobs = read_settings(root).scheduled
         written = (root / SETTINGS_FILE).stat().st_mtime
-    except (CapsaError, OSError):  # `up` and `doctor` report it
+    except (CapsaError, OSError):
+        # `capsa up` and `capsa doctor` report unreadable settings.
         return []
     histories = read_records(root).folders if jobs else {}
     # The node has no record yet of a folder that was just added.
@@ -164,12 +166,12 @@ def request_run(root: Path, stored_path: str) -> None:
 
 
 def is_requested(root: Path, stored_path: str) -> bool:
-    """Whether `request_run` was called, and no run has begun since."""
+    """Whether an immediate backup of a folder was requested with `request_run`, and has not begun yet."""
     return os.path.lexists(_request_of(root, stored_path))
 
 
 def take_request(root: Path, stored_path: str) -> bool:
-    """Remove the request for a folder; return whether there was one."""
+    """Remove a pending request to back up a folder now, and return whether there was such a request."""
     with suppress(OSError):
         _request_of(root, stored_path).unlink()
         return True

@@ -44,7 +44,8 @@ async def use_target(
     with suppress(CapsaError):  # the next backup tries again
         await store_targets(connection)
         if left:
-            await list_backups(connection)  # for `status` with locked keys
+            # Refresh the cached list of backups, which `capsa status` reads while the keys are locked.
+            await list_backups(connection)
     return added
 
 
@@ -91,7 +92,9 @@ async def stop_using_target(
         return Target.of_other(found)
     removed = await remove_target(connection, found.id, force=force, progress=progress, on_loss=on_loss)
     if connection.opened is not None:
-        with suppress(CapsaError):  # a target that was only recovered from is not in this computer's record yet
+        # A target that was used only for the recovery is not in this computer's record yet. It must be forgotten
+        # explicitly, or it would be reported as left behind.
+        with suppress(CapsaError):
             if any(one.id == removed.id and one.is_left_behind for one in (await list_backups(connection)).targets):
                 await _forget(connection, removed.id)
     return removed
@@ -109,7 +112,8 @@ async def find_removable(connection: CommandContext, name: str) -> TargetLine | 
 
 async def _forget(connection: CommandContext, target: str) -> None:
     await store_targets(connection, forget=[target])
-    await list_backups(connection)  # for `status` with locked keys
+    # Refresh the cached list of backups, which `capsa status` reads while the keys are locked.
+    await list_backups(connection)
 
 
 def find_left_behind(connection: CommandContext, location: str) -> OtherTarget | None:

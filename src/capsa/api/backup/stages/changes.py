@@ -74,24 +74,28 @@ class FolderChanges:
         """The device numbers of the file systems on which no file is taken for unchanged without reading it."""
 
     async def scan(self, *, trust_cache: bool, quiet_s: float = 0.0) -> None:
-        """Scan the folder; again after a pause if it changed within `quiet_s`, since a file may be half written."""
+        """Scan the folder for changed files.
+
+        If a file changed within the last `quiet_s` seconds, it may be half written, so the scan is repeated after a
+        pause.
+        """
         settings, clock = self._settings, self._connection.clock
         if settings.stdin_from or self.sources.unfinished or not is_folder(settings.folder):
             return
-        self.sources.borders_of(
-            Path(settings.folder)
-        )  # raises if it is refused: a walk would only report a failed file
-        doubtful = (
-            await self._read_cache() if trust_cache and not settings.retain else set()
-        )  # retention must be renewed
+        # This raises an error if the folder must not be backed up. The scan would only report one failed file.
+        self.sources.borders_of(Path(settings.folder))
+        # With `retain`, the cache is not used, because the retention of unchanged files must be extended too.
+        doubtful = await self._read_cache() if trust_cache and not settings.retain else set()
         scan = await self._scan_once(doubtful)
-        for _ in range(0 if settings.before else _QUIET_WAITS_MAX):  # what a command has just written is complete
+        # There is no wait after a `before` command, because the files that it has just written are complete.
+        for _ in range(0 if settings.before else _QUIET_WAITS_MAX):
             if not 0 <= (age := clock.now() - scan.newest_ns / 1e9) < quiet_s:
                 break
             await asyncio.sleep(quiet_s - age)
             scan = await self._scan_once(doubtful)
         self.findings.scan = scan
-        if scan.is_incremental:  # each later stage reads the same leaves
+        # Each later stage reads the same leaves of the catalog tree, so a large cache pays off.
+        if scan.is_incremental:
             self._connection.catalog.pages.items_max = _CACHED_ENTRIES_MAX
         elif scan.changes is None and not self._connection.facts.serving:
             # Each stage reads more leaves than fit, so none would be found again. The cache keeps its size beside a

@@ -54,7 +54,7 @@ class Deletions:
         return bool(self.notices)
 
     async def follow(self, *, may_snapshot: bool = True) -> None:
-        """Remove the files that are no longer in the folder."""
+        """Remove the files from the catalog that were deleted from the source folder."""
         connection, self.error = self._connection, None
         predecessors = (await connection.roster()).predecessors(connection.home.node)
         on_gone, track = self._check_shown if may_snapshot else None, partial(track_folder, connection)
@@ -71,7 +71,9 @@ class Deletions:
             await self.follow(may_snapshot=False)
 
     async def make_way(self, stored_path: str) -> None:
-        """Ensure that a snapshot shows a file that has become a folder, or a folder that has become a file."""
+        """Ensure that a snapshot preserves the old content of a path that changes from file to folder, or the
+        reverse.
+        """
         async for views in abatched((await self._connection.contents()).scan_folder(stored_path), LIST_MAX):
             await self._check_shown([view for view in views if view.current])
         await self._snapshot_if_needed()

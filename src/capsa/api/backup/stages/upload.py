@@ -50,13 +50,15 @@ async def store_changes(
         begin=request.begin,
         before_removal=before_removal,
     ):
-        if isinstance(result, SkippedFile) and result.what == PLACEHOLDER:  # the summary counts them
+        # Cloud-only files are counted in the summary, instead of being reported one by one.
+        if isinstance(result, SkippedFile) and result.what == PLACEHOLDER:
             continue
         if not isinstance(result, FailedFile):
             _count(summary, result)
         elif is_single:
             raise result.error
-        elif isinstance(result.error, NotFoundError):  # it was deleted meanwhile
+        elif isinstance(result.error, NotFoundError):
+            # The file was deleted after the scan, which is not a failure.
             continue
         else:
             summary.failed += 1
