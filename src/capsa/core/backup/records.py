@@ -170,7 +170,8 @@ def is_outdated(stored: SettingsRecord, current: SettingsRecord) -> bool:
         if old.kept < new.kept and describe_overdue(
             old.key, "", old.period, old.kept or stored.written, current.written
         ):
-            return True  # the other computers warn of a backup that has run since
+            # The stored record would make the other computers report this backup as overdue, although it has run since.
+            return True
     same_failures = [one.failed for one in stored.folders] == [one.failed for one in current.folders]
     lag = _RUN_LAG_S if same_failures else _FAILURE_LAG_S
     return stored.folders != current.folders and not 0 <= current.written - stored.written < lag

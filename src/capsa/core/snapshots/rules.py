@@ -155,7 +155,8 @@ def apply_rules(
     """
     if not rules:
         raise UsageError("No rule says which snapshots to keep.", at_terminal("Give one, such as --keep-daily 30."))
-    if (least := min(asdict(rules).values())) < 0:  # restic's -1 keeps all
+    # In restic, -1 keeps all snapshots, so a negative number must not be taken as "keep none".
+    if (least := min(asdict(rules).values())) < 0:
         raise UsageError(f"A rule cannot keep {least} snapshots.", f"Give {KEEP_ALL} to keep all.")
     groups: defaultdict[tuple[bytes, str], list[int]] = defaultdict(list)
     for index, snapshot in enumerate(snapshots):
@@ -171,7 +172,8 @@ def apply_rules(
             for place, reason in [*_kept_by_count(rules, ordered, zone), *_kept_within(rules.within, ordered)]:
                 if ordered[place].displaces is displaces:
                     reasons[counted[place]].append(reason)
-        for order in (run_order, _by_date):  # after a disk image was put back, only the dates are in order
+        # Both orders are used, because only the dates are in order after a disk image was restored.
+        for order in (run_order, _by_date):
             series = sorted(group, key=lambda index: order(snapshots[index]), reverse=True)
             last_first = [snapshots[index] for index in series]
             for place, reason in (

@@ -10,7 +10,7 @@ from msgspec import Meta, Struct
 from capsa.core.catalog.entries import Count, Device
 
 PINNED: Final = "before a large change"
-"""The name of a snapshot that is pinned: no rule of any release forgets one that has a name."""
+"""The name that pins a snapshot. This works in every release, because keep rules never forget a named snapshot."""
 _LIST_SIZE_MAX: Final = 12 * 1024
 CHANGING_SIZE_MAX: Final = 6 * 1024
 """The maximum bytes of the list `RunRecord.changing`. All lists of a record together must fit into one page."""

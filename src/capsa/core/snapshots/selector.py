@@ -19,7 +19,7 @@ OUTSIDE_BACKUP: Final = "outside-backup"
 _RENAMED: Final = {"interrupted": OUTSIDE_BACKUP}
 """The names that earlier releases gave to snapshots, which scripts may still ask for."""
 ID_SHOWN: Final = 8
-"""Characters of a snapshot's id that are shown, and that are enough to name it."""
+"""The number of characters of a snapshot's id that are shown, and that are enough to select it."""
 _DAY: Final = 86400
 _SHOWN: Final = 5
 _MOUNTED_TIME: Final = re.compile("^[0-9-]{10}t[0-9:]{8}-(?=[0-9a-f]{8}$)")
@@ -88,7 +88,8 @@ def select_snapshots(text: str, snapshots: Sequence[S], asked: str, now: float, 
     if not snapshots:
         raise NotFoundError("There are no snapshots yet.", at_terminal("`capsa backup` or `capsa snapshot` makes one."))
     name = " ".join(text.split())
-    latest = means_latest(name)  # whatever snapshots are called
+    # A word such as `latest` means the newest snapshot, even if an older one has that name.
+    latest = means_latest(name)
     names = text, name, _RENAMED.get(name)
     named = with_id(name, snapshots) or [one for one in snapshots if name and not latest and one.name in names]
     until = None if named or latest else parse_moment(text, now, zone)
@@ -105,7 +106,8 @@ def select_snapshots(text: str, snapshots: Sequence[S], asked: str, now: float, 
     showing = [one for one in snapshots if shows(one, asked) or f"{one.prefix}/".startswith(asked)]
     if not showing:
         raise _not_shown("", snapshots, asked)
-    if until is None:  # those of a clock that was ahead are found by their names and dates
+    # Snapshots that are dated over a day ahead come from a wrong clock, so `latest` prefers all others.
+    if until is None:
         return _newest_of_each([one for one in showing if one.created < now + _DAY] or showing)
     if not (old := [one for one in showing if one.created < until]):
         first = min(showing, key=lambda one: one.created)

@@ -138,7 +138,8 @@ class UnconfirmedBinTimes(msgspec.Struct, frozen=True, array_like=True):
         width = bin_seconds / _SLOTS_IN_A_BIN
         slots: dict[int, int] = {}
         for slot, earliest in self.slots:
-            number = min(slot, int(up / width))  # slots of a shorter bin, before its setting changed, lie in the future
+            # If the bin's period was lengthened, old slot numbers point into the future, so they are capped.
+            number = min(slot, int(up / width))
             if up - (number + 1) * width < bin_seconds:
                 slots[number] = min(earliest, slots.get(number, earliest))
         return UnconfirmedBinTimes(up, tuple(slots.items()))

@@ -29,7 +29,8 @@ def parse_limit(text: str) -> int | str:
         if plain.endswith("%"):
             if (percent := parse_percent(plain)) <= 100:
                 return f"{percent}%"
-        elif (size := parse_size(plain)) or not re.search("[1-9]", plain):  # 0.25 is a share, rather than no byte
+        # A number such as 0.25 would be read as zero bytes. It is refused, because it was probably meant as a fraction.
+        elif (size := parse_size(plain)) or not re.search("[1-9]", plain):
             return size
     except UsageError:
         pass

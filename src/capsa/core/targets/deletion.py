@@ -62,7 +62,8 @@ def reaches_back(states: Sequence[StateName], complete: StateName | None, *, bef
     """
     last = next((state for state in reversed(states) if state.time < before), None)
     following = next((state for state in states if state.time >= before), None)
-    if following is None or following.time > ripe + _DAY_SECONDS:  # of the old states, the last of each day is kept
+    # Thinning keeps the last state of each day, so a day's margin ensures that the earlier state has not expired.
+    if following is None or following.time > ripe + _DAY_SECONDS:
         return True
     if last is None:
         return following.number == 1

@@ -143,7 +143,8 @@ def next_state_name(prefix: str, last: StateName | None, taken: Container[int], 
     number = last.number + 1 if last else 1
     while number in taken:
         number += 1
-    if last and number > _NUMBER_MAX:  # no reader would accept a longer number, so the time must order them
+    # No reader would accept a longer number, so further states are ordered by their time.
+    if last and number > _NUMBER_MAX:
         return StateName(prefix, _NUMBER_MAX, max(now, last.time + 1))
     return StateName(prefix, number, now)
 
@@ -181,6 +182,7 @@ def prefix_of(name: str) -> str | None:
     prefix, _, rest = name.partition("/")
     try:
         is_known = parse_name(rest) or _RESERVE_NAME.fullmatch(rest) or parse_writer(rest)
-    except HomeError:  # the marker of a newer capsa
+    # The file is the writer marker of a newer release, so it is treated as foreign.
+    except HomeError:
         return None
     return prefix if is_known and re.fullmatch("[0-9a-f]{16}", prefix) else None

@@ -75,7 +75,8 @@ def _products(exponent: int) -> bytes:
 def _has_numpy() -> bool:
     try:
         import numpy as np  # noqa: F401
-    except (ImportError, RuntimeError):  # numpy raises the second on a processor that is too old for its wheels
+    # numpy raises `RuntimeError` on a processor that is too old for its wheels.
+    except (ImportError, RuntimeError):
         return False
     return True
 

@@ -1,4 +1,4 @@
-"""The record in which a computer tells its owner's other computers which targets it uses, and what they make of it.
+"""The record in which a computer tells its owner's other computers which targets it uses, and advice based on it.
 
 A record is input from outside: a thief of the owner's keys may have written it. So it is only shown to the owner, and
 no computer writes to a place because a record names it.
@@ -162,5 +162,6 @@ def advise_on_target(target: RecordedTarget) -> Advice:
         endpoint=target.endpoint or None,
         region=target.region or None,
         credentials="FILE" if target.kind.needs_credentials else None,
-        id=target.id[:ID_SHOWN],  # a new disk of this computer may have the same name
+        # The id is given instead of the name, because a new disk of this computer may have the same name.
+        id=target.id[:ID_SHOWN],
     )

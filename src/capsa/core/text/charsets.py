@@ -11,7 +11,8 @@ from capsa.errors import UsageError
 
 _MARKS: Final = (
     (b"\xef\xbb\xbf", "utf-8"),
-    (b"\xff\xfe\0\0", "utf-32-le"),  # before UTF-16, whose mark it begins with
+    # This mark must be tested before that of UTF-16, because it begins with the same two bytes.
+    (b"\xff\xfe\0\0", "utf-32-le"),
     (b"\0\0\xfe\xff", "utf-32-be"),
     (b"\xff\xfe", "utf-16-le"),
     (b"\xfe\xff", "utf-16-be"),
@@ -50,10 +51,12 @@ def with_mail_parts(text: str) -> str:
     for head, body in pairwise(re.split(r"\r?\n[ \t]*\r?\n", text)) if _IN_BASE64.search(text) else ():
         if _IN_BASE64.search(head) and (found := _BASE64.match(body)) is not None:
             letters = "".join(found[0].split())
-            whole = letters[: len(letters) - (len(letters) % 4 == 1)]  # the last one of a part that was cut off
+            # A truncated part may end with a single character, which base64 cannot decode.
+            whole = letters[: len(letters) - (len(letters) % 4 == 1)]
             try:
                 parts.append(decode_text(base64.b64decode(whole + "=="), "", ascii_matters=True))
-            except UsageError:  # a picture
+            # This part is not text, but an attachment such as a picture.
+            except UsageError:
                 continue
     return "\n\n".join(parts)
 

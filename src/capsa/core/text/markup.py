@@ -6,7 +6,8 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-_TAG: Final = re.compile(r"<(?P<closes>/?)(?P<name>\w*+)[^<>]*+>")  # possessive: a tag that is not closed is read once
+_TAG: Final = re.compile(r"<(?P<closes>/?)(?P<name>\w*+)[^<>]*+>")
+"""Matches an HTML tag. Its quantifiers are possessive, so that an unclosed tag causes no backtracking."""
 _REFERENCE: Final = re.compile(r"&#?\w{1,8};")
 _UNSEEN: Final = frozenset(("style", "script", "title"))
 """Elements whose text a page does not show."""

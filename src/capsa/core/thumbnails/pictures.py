@@ -1,4 +1,4 @@
-"""Which files are photos, what passes for a thumbnail, and how one is sealed (docs/specifications/format.md)."""
+"""Decide which files are photos, and validate and encrypt their thumbnails (docs/specifications/format.md)."""
 
 from __future__ import annotations
 

@@ -32,7 +32,8 @@ LARGE_FRAME_SIZE_MAX: Final = LARGE_PLAINTEXT_SIZE_MAX
 """The maximum size of a frame on a fast connection, if both sides support large frames."""
 MESSAGE_SIZE_MAX: Final = 16 + BODY_SIZE_MAX + PAYLOAD_SIZE_MAX
 
-_DIRECT_SIZE_MIN: Final = 8 * 1024  # below this, copying beats a record of its own
+_DIRECT_SIZE_MIN: Final = 8 * 1024
+"""The size from which a buffer is encrypted as its own record. Copying smaller ones into a shared record is faster."""
 _SCRATCH_SIZE: Final = 16 * 1024
 _NOTHING: Final = memoryview(b"")
 
