@@ -87,6 +87,6 @@ class ShortBinNetwork:
         """How many blocks lie in a member's bin."""
 
         async def work(client: SimulatedClient) -> int:
-            return (await client.link.ask(q.MaintenanceStatus(), q.CareReply)).binned
+            return (await client.link.ask(q.MaintenanceStatus(), q.MaintenanceStatusReply)).binned
 
         return await self.grid.run(name, work)

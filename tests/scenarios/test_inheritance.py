@@ -20,7 +20,7 @@ from capsa.client.snapshots.renewal import Renewal
 from capsa.core.claims import ClaimItem, is_page_claim
 from capsa.core.control import status as q
 from capsa.core.control.commands import Done
-from capsa.core.control.copies import Disregard, Evict, Evicted
+from capsa.core.control.copies import Evict, Evicted, StopCountingCopies
 from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep, Readiness, judge_readiness
 from capsa.core.members.statements import revoke
 from capsa.node.copies.copy_sender import CopySender
@@ -309,7 +309,7 @@ def test_a_claim_that_was_disregarded_counts_again_when_a_member_is_back():
         await estate.add(capacity=0)
         await estate.grid.host("cat").stop()
         await estate.revoke()
-        await estate.ask(Disregard((await claim_of(estate.grid, "laptop", "film"),)), Done)
+        await estate.ask(StopCountingCopies((await claim_of(estate.grid, "laptop", "film"),)), Done)
         await estate.start("cat")
         await asyncio.sleep(10)
         assert (await estate.copies()).counted

@@ -51,7 +51,7 @@ from capsa.core.backup.settings import BackupSettings
 from capsa.core.catalog.chains import ChainReply, TellChain
 from capsa.core.catalog.pages import NewPage
 from capsa.core.catalog.scan import PathRange
-from capsa.core.control.catalog import DeviceReport, TellDevice
+from capsa.core.control.catalog import DescribeDevice, DeviceReport
 from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.files.caps import parse_cap
 from capsa.core.files.restore_paths import Selection
@@ -640,7 +640,7 @@ def test_the_chain_of_a_forked_computer_is_revoked_with_it(among):
         await net.add("laptop", of="ann")
 
         async def is_revoked(home):
-            return (await home.link.ask(TellDevice(chain), DeviceReport)).revoked
+            return (await home.link.ask(DescribeDevice(chain), DeviceReport)).revoked
 
         assert not await net.at("laptop", is_revoked)
         await net.switch_off("ann")

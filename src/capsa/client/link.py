@@ -14,7 +14,7 @@ from capsa.core.batches import unpack
 from capsa.core.catalog.chains import TellChain
 from capsa.core.catalog.entries import Entry
 from capsa.core.control.commands import Fetch, FetchSeveral, Heads
-from capsa.core.control.packs import TellForms
+from capsa.core.control.packs import CheckFormats
 from capsa.core.ids import BlockId, Buffer
 from capsa.core.keys import OwnerKeys
 from capsa.core.messages import Got, GotSeveral, Message
@@ -27,7 +27,7 @@ PATIENCE_SECONDS = 30.0
 ANSWER_SECONDS = 600.0
 """The timeout for any request to the local node. It is long, as a commit may wait for several slow holders."""
 _RETRY_SECONDS = 0.2
-_QUESTIONS: Final = frozenset((Fetch, Heads, TellChain, TellForms))
+_QUESTIONS: Final = frozenset((Fetch, Heads, TellChain, CheckFormats))
 """The request types that bypass the socket if the node runs in the same event loop.
 
 They are frequent, have no payload, change no session state, and may be cancelled.

@@ -7,7 +7,7 @@ from contextlib import suppress
 
 from capsa.client.link import ControlClient
 from capsa.core.control.members import ListStatements, PublishStatements, StatementList, StatementsPublished
-from capsa.core.control.packs import AllowedFormats, TellForms
+from capsa.core.control.packs import AllowedFormats, CheckFormats
 from capsa.core.ids import NetworkId
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import read_statement
@@ -58,6 +58,6 @@ async def ask_allowed_formats(link: ControlClient) -> AllowedFormats:
     If the local node is too old to answer, neither format is allowed.
     """
     try:
-        return await link.ask(TellForms(), AllowedFormats)
+        return await link.ask(CheckFormats(), AllowedFormats)
     except UnknownKindError:
         return AllowedFormats()

@@ -68,14 +68,14 @@ async def put(
     *,
     path: str | None = None,
     exclude: Sequence[str] = (),
-    borders: ScanLimits = ScanLimits(),  # noqa: B008 - immutable
+    scan_limits: ScanLimits = ScanLimits(),  # noqa: B008 - immutable
     limit: str = "10%",
     options: PutOptions = NEW,
     before: SnapshotCallback = no_snapshot,
 ) -> list[str]:
     """Store a folder, and mirror it; return the keys that went, and those that failed to with a `!`."""
     files = ann.files()
-    sources = PutSources([str(folder)], path, Exclusions(exclude, [str(folder)]), borders)
+    sources = PutSources([str(folder)], path, Exclusions(exclude, [str(folder)]), scan_limits)
     run = PutRun(sources, options)
     async for _ in run.put(files, ignore_progress):
         pass

@@ -22,7 +22,7 @@ from capsa.client.copies.counts import ask_copies
 from capsa.client.listings.snapshots import open_snapshot, read_snapshots
 from capsa.client.scan.jobs import ignore_progress
 from capsa.client.snapshots.recorder import SnapshotFiles
-from capsa.core.control.catalog import FindReleased, HearAll, HeardAll, ReleasedFound
+from capsa.core.control.catalog import FindReleased, MembersSynced, ReleasedFound, SyncWithMembers
 from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.ids import format_id
 from capsa.core.snapshots.record import SnapshotState
@@ -165,7 +165,7 @@ async def test_two_computers_that_take_files_out_at_once_lose_no_other(tmp_path,
     async with after_the_loss(tmp_path) as (house, new, _):
         other = await house.recover("other")
         await revoke(new, "ann")
-        await other.link.ask(HearAll(), HeardAll)
+        await other.link.ask(SyncWithMembers(), MembersSynced)
         claims, both, claim = await claims_of(new), asyncio.Barrier(2), Claimer.claim
 
         async def in_step(claimer, requests):
@@ -175,7 +175,7 @@ async def test_two_computers_that_take_files_out_at_once_lose_no_other(tmp_path,
 
         monkeypatch.setattr(Claimer, "claim", in_step)
         await asyncio.gather(*(remove(one, "docs/diary", from_snapshots=True) for one in (new, other)))
-        await new.link.ask(HearAll(), HeardAll)
+        await new.link.ask(SyncWithMembers(), MembersSynced)
         await make_snapshot(new, "docs")
         *old, _ = await list_snapshots(new)
         assert {*(await shown(new))[:-1]} == {"gone letter"} and len({one.created for one in old}) == 2
@@ -222,7 +222,7 @@ async def test_they_are_listed_while_the_others_are_off_or_said_to_be_hidden(tmp
         await make_snapshot(ann, "docs")
         await house.lose("ann")
         await replace_computer(await house.recover("new"), "ann")
-        await early.link.ask(HearAll(), HeardAll)
+        await early.link.ask(SyncWithMembers(), MembersSynced)
         await early.contents()
         for name in ("bob", "new"):
             await house.lose(name)

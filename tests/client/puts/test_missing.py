@@ -40,10 +40,15 @@ def places(tree: Path, prefix: str = "t") -> dict[str, str]:
 
 
 def missing(
-    tree: Path, known: dict[str, str], rules: Rules = NO_RULES, *, borders: ScanLimits | None = None, prefix: str = "t"
+    tree: Path,
+    known: dict[str, str],
+    rules: Rules = NO_RULES,
+    *,
+    scan_limits: ScanLimits | None = None,
+    prefix: str = "t",
 ) -> list[str]:
     """The keys whose files are missing from where they were found."""
-    states = StoredFolder(str(tree), prefix, rules, borders=borders or ScanLimits()).look_up_all(known)
+    states = StoredFolder(str(tree), prefix, rules, scan_limits=scan_limits or ScanLimits()).look_up_all(known)
     return [path for path, state in states.items() if state == known[path]]
 
 
@@ -78,7 +83,7 @@ def test_nothing_is_missing_below_what_is_no_folder_or_not_entered(tree: Path) -
     (tree / "old" / "y").unlink()
     home = folder_id(tree / "old")
     assert home is not None
-    assert missing(tree, known, borders=ScanLimits({home})) == []
+    assert missing(tree, known, scan_limits=ScanLimits({home})) == []
     assert missing(tree, known) == ["t/old/y"]
 
 

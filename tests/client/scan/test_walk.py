@@ -286,7 +286,7 @@ def test_homes_are_skipped_whatever_they_are_called(tree: Path) -> None:
     home = folder_id(tree / "home")
     assert home is not None
     (tree / "home").rename(tree / "other" / "renamed")
-    said = {line.path: _said_of(line) for line in walk(str(tree), "t", borders=ScanLimits({home}))}
+    said = {line.path: _said_of(line) for line in walk(str(tree), "t", scan_limits=ScanLimits({home}))}
     assert said == {"t": "folder", "t/other": "folder", "t/other/renamed": "skipped home", "t/other/file": "file"}
     assert folder_id(tree / "home") is None
 
@@ -301,10 +301,10 @@ def test_file_systems_of_the_kernel_are_found_by_their_type() -> None:
 def test_folders_outside_the_borders_are_named_and_not_entered(tree: Path) -> None:
     fill(tree, "sub/file", "file")
     device = tree.stat().st_dev
-    for borders, what in ((ScanLimits(made_up={device}), "kernel"), (ScanLimits(device=device + 1), "mount")):
-        said = {line.path: _said_of(line) for line in walk(str(tree), "t", borders=borders)}
+    for scan_limits, what in ((ScanLimits(made_up={device}), "kernel"), (ScanLimits(device=device + 1), "mount")):
+        said = {line.path: _said_of(line) for line in walk(str(tree), "t", scan_limits=scan_limits)}
         assert said == {"t": "folder", "t/sub": f"skipped {what}", "t/file": "file"}
-    assert "t/sub/file" in {line.path for line in walk(str(tree), "t", borders=ScanLimits(device=device))}
+    assert "t/sub/file" in {line.path for line in walk(str(tree), "t", scan_limits=ScanLimits(device=device))}
 
 
 # --- empty folders

@@ -17,7 +17,7 @@ from capsa.client.scan.jobs import PutOptions
 from capsa.client.snapshots.earlier_versions import find_shown_only_by
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.catalog.scan import PathRange
-from capsa.core.control.claims import BatchClaims, ClaimBlocks, ClaimsOfBatch, TellBlocks
+from capsa.core.control.claims import BatchClaims, ClaimBlocks, ClaimsOfBatch, ListClaimBlocks
 from capsa.core.control.commands import PublishHead
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.snapshots.listing import UNCLAIMED
@@ -47,7 +47,7 @@ async def test_a_head_that_a_node_published_as_it_went_away_is_not_published_aga
         made = await home.service.make()
         [found] = await read_snapshots(link, await home.client.files.catalog.contents())
         assert found.record == made.record and not found.others
-        assert (await link.ask(TellBlocks((ClaimId(found.entry.claim),)), ClaimBlocks)).blocks == (1,)
+        assert (await link.ask(ListClaimBlocks((ClaimId(found.entry.claim),)), ClaimBlocks)).blocks == (1,)
 
 
 async def claim_nothing(_: Claimer, requests: Sequence[ClaimRequest]) -> ClaimResult:

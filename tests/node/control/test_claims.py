@@ -11,11 +11,11 @@ from capsa.core.claims import ClaimItem, ClaimPart, make_part
 from capsa.core.control.claims import (
     Adopt,
     BatchClaims,
+    BlockLocations,
     ClaimBlocks,
     ClaimsOfBatch,
-    TellBlocks,
-    Whereabouts,
-    WhereaboutsReply,
+    ListClaimBlocks,
+    LocateBlocks,
 )
 from capsa.core.control.commands import Committed, Copies, CopiesReply
 from capsa.core.control.status import Transfers, TransfersReply
@@ -35,7 +35,7 @@ async def tell(client: Client, claims: Sequence[ClaimId]) -> Covered:
     found: Covered = {}
     part = first = 0
     while True:
-        reply = await client.link.ask(TellBlocks(tuple(claims), part, first), ClaimBlocks)
+        reply = await client.link.ask(ListClaimBlocks(tuple(claims), part, first), ClaimBlocks)
         assert len(reply.ids) <= 1024 and not reply.damaged
         blocks = iter(zip(map(BlockId, reply.ids), reply.sizes, strict=True))
         for place, count in zip(reply.claims, reply.blocks, strict=True):
@@ -96,7 +96,7 @@ async def test_blocks_are_claimed_again_without_their_data_and_survive_the_first
         ids = tuple(block for block, _ in film + note)
         await release(network, ann, "ann", claims)
         assert await tell(ann, claims) == {}
-        assert not (await ann.link.ask(Whereabouts(ids), WhereaboutsReply)).binned
+        assert not (await ann.link.ask(LocateBlocks(ids), BlockLocations)).binned
         found = await ann.link.ask(BatchClaims(BATCH), ClaimsOfBatch)
         assert found.claims == tuple(item.claim for item in part.items)
         assert (await ann.link.ask(BatchClaims(BATCH, found.claims[0]), ClaimsOfBatch)).claims == found.claims[1:]
@@ -130,7 +130,7 @@ async def test_a_new_claim_takes_blocks_out_of_the_bin_here_and_elsewhere(tmp_pa
             await release(network, ann, "ann", claims)
 
             async def binned(client: Client) -> int:
-                return len((await client.link.ask(Whereabouts(ids), WhereaboutsReply)).binned)
+                return len((await client.link.ask(LocateBlocks(ids), BlockLocations)).binned)
 
             for client in (ann, bob):
 

@@ -9,7 +9,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from capsa.core.control.claims import Adopt, RestoreBlocks, TakenBack
+from capsa.core.control.claims import Adopt, BlocksRestored, RestoreBlocks
 from capsa.core.control.commands import Committed, Copies, CopiesReply
 from capsa.core.control.copies import Verified, Verify
 from capsa.core.control.status import Transfers, TransfersReply
@@ -131,7 +131,7 @@ async def test_a_pack_is_taken_back_once_for_the_requests_of_a_moment(tmp_path, 
         await commit(ann, part_on(network, "ann", [PACK], [0], 0), PACK)
         calls.clear()
         replies = await asyncio.gather(
-            *(ann.link.ask(RestoreBlocks(claim_of(n), (ID, ID)), TakenBack) for n in range(1, 9))
+            *(ann.link.ask(RestoreBlocks(claim_of(n), (ID, ID)), BlocksRestored) for n in range(1, 9))
         )
         assert {reply.sizes for reply in replies} == {(len(PACK), len(PACK))}
         assert +calls == {"get": 1}

@@ -61,10 +61,10 @@ def sources_of(
     tags = settings.exclude_if_present if settings.caches else (CACHE_TAG, *settings.exclude_if_present)
     if downloads := settings.download_cloud_files:
         allow_downloads()
-    borders = replace(
-        sources.borders, specials=True, tags=tags, size_max=settings.exclude_larger_than, downloads=downloads
+    scan_limits = replace(
+        sources.scan_limits, specials=True, tags=tags, size_max=settings.exclude_larger_than, downloads=downloads
     )
-    return replace(sources, borders=borders, takes_changing=True)
+    return replace(sources, scan_limits=scan_limits, takes_changing=True)
 
 
 def check_not_excluded(settings: BackupSettings) -> None:

@@ -23,7 +23,7 @@ from capsa.client.copies.verification import find_copies
 from capsa.client.link import ControlClient
 from capsa.client.needs.unneeded import disregard_unnamed
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.control.catalog import HearAll, HeardAll
+from capsa.core.control.catalog import MembersSynced, SyncWithMembers
 from capsa.core.control.commands import CopiesReply, CountWatched
 from capsa.core.copies.grades import Grade, effective_grade
 from capsa.core.files.names import Spellings
@@ -66,7 +66,7 @@ async def wait_for_copies(
         waiting = [(await find_view(contents, path)).versions[0] for path in paths]
     elif not unless_full:  # a disk image learns from the members that it stored more; a backup has asked them already
         with suppress(UnknownKindError):
-            await link.ask(HearAll(), HeardAll)
+            await link.ask(SyncWithMembers(), MembersSynced)
     if (left := await _wait_for_targets(connection, waiting, timeout, on_targets, on_failure)) is not None:
         return left
     short, may_disregard = 0, not paths and connection.opened is not None

@@ -130,7 +130,7 @@ class Mirror:
                     path,
                     sources.stored_path_of(path),
                     sources.exclusions.of(path),
-                    borders=sources.borders_of(Path(path)),
+                    scan_limits=sources.scan_limits_of(Path(path)),
                     former=track(path, sources.stored_path_of(path)),
                 ),
                 sources.unstored,

@@ -11,8 +11,8 @@ from capsa.api.targets.listing import ask_targets
 from capsa.client.snapshots.rewind import PastContents
 from capsa.core.catalog.heads import Head
 from capsa.core.catalog.old_heads import find_forgotten, find_replaced
-from capsa.core.control.catalog import CheckPast, FindOldHeads, PastChecked
-from capsa.core.control.claims import Whereabouts, WhereaboutsReply
+from capsa.core.control.catalog import CheckExpiredHeads, ExpiredHeadsChecked, FindOldHeads
+from capsa.core.control.claims import BlockLocations, LocateBlocks
 from capsa.core.ids import NodeId, format_id
 from capsa.core.members.features import latest_features
 from capsa.core.members.roster import Roster
@@ -61,7 +61,9 @@ async def _find_heads_here(connection: CommandContext, before: float) -> list[He
 
 async def _is_kept(connection: CommandContext, before: float, ripe: float, nodes: Sequence[NodeId]) -> bool:
     try:
-        return (await connection.link.ask(CheckPast(int(before), int(ripe), tuple(nodes)), PastChecked)).is_kept
+        return (
+            await connection.link.ask(CheckExpiredHeads(int(before), int(ripe), tuple(nodes)), ExpiredHeadsChecked)
+        ).is_kept
     except UnknownKindError:  # a node of an older capsa still runs
         return False
 
@@ -70,7 +72,7 @@ async def _shortest_period(connection: CommandContext) -> int:
     """Return the shortest time, in seconds, for which the bins of the nodes and targets keep earlier catalogs."""
     periods = [line.bin_days * _DAY_SECONDS for line in await ask_targets(connection)]
     if not periods or connection.facts.members > 1:
-        periods.append((await connection.link.ask(Whereabouts(()), WhereaboutsReply)).bin_seconds)
+        periods.append((await connection.link.ask(LocateBlocks(()), BlockLocations)).bin_seconds)
     return min(periods)
 
 

@@ -118,7 +118,7 @@ async def put_sources(
             yield result
     if sources.placeholders.found:
         await _compare_placeholders(sources, await files.catalog.contents())
-        for stored_path in () if sources.borders.specials else sorted(sources.placeholders.not_backed_up):
+        for stored_path in () if sources.scan_limits.specials else sorted(sources.placeholders.not_backed_up):
             # A backup counts them instead, so its snapshot is not partial.
             yield FailedFile(stored_path, only_in_cloud(stored_path))
 

@@ -175,7 +175,7 @@ class RunSnapshot:
             if has_shrunk and len(start) == status.st_size and EMPTY_OUTPUT.fullmatch(start):
                 what = "an empty compressed stream" if start else "empty"
                 raise RefusedError(f"{shown(self._path)} is {what}, but had {count_of(size, 'byte')}.", remedy)
-        tags = [tag for tag in self._sources.borders.tags if tag != CACHE_TAG]
+        tags = [tag for tag in self._sources.scan_limits.tags if tag != CACHE_TAG]
         if tags and not (before.run and self.stored_path in before.run.skipped):
             with suppress(OSError):  # the walk reports a folder that cannot be listed
                 if tag := find_tag(self._path, {entry.name for entry in path.iterdir()}, tags):
@@ -190,16 +190,16 @@ class RunSnapshot:
 
         `with_excluded` ignores the exclusions, and `with_folders` counts each empty subfolder as a file.
         """
-        rules, borders = self._sources.exclusions.of(self._path), self._sources.borders
+        rules, scan_limits = self._sources.exclusions.of(self._path), self._sources.scan_limits
         if with_excluded:
-            rules, borders = Rules(reads_ignore_files=False), replace(borders, tags=(), size_max=None)
+            rules, scan_limits = Rules(reads_ignore_files=False), replace(scan_limits, tags=(), size_max=None)
         return await self._connection.workers.run(
-            Lane.SEAL, self._count_in, rules, borders, most, with_folders=with_folders
+            Lane.SEAL, self._count_in, rules, scan_limits, most, with_folders=with_folders
         )
 
-    def _count_in(self, rules: Rules, borders: ScanLimits, most: int, *, with_folders: bool) -> int:
+    def _count_in(self, rules: Rules, scan_limits: ScanLimits, most: int, *, with_folders: bool) -> int:
         count = 0
-        for one in walk(self._path, self.stored_path, rules, borders=borders):
+        for one in walk(self._path, self.stored_path, rules, scan_limits=scan_limits):
             if isinstance(one, Placeholder):
                 count += most if one.is_folder else 1
             elif isinstance(one, Stored) and one.path == self.stored_path and is_folder(self._path):
@@ -297,10 +297,12 @@ class RunSnapshot:
             for stored_path in marked
             if any(overlap(stored_path, other) for other in findings.placeholders.found)
         }
-        borders, listed = self._sources.borders, self._sources.exclusions.listed
-        tags = [tag for tag in borders.tags if tag != CACHE_TAG]
-        top, has_filters = rooted(str(absolute(self._path))), bool(listed or tags or borders.size_max is not None)
-        filters = RunFilters(os.fsencode(top), encode_texts(listed), tuple(map(_encode_tag, tags)), borders.size_max)
+        scan_limits, listed = self._sources.scan_limits, self._sources.exclusions.listed
+        tags = [tag for tag in scan_limits.tags if tag != CACHE_TAG]
+        top, has_filters = rooted(str(absolute(self._path))), bool(listed or tags or scan_limits.size_max is not None)
+        filters = RunFilters(
+            os.fsencode(top), encode_texts(listed), tuple(map(_encode_tag, tags)), scan_limits.size_max
+        )
         fits = truncate_to_size(texts := (*patterns, *listed, *tags, top)) == texts
         if any(SEPARATOR in tag.partition(":")[0] for tag in tags):
             fits &= len(truncate_to_size(skipped)) == len(

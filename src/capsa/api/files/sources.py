@@ -42,7 +42,7 @@ class PutSources(Struct, frozen=True):
     stored_path: str | None = None
     """The stored path to use instead of the source's own name."""
     exclusions: Exclusions = field(default_factory=lambda: Exclusions((), ()))
-    borders: ScanLimits = field(default_factory=ScanLimits)
+    scan_limits: ScanLimits = field(default_factory=ScanLimits)
     """The limits that keep the scan out of certain folders, such as data directories and virtual file systems."""
     one_file_system: bool = False
     streams: Sequence[Job] = ()
@@ -96,7 +96,7 @@ class PutSources(Struct, frozen=True):
         """Whether a stored path comes from scanning a folder or from a backup, instead of being an argument of a
         put.
         """
-        prefixes = [self.stored_path_of(path) for path in self.paths if self.borders.specials or is_folder(path)]
+        prefixes = [self.stored_path_of(path) for path in self.paths if self.scan_limits.specials or is_folder(path)]
         return any(not prefix or f"{stored_path}/".startswith(f"{prefix}/") for prefix in prefixes)
 
     def _found(self, path: str, select: Select) -> Iterator[Found]:
@@ -105,11 +105,11 @@ class PutSources(Struct, frozen=True):
             if self.findings is not None:
                 self.findings.mounts.setdefault(path, Mounts(path))
             listed = self.findings.folders if self.findings else None
-            rules, borders = self.exclusions.of(path), self.borders_of(Path(path))
-            for one in walk(path, stored_path, rules, borders=borders, listed=listed, select=select):
+            rules, scan_limits = self.exclusions.of(path), self.scan_limits_of(Path(path))
+            for one in walk(path, stored_path, rules, scan_limits=scan_limits, listed=listed, select=select):
                 if not (isinstance(one, Job) and one.is_folder and one.path in self.unfinished):
                     yield one
-        elif (found := status_of(path)) is not None and found.st_dev in self.borders.made_up:
+        elif (found := status_of(path)) is not None and found.st_dev in self.scan_limits.made_up:
             hint = at_terminal(
                 "To store its present content, pipe it into: `capsa put - --as={path}`", path=stored_path
             )
@@ -117,22 +117,24 @@ class PutSources(Struct, frozen=True):
         else:
             yield _job_of(path, stored_path, AttributeReader(self.exclusions.warn))
 
-    def borders_of(self, folder: Path) -> ScanLimits:
+    def scan_limits_of(self, folder: Path) -> ScanLimits:
         """Return the limits for scanning a folder, such as the file systems to skip.
 
         Raises `RefusedError` for a virtual file system, and for any part of a capsa data directory, which would grow
         while it is stored.
         """
         real, device = folder.resolve(), read_status(folder).st_dev
-        if device in self.borders.made_up:
+        if device in self.scan_limits.made_up:
             raise RefusedError(f"{shown(str(folder))} has only virtual files of the kernel.", "Leave it out.")
-        if any(folder_id(each) in self.borders.homes for each in (real, *real.parents)):
+        if any(folder_id(each) in self.scan_limits.homes for each in (real, *real.parents)):
             raise RefusedError(
                 f"{shown(str(folder))} is part of a capsa data directory, which would grow while it is being stored.",
                 advise("Exclude it. The recovery kit (`capsa kit`) and the other nodes already protect it."),
             )
-        mounted = frozenset(self.borders.mounted) - {device}  # a folder in one may be asked for by its name
-        return replace(self.borders, mounted=mounted, device=device if self.one_file_system else self.borders.device)
+        mounted = frozenset(self.scan_limits.mounted) - {device}  # a folder in one may be asked for by its name
+        return replace(
+            self.scan_limits, mounted=mounted, device=device if self.one_file_system else self.scan_limits.device
+        )
 
 
 def make_sources(
@@ -153,15 +155,17 @@ def make_sources(
     if stored_path is None:
         _check_distinct_paths(paths)
     found = (folder_id(root) for root in homes if root is not None)
-    borders = ScanLimits(
+    scan_limits = ScanLimits(
         frozenset(each for each in found if each is not None), virtual_devices(paths), own_devices(paths)
     )
     for path in map(Path, paths):  # a scan skips the data directory, but the shell may have expanded `*` in it
-        if path.name == SAVED_FILE and folder_id(path.parent) in borders.homes:
+        if path.name == SAVED_FILE and folder_id(path.parent) in scan_limits.homes:
             raise RefusedError(f"{shown(str(path))} holds your passphrase, which capsa never stores.", "Leave it out.")
     jobs = [Job(stored_path or "", partial(_open_stream, each), repeatable=False) for each in streams]
     findings = Findings() if snapshot else None
-    return PutSources(paths, stored_path, Exclusions(exclude, paths), borders, one_file_system, jobs, findings=findings)
+    return PutSources(
+        paths, stored_path, Exclusions(exclude, paths), scan_limits, one_file_system, jobs, findings=findings
+    )
 
 
 def _open_stream(open_: Callable[[], InputStream]) -> StreamSource:

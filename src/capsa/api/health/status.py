@@ -35,7 +35,7 @@ from capsa.api.results import (
 from capsa.api.targets.listing import Target
 from capsa.api.web.endpoint import saved_address
 from capsa.client.catalog.current import ask_heads
-from capsa.core.control.status import BucketLine, CareReply
+from capsa.core.control.status import BucketLine, MaintenanceStatusReply
 from capsa.core.health.files import Safety
 from capsa.core.health.status import Notice
 from capsa.core.ids import format_id
@@ -179,7 +179,7 @@ class StatusReport(Struct, frozen=True):
     status: Status
     keys: KeysState | None
     """The lock state of the owner's keys; None if the keystore cannot be read."""
-    care: CareReply
+    care: MaintenanceStatusReply
     away: tuple[AwayLine, ...]
     """The nodes of `Status.offline`, with their blocks and the absence that they announced."""
     notices: tuple[Notice, ...]

@@ -16,7 +16,7 @@ from capsa.core.members import named_nodes
 from capsa.errors import UnknownKindError
 
 NodeStatus: TypeAlias = q.StatusReply
-NodeMaintenance: TypeAlias = q.CareReply
+NodeMaintenance: TypeAlias = q.MaintenanceStatusReply
 UnfinishedWork: TypeAlias = q.UnfinishedReply
 PeerLine: TypeAlias = q.PeerLine
 AwayLine: TypeAlias = named_nodes.AwayLine
@@ -37,7 +37,7 @@ async def ask_maintenance(link: ControlClient) -> NodeMaintenance:
 
     The size of the bin includes released blocks that garbage collection has yet to move there: emptying frees those.
     """
-    care = await link.ask(q.MaintenanceStatus(), q.CareReply)
+    care = await link.ask(q.MaintenanceStatus(), q.MaintenanceStatusReply)
     with suppress(UnknownKindError):
         shares = (await link.ask(DescribeBin(), BinShares)).owners
         return replace(care, binned_size=max(care.binned_size, sum(share.size for share in shares)))

@@ -16,7 +16,7 @@ from capsa.api.home.addresses import check_public_host
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.running_node import no_node
 from capsa.api.home.settings import HomeSettings, settings_or_defaults, write_settings
-from capsa.core.control.adjustments import RouterReport, RouterSet, SetRouter, TellRouter
+from capsa.core.control.adjustments import DescribeRouter, RouterReport, RouterSet, SetRouter
 from capsa.core.peers.port_mapping import WORDS, Outcome, State
 from capsa.errors import CapsaError, NoSpaceError, UnknownKindError, from_os_error
 from capsa.platform.machine.network import local_network_hint
@@ -96,7 +96,7 @@ def _record(root: Path, identity: str) -> None:
 async def ask_router(connection: CommandContext, *, wait: bool = False) -> Router:
     """Return the status of port forwarding. If `wait` is true, wait up to 8 seconds for a running attempt."""
     try:
-        reply = await connection.link.ask(TellRouter(wait), RouterReport)
+        reply = await connection.link.ask(DescribeRouter(wait), RouterReport)
     except UnknownKindError:  # no node runs, or an older one
         settings = settings_or_defaults(connection.home.root)
         outcome = Outcome.NO_NODE if settings.map_port and not connection.facts.serving else Outcome.OFF

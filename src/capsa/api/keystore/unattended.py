@@ -154,12 +154,12 @@ async def can_open_unattended(connection: CommandContext, *, verify: bool = Fals
 async def check_unattended(connection: CommandContext) -> None:
     """Raise `LockedError`, with the ways to change that, if scheduled backups would soon find the keys locked."""
     if not await can_open_unattended(connection, verify=True):
-        raise NoWayError(
+        raise NoUnlockMethodError(
             "The backup was not scheduled, because the node would find the keys locked.", UNATTENDED_ADVICE
         )
 
 
-class NoWayError(LockedError):
+class NoUnlockMethodError(LockedError):
     """The node has no permanent way to unlock the keys, as scheduled backups require."""
 
 

@@ -14,7 +14,7 @@ from capsa.api.home.create import read_invite
 from capsa.api.members.guest import ask_as_guest, direct_addresses
 from capsa.api.members.network import dial_contacts, use_card
 from capsa.client.members import publish
-from capsa.core.control.catalog import HearAll, HeardAll
+from capsa.core.control.catalog import MembersSynced, SyncWithMembers
 from capsa.core.ids import OwnerId
 from capsa.core.members import statements
 from capsa.core.members.cards import Invite
@@ -44,7 +44,9 @@ async def join_again(connection: CommandContext, text: str) -> None:
             "or the revocation is final.",
             "Keep this data directory. Try again with a new invite, while the inviter's node accepts connections.",
         )
-    await connection.link.ask(HearAll(), HeardAll)  # so that the members know of this node even if it does not run
+    await connection.link.ask(
+        SyncWithMembers(), MembersSynced
+    )  # so that the members know of this node even if it does not run
 
 
 async def _is_in_own_roster(connection: CommandContext) -> bool:

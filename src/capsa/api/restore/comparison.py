@@ -288,14 +288,14 @@ class DiskComparison:
                 spared.add(tagged)  # the record names only the first few folders whose content was skipped
             elif CACHE_TAG in self._tags and find_tag(str(tag.parent), [tag.name], [CACHE_TAG]):
                 self._tags.remove(CACHE_TAG)  # the backup has stored caches
-        borders = replace(
-            make_sources([folder], stored_path, homes=[self._connection.home.root]).borders,
+        scan_limits = replace(
+            make_sources([folder], stored_path, homes=[self._connection.home.root]).scan_limits,
             specials=True,
             tags=self._tags,
             size_max=self._filters.size_max if self._filters else None,
         )
         rules = Rules(notice=self._plan.filter.notice if self._plan.filter.name else None)
-        found = walk(folder, stored_path, rules, borders=borders, on_enter=on_enter)
+        found = walk(folder, stored_path, rules, scan_limits=scan_limits, on_enter=on_enter)
         while some := await self._connection.workers.run(Lane.SEAL, lambda: list(islice(found, _BATCH_SIZE))):
             for one in some:
                 if self._plan.merges and isinstance(one, Job) and not self._is_wanted(one):

@@ -27,7 +27,7 @@ from capsa.client.scan.walk import shown
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.gaps import Gap
 from capsa.core.control.catalog import Gather, Gathered
-from capsa.core.control.visits import Presence, TellPresence
+from capsa.core.control.visits import ListOnlineNodes, Presence
 from capsa.core.files.restore_paths import PART_SUFFIX, Selection
 from capsa.core.ids import block_id, format_id
 from capsa.core.members.named_nodes import NamedNode
@@ -79,7 +79,7 @@ def ignore_prefetch(folder: Path, everything: bool) -> None:
 async def ask_presence(connection: CommandContext) -> Presence:
     """Return which nodes are online; none at all while a node of an older capsa runs."""
     with suppress(UnknownKindError):
-        return await connection.link.ask(TellPresence(), Presence)
+        return await connection.link.ask(ListOnlineNodes(), Presence)
     return Presence()
 
 

@@ -104,11 +104,11 @@ class _WatchedTree:
         """
         before, self.watches, self.devices = self.watches, set(), set()
         sources, top = sources_of(root, job, ExcludeFiles()), os.path.realpath(job.folder)
-        rules, borders = sources.exclusions.of(job.folder), sources.borders_of(Path(top))
+        rules, scan_limits = sources.exclusions.of(job.folder), sources.scan_limits_of(Path(top))
         self.decisive = {
-            os.fsencode(name) for tag in (IGNORE_FILE, *borders.tags) for name in tag.partition(":")[0].split("/")
+            os.fsencode(name) for tag in (IGNORE_FILE, *scan_limits.tags) for name in tag.partition(":")[0].split("/")
         }
-        for found in walk(top, "", rules, borders=borders, on_enter=self._watch, only_folders=True):
+        for found in walk(top, "", rules, scan_limits=scan_limits, on_enter=self._watch, only_folders=True):
             cause = found.error.__cause__ if isinstance(found, Stored) and found.error else None
             if isinstance(cause, OSError) and cause.errno in LIMITS:
                 raise cause

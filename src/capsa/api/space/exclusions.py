@@ -22,11 +22,11 @@ from capsa.errors import CapsaError, NotFoundError
 class SourceFolder:
     """A folder that this computer backs up, with its exclusions. Its methods take stored paths relative to it."""
 
-    def __init__(self, path: Path, rules: Rules | None, borders: ScanLimits) -> None:
+    def __init__(self, path: Path, rules: Rules | None, scan_limits: ScanLimits) -> None:
         """Describe a source folder. If `rules` is None, its exclusions are unknown, and nothing counts as excluded."""
         self._path = path
         self._rules = rules
-        self._borders = borders
+        self._scan_limits = scan_limits
         self._subfolders: dict[str, Rules | bool] = {}
 
     @classmethod
@@ -37,14 +37,14 @@ class SourceFolder:
             for job in read_settings(root).keep or ():
                 if job.key == stored_path:
                     sources = sources_of(root, job, ExcludeFiles())
-                    return cls(Path(job.folder), sources.exclusions.of(job.folder), sources.borders)
+                    return cls(Path(job.folder), sources.exclusions.of(job.folder), sources.scan_limits)
         except CapsaError:
             return cls(path, None, ScanLimits())
         rules = Rules.of(decode_texts(last_run.exclude))
         if filters is None:
             return cls(path, rules if last_run.knows_exclusions else None, ScanLimits(tags=(CACHE_TAG,)))
-        borders = ScanLimits(tags=(CACHE_TAG, *map(os.fsdecode, filters.tags)), size_max=filters.size_max)
-        return cls(path, rules.with_listed(decode_texts(filters.listed), os.fsdecode(filters.top)), borders)
+        scan_limits = ScanLimits(tags=(CACHE_TAG, *map(os.fsdecode, filters.tags)), size_max=filters.size_max)
+        return cls(path, rules.with_listed(decode_texts(filters.listed), os.fsdecode(filters.top)), scan_limits)
 
     def has_file(self, within: str) -> bool:
         """Whether anything but a folder is at a path now."""
@@ -70,15 +70,15 @@ class SourceFolder:
             return True
         path = str(self._path.joinpath(*map(name_of, folder.split(SEPARATOR))))
         try:
-            with open_folder(path, rules, plain(folder), self._borders, follow=not folder) as (entries, inner, _):
-                return True if folder and find_tag(path, entries, self._borders.tags) else inner
+            with open_folder(path, rules, plain(folder), self._scan_limits, follow=not folder) as (entries, inner, _):
+                return True if folder and find_tag(path, entries, self._scan_limits.tags) else inner
         except NotFoundError:
             return rules
         except CapsaError:
             return False
 
     def _is_too_large(self, within: str) -> bool:
-        if self._borders.size_max is None:
+        if self._scan_limits.size_max is None:
             return False
         status = status_of(self._path / name_of(within), follow=False)
-        return status is not None and status.st_size > self._borders.size_max
+        return status is not None and status.st_size > self._scan_limits.size_max

@@ -19,7 +19,7 @@ from capsa.api.targets.tasks import run_task
 from capsa.client.needs.walk import NeededData
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.bucket.objects import OBJECTS
-from capsa.core.control.claims import Whereabouts, WhereaboutsReply
+from capsa.core.control.claims import BlockLocations, LocateBlocks
 from capsa.core.control.targets import TargetAddress, Task
 from capsa.core.ids import BlockId
 from capsa.core.members.cards import ContactCard
@@ -72,7 +72,7 @@ async def _count_missing_roots(connection: CommandContext) -> int:
 
     async def count() -> None:
         nonlocal missing
-        missing += len(batch) - len((await connection.link.ask(Whereabouts(tuple(batch)), WhereaboutsReply)).here)
+        missing += len(batch) - len((await connection.link.ask(LocateBlocks(tuple(batch)), BlockLocations)).here)
         batch.clear()
 
     with suppress(CapsaError):  # the recovery names a list of files that cannot be read

@@ -29,7 +29,7 @@ from capsa.core.catalog.lookup import PathStatus
 from capsa.core.catalog.moves import is_shared
 from capsa.core.catalog.notes import copy_version, with_packing
 from capsa.core.catalog.view import PathView
-from capsa.core.control.claims import RESTORED_BLOCKS_MAX, RestoreBlocks, TakenBack
+from capsa.core.control.claims import RESTORED_BLOCKS_MAX, BlocksRestored, RestoreBlocks
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId, ClaimId, format_block_id
 from capsa.errors import CapsaError, ChangedError, IntegrityError, NotFoundError, RefusedError, UnreachableError
@@ -296,12 +296,12 @@ class BinRestorer:
 
     async def _recover_blocks(
         self, claim: ClaimId, infos: Sequence[BlockInfo], restoring: Sequence[PendingRestore]
-    ) -> TakenBack:
+    ) -> BlocksRestored:
         """Have the local node recover blocks from its bin or from other nodes, and record which are missing.
 
         `restoring` has, for each block, the version to which it belongs.
         """
-        reply = await self._link.ask(RestoreBlocks(claim, tuple(info.block for info in infos)), TakenBack)
+        reply = await self._link.ask(RestoreBlocks(claim, tuple(info.block for info in infos)), BlocksRestored)
         lost, fetched = set(reply.lost), set(reply.fetched)
         for index, (info, one, size) in enumerate(zip(infos, restoring, reply.sizes, strict=True)):
             if not size:

@@ -12,7 +12,7 @@ from capsa.client.catalog.current import CurrentContents, Owner
 from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.catalog.heads import Head
-from capsa.core.control.catalog import Gather, Gathered, HearAll, HeardAll, HeardElsewhere, HearElsewhere
+from capsa.core.control.catalog import FetchRemoteHeads, Gather, Gathered, MembersSynced, RemoteHeads, SyncWithMembers
 from capsa.core.ids import BlockId, NetworkId, NodeId
 from capsa.core.messages import LIST_MAX, Message
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
@@ -54,10 +54,10 @@ async def recover(link: ControlClient, owner: Owner, pages: CatalogPageCache | N
     because its next commit would be built on that head. `pages` is an optional cache that keeps the pages that were
     read.
     """
-    heard = await link.ask(HearAll(), HeardAll)
+    heard = await link.ask(SyncWithMembers(), MembersSynced)
     lines, last = list(heard.heads), heard.last
     while last:
-        more = await link.ask(HearAll(last), HeardAll)
+        more = await link.ask(SyncWithMembers(last), MembersSynced)
         lines, last = lines + list(more.heads), more.last
     pages = pages or CatalogPageCache()
     heads = [Head.parse(line.newest, owner.network) for line in lines]
@@ -99,17 +99,17 @@ async def _count_paths(contents: CurrentContents) -> int:
 
 
 async def ask_remote_heads(
-    link: ControlClient, network: NetworkId, question: Callable[[bytes], Message] = HearElsewhere
-) -> tuple[HeardElsewhere, list[Head]]:
+    link: ControlClient, network: NetworkId, question: Callable[[bytes], Message] = FetchRemoteHeads
+) -> tuple[RemoteHeads, list[Head]]:
     """Ask the other nodes for the owner's catalog heads, as a new computer would.
 
     Return the first reply and the heads.
 
     The reply says who answered. `question` builds the request for the heads after a given device id.
     """
-    reply = first = await link.ask(question(b""), HeardElsewhere)
+    reply = first = await link.ask(question(b""), RemoteHeads)
     heads = list(reply.heads)
     while reply.last:
-        reply = await link.ask(question(reply.last), HeardElsewhere)
+        reply = await link.ask(question(reply.last), RemoteHeads)
         heads += reply.heads
     return first, [Head.parse(signed, network) for signed in heads]

@@ -23,7 +23,7 @@ from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import PathView
 from capsa.core.conflicts import conflicting_versions
-from capsa.core.control.catalog import DeviceReport, TellDevice
+from capsa.core.control.catalog import DescribeDevice, DeviceReport
 from capsa.core.control.commands import Copies, CopiesReply, CopiesWithout, CountWatched, Greet, Greeted
 from capsa.core.control.status import Holders, HoldersReply, Unfinished, UnfinishedReply
 from capsa.core.copies.redundancy import Redundancy
@@ -83,7 +83,7 @@ async def is_own(link: ControlClient, device: NodeId, *, home: NodeId) -> bool:
     """Whether this computer (`home`) is responsible for a device's files: its own, or a revoked device's."""
     # A running node of an older release does not know this request.
     with suppress(UnknownKindError):
-        return device == home or (await link.ask(TellDevice(device), DeviceReport)).revoked
+        return device == home or (await link.ask(DescribeDevice(device), DeviceReport)).revoked
     return False
 
 

@@ -15,7 +15,7 @@ from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.catalog import FindReleased, ReleasedFound
-from capsa.core.control.claims import ClaimBlocks, TellBlocks
+from capsa.core.control.claims import ClaimBlocks, ListClaimBlocks
 from capsa.core.control.commands import Copies, CopiesReply, Greet, Greeted
 from capsa.core.control.status import Status, StatusReply
 from capsa.core.control.targets import ListTargets, TargetLine, Targets
@@ -152,7 +152,7 @@ async def list_claimed_blocks(link: ControlClient, claims: Sequence[ClaimId]) ->
     """Yield the blocks of up to `LIST_MAX` claims, from the claim parts that the local node has."""
     part = first = 0
     while True:
-        reply = await link.ask(TellBlocks(tuple(claims), part, first), ClaimBlocks)
+        reply = await link.ask(ListClaimBlocks(tuple(claims), part, first), ClaimBlocks)
         blocks, offloaded = zip(map(BlockId, reply.ids), reply.sizes, strict=True), set(reply.offloaded)
         for place, count in zip(reply.claims, reply.blocks, strict=True):
             yield ClaimedBlocks(place, [*islice(blocks, count)], place in offloaded)

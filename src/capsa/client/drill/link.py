@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from capsa.client.link import ControlClient
 from capsa.core.catalog.heads import Head, keep
-from capsa.core.control.catalog import DeviceReport, FetchElsewhere, FetchFromTarget, Gather, Gathered, TellDevice
+from capsa.core.control.catalog import DescribeDevice, DeviceReport, FetchFromTarget, FetchRemoteBlock, Gather, Gathered
 from capsa.core.control.commands import Heads
 from capsa.core.ids import BlockId, Buffer
 from capsa.core.messages import Got, Message
@@ -54,9 +54,9 @@ class DrillLink(ControlClient):
         if isinstance(message, Gather):
             missing = await self.gather(map(BlockId, message.ids))
             return cast(M, Gathered(tuple(missing), all(missing.values())))
-        assert isinstance(message, TellDevice | Heads)
+        assert isinstance(message, DescribeDevice | Heads)
         reply = await self._link.ask(message, answer)
-        if isinstance(message, TellDevice) and isinstance(reply, DeviceReport):
+        if isinstance(message, DescribeDevice) and isinstance(reply, DeviceReport):
             earlier = keep(head for head in self.heads if head.device == message.device)[1:]
             return cast(M, replace(reply, own=False, earlier=tuple(head.signed for head in earlier)))
         return reply
@@ -64,7 +64,7 @@ class DrillLink(ControlClient):
     async def _fetch(self, block: BlockId, size: int, *, keep: bool) -> memoryview:
         if self._at_home or block in (self._proven or ()):
             return await self._link.fetch(block, size)
-        request = FetchFromTarget(self._target, block) if self._target else FetchElsewhere(block, size)
+        request = FetchFromTarget(self._target, block) if self._target else FetchRemoteBlock(block, size)
         async with self._turn():
             _, found, _ = await self._link.call(request, Got)
         if self._proven is not None:

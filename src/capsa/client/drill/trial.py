@@ -30,7 +30,7 @@ from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.heads import Head, Relation, compare, newest
 from capsa.core.catalog.scan import PathRange
-from capsa.core.control.catalog import DeviceReport, HearElsewhere, HearTarget, TellDevice
+from capsa.core.control.catalog import DescribeDevice, DeviceReport, FetchRemoteHeads, FetchTargetHeads
 from capsa.core.control.status import Holders, Unfinished, UnfinishedReply
 from capsa.core.control.targets import TargetLine
 from capsa.core.drill import NAMED_MAX, SAMPLE_SIZE, Drill, Miss, Outcome, Sample, mark_of
@@ -108,10 +108,10 @@ class DrillAttempt:
         Errors of the local node and of an unreadable target are raised.
         """
         known = [Head.parse(signed, self._owner.network) for signed in await ask_heads(self._link)]
-        question: Callable[[bytes], Message] = HearElsewhere
+        question: Callable[[bytes], Message] = FetchRemoteHeads
         # The owner's other computers need not use this target, so their heads are expected only if they do.
         if target := self._target:
-            question = partial(HearTarget, target.id, state_key(self._owner.keys))
+            question = partial(FetchTargetHeads, target.id, state_key(self._owner.keys))
             known = [head for head in known if head.device in {self._device, *(mark.device for mark in target.heads)}]
         heard, self._others.heads = await ask_remote_heads(self._link, self._owner.network, question)
         silent = tuple(node.name or format_id(node.node)[:12] for node in heard.silent)
@@ -314,7 +314,7 @@ class DrillAttempt:
 
         No command lists such a record, or could remove it.
         """
-        revoked = (await self._link.ask(TellDevice(record.dot.device), DeviceReport)).revoked
+        revoked = (await self._link.ask(DescribeDevice(record.dot.device), DeviceReport)).revoked
         return revoked and any((await self._home.gather([BlockId(record.root)])).values())
 
 

@@ -12,7 +12,7 @@ from capsa.client.encode.piece_index import PieceIndex, Row
 from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.claims import PART_BLOCKS_MAX
-from capsa.core.control.claims import RestoreBlocks, TakenBack
+from capsa.core.control.claims import BlocksRestored, RestoreBlocks
 from capsa.core.control.commands import Offer, Route, Wanted
 from capsa.core.files.packer import Pack, PackedTree, Packer, Piece
 from capsa.core.ids import BlockId, ClaimId
@@ -93,7 +93,7 @@ class Outbox:
                 self._usable |= dict.fromkeys(taken, False)
                 # If the packs are on an unplugged target, they stay unusable, and their content is packed again.
                 with suppress(DiskError):
-                    reply = await self._link.ask(RestoreBlocks(unknown[taken[0]], tuple(taken)), TakenBack)
+                    reply = await self._link.ask(RestoreBlocks(unknown[taken[0]], tuple(taken)), BlocksRestored)
                     self._usable |= {pack: size > 0 for pack, size in zip(taken, reply.sizes, strict=True)}
 
     def is_usable(self, pack: BlockId) -> bool:

@@ -26,7 +26,7 @@ from capsa.core.control.catalog import Gather, Gathered
 from capsa.core.control.claims import BinHolders
 from capsa.core.control.commands import Greeted
 from capsa.core.control.status import HoldersReply
-from capsa.core.control.visits import FetchOnline, FetchPartAt, ListPartsAt, Presence, TellPresence
+from capsa.core.control.visits import FetchOnline, FetchPartAt, ListOnlineNodes, ListPartsAt, Presence
 from capsa.core.copies.offload import PAGE_BLOCK_SIZE_MAX
 from capsa.core.files.pages import Kind
 from capsa.core.hash_set import HashSet
@@ -139,7 +139,7 @@ class Prefetcher:
                 claims[version.claim] = version.root
                 self._files_left[version.root] += 1
                 space -= version.size
-        await self._collect_claims((await self._link.ask(TellPresence(), Presence)).online)
+        await self._collect_claims((await self._link.ask(ListOnlineNodes(), Presence)).online)
         self._blocks_of = await self._workers.run(Lane.SEAL, self._blocks_by_root, claims)
         self._roots_using = Counter(block for blocks in self._blocks_of.values() for block in blocks)
         # If space is short, delete the blocks of unselected files, which were fetched while the catalog was unreadable.
@@ -196,11 +196,11 @@ class Prefetcher:
                     return set()
                 await concurrently(self._spool_block(block, sizes[block]) for block in blocks)
                 visited.difference_update(*(holders[block] for block in blocks if block not in self._spooled))
-                now_online = (await self._link.ask(TellPresence(), Presence)).online
+                now_online = (await self._link.ask(ListOnlineNodes(), Presence)).online
                 if versions is None and not set(online).issuperset(now_online):
                     # Another holder has come online, so the catalog may be readable now.
                     return set()
-        return visited.intersection((await self._link.ask(TellPresence(), Presence)).online)
+        return visited.intersection((await self._link.ask(ListOnlineNodes(), Presence)).online)
 
     async def _spool_block(self, block: BlockId, size: int) -> None:
         try:

@@ -26,10 +26,10 @@ from capsa.client.needs.walk import NeededData
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.heads import newest
-from capsa.core.control.catalog import HearAll, HeardAll
+from capsa.core.control.catalog import MembersSynced, SyncWithMembers
 from capsa.core.control.claims import BATCH_SIZE, ClaimList, ListClaims
 from capsa.core.control.commands import Done
-from capsa.core.control.copies import Disregard, ListStranded, Stranded
+from capsa.core.control.copies import ListStranded, StopCountingCopies, Stranded
 from capsa.core.control.status import Status, StatusReply
 from capsa.core.copies.reconciliation import Suspects, next_pass
 from capsa.core.encoding import decode, encode
@@ -83,7 +83,7 @@ class ClaimSweeper:
 
         Raises `UnreachableError` unless the members confirm that this computer has the whole catalog.
         """
-        heard = await self._link.ask(HearAll(), HeardAll)
+        heard = await self._link.ask(SyncWithMembers(), MembersSynced)
         contents, chain, claims, in_progress = await self._recorder.transact(partial(self._list, inherited=at_once))
         if not claims:
             return SweepResult()
@@ -180,4 +180,4 @@ async def disregard_unnamed(link: ControlClient, contents: CurrentContents) -> N
             stranded.discard(need.claim)
         if not (contents.gaps or contents.awaited or needed.pages.out_of_reach):
             for some in batched(sorted(stranded), LIST_MAX):
-                await link.ask(Disregard(tuple(some)), Done)
+                await link.ask(StopCountingCopies(tuple(some)), Done)

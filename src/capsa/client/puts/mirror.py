@@ -72,14 +72,14 @@ class StoredFolder:
         prefix: str,
         rules: Rules = NO_RULES,
         *,
-        borders: ScanLimits = NO_SCAN_LIMITS,
+        scan_limits: ScanLimits = NO_SCAN_LIMITS,
         former: Sequence[str] = (),
     ) -> None:
         """Use the same exclusion rules and limits as the backup's walk. `former` has the folder's earlier locations."""
         self._former = former
         self.folder = folder
         self.prefix = f"{prefix}{SEPARATOR}" if prefix else ""
-        self._borders = borders
+        self._scan_limits = scan_limits
         self._stored_path = prefix
         self._rules = rules
         self.begin()
@@ -149,7 +149,11 @@ class StoredFolder:
             found = read_status(path, follow=False)
         except OSError:
             return here
-        if not stat.S_ISDIR(found.st_mode) or self._borders.reason(found) is not None or self._borders.spares(found):
+        if (
+            not stat.S_ISDIR(found.st_mode)
+            or self._scan_limits.reason(found) is not None
+            or self._scan_limits.spares(found)
+        ):
             return here
         if above.rules.has_patterns and above.rules.exclude(plain(stored_path[len(self.prefix) :]), is_folder=True):
             return here
@@ -158,7 +162,10 @@ class StoredFolder:
 
     def _listed(self, here: _Level, *, follow: bool = False) -> _Level:
         within = plain(here.stored_path[len(self.prefix) :])
-        with suppress(CapsaError), open_folder(here.path, here.rules, within, self._borders, follow=follow) as listing:
+        with (
+            suppress(CapsaError),
+            open_folder(here.path, here.rules, within, self._scan_limits, follow=follow) as listing,
+        ):
             entries, here.rules, _ = listing
             here.names = by_part(entries)
         return here

@@ -47,7 +47,7 @@ from capsa.core.catalog.moves import (
 from capsa.core.catalog.notes import copy_version, with_packing
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView, UnionCursor
-from capsa.core.control.claims import RESTORED_BLOCKS_MAX, RestoreBlocks, TakenBack
+from capsa.core.control.claims import RESTORED_BLOCKS_MAX, BlocksRestored, RestoreBlocks
 from capsa.core.control.commands import Offer, Wanted
 from capsa.core.copies.grades import Grade
 from capsa.core.files.names import SEPARATOR, folders_of, last_part, nothing_under
@@ -367,7 +367,7 @@ class Mover:
         claim = pages[0][0].new.claim
         wanted = await self._link.ask(Offer(claim, tuple(block for _, block in pages), may_borrow=True), Wanted)
         for some in batched([pages[index] for index in wanted.indexes], RESTORED_BLOCKS_MAX):
-            reply = await self._link.ask(RestoreBlocks(claim, tuple(block for _, block in some)), TakenBack)
+            reply = await self._link.ask(RestoreBlocks(claim, tuple(block for _, block in some)), BlocksRestored)
             for index, ((one, block), size) in enumerate(zip(some, reply.sizes, strict=True)):
                 if size:
                     continue

@@ -160,7 +160,7 @@ def walk(
     prefix: str,
     rules: Rules = NO_RULES,
     *,
-    borders: ScanLimits = NO_SCAN_LIMITS,
+    scan_limits: ScanLimits = NO_SCAN_LIMITS,
     listed: ListedFolders | None = None,
     on_enter: Callable[[str], None] = lambda path: None,
     select: Select = select_all,
@@ -174,20 +174,20 @@ def walk(
     a `.capsaignore` cannot be read, that is reported, and nothing in its folder is stored, because some of it may have
     to be excluded.
 
-    `borders` says which folders to skip. `on_enter` gets the path of each folder before it is listed. `select` filters
+    `scan_limits` says what to skip. `on_enter` gets the path of each folder before it is listed. `select` filters
     the results, but all folders are entered. With `only_folders`, other entries are not examined or yielded. One
     listing per level of the tree is held in memory.
     """
     start = len(prefix) + 1 if prefix else 0
     attributes = AttributeReader(rules.warn)
-    begun = _Walk(borders, Mounts(folder), start, listed, on_enter, select, only_folders, attributes)
+    begun = _Walk(scan_limits, Mounts(folder), start, listed, on_enter, select, only_folders, attributes)
     return begun.run(folder, prefix, rules)
 
 
 class _Walk:
     def __init__(
         self,
-        borders: ScanLimits,
+        scan_limits: ScanLimits,
         mounts: Mounts,
         start: int,
         listed: ListedFolders | None,
@@ -197,7 +197,7 @@ class _Walk:
         attributes: AttributeReader,
     ) -> None:
         """Prepare a walk. `start` is the offset in a stored path at which the part below the top folder begins."""
-        self._borders = borders
+        self._scan_limits = scan_limits
         self._mounts = mounts
         self._start = start
         self._known = listed
@@ -225,13 +225,13 @@ class _Walk:
                 if self._known and self._known.is_unchanged(path):
                     continue
                 place = self._mounts.place(here.place, part, path, entry.status.st_dev)
-                mounted = entry.status if self._borders.stores_as_empty(entry.status) else None
+                mounted = entry.status if self._scan_limits.stores_as_empty(entry.status) else None
                 yield from self._enter(path, stored_path, here.rules, place, here.place.text_of(part), mounted)
             else:
                 job = _job(
                     here.path_of(entry.name), stored_path, entry.status, self._attributes, here.place.text_of(part)
                 )
-                yield replace(job, open=partial(_open_local, job, self._borders)) if HAS_PLACEHOLDERS else job
+                yield replace(job, open=partial(_open_local, job, self._scan_limits)) if HAS_PLACEHOLDERS else job
 
     def _enter(
         self,
@@ -264,9 +264,9 @@ class _Walk:
         if ITSELF not in selected and not has_unread:
             return
         fingerprint, attributes = self._attributes.read(here.path_of(".") if is_top else path, status)
-        if is_unfinished(here.path, fingerprint.mode) and not self._borders.specials:
+        if is_unfinished(here.path, fingerprint.mode) and not self._scan_limits.specials:
             yield from [Skipped(stored_path, "part")] if stored_path and not entries else []
-        elif stored_path and (entries or self._borders.specials or not has_unread):
+        elif stored_path and (entries or self._scan_limits.specials or not has_unread):
             opener, is_metadata = (
                 partial(FolderSource, Path(path)),
                 bool(entries or has_unread) and not is_deep(stored_path),
@@ -281,12 +281,12 @@ class _Walk:
         """Return the status of a folder, and those of its entries to store; `CapsaError` if it cannot be listed."""
         self._on_enter(here.path)
         within = plain(here.stored_path[self._start :])
-        with open_folder(here.path, here.rules, within, self._borders, follow=follow) as listing:
+        with open_folder(here.path, here.rules, within, self._scan_limits, follow=follow) as listing:
             entries, here.rules, status = listing
             if self._known:
                 self._known.note(here.path, status)
             # Cache folders are skipped only by default, so a cache folder that the user has named is stored.
-            tags = [tag for tag in self._borders.tags if not (follow and tag == CACHE_TAG)]
+            tags = [tag for tag in self._scan_limits.tags if not (follow and tag == CACHE_TAG)]
             if tag := find_tag(here.path, entries, tags):
                 reported.append(Skipped(here.stored_path, tag.reason))
                 entries, here.rules = {tag.name: entries[tag.name]} if tag.name in entries else {}, NO_RULES
@@ -299,7 +299,7 @@ class _Walk:
     def _is_excluded(self, here: _Folder, name: str, entry: Entry) -> bool:
         within = plain(here.stored_path_of(part_of(name))[self._start :])
         # A backup always stores `.capsaignore`, because a restore needs it to leave the excluded files alone.
-        is_needed = self._borders.specials and name == IGNORE_FILE
+        is_needed = self._scan_limits.specials and name == IGNORE_FILE
         return here.rules.exclude(within, is_folder=entry.is_dir(follow_symlinks=False)) and not is_needed
 
     def _statuses(
@@ -321,11 +321,11 @@ class _Walk:
                 failure = from_os_error(error, f"{shown(here.path_of(name))} cannot be read", hint)
                 reported.append(Stored(here.stored_path_of(part_of(name)), error=failure))
                 continue
-            if (what := reason_to_skip(name, status, self._borders, here.path_of)) is not None:
+            if (what := reason_to_skip(name, status, self._scan_limits, here.path_of)) is not None:
                 reported.append(Skipped(here.stored_path_of(part_of(name)), what))
-                if self._borders.stores_as_empty(status):
+                if self._scan_limits.stores_as_empty(status):
                     statuses[name] = status
-            elif HAS_PLACEHOLDERS and (entry.name != name or self._borders.spares(status)):
+            elif HAS_PLACEHOLDERS and (entry.name != name or self._scan_limits.spares(status)):
                 stored_path, size = here.stored_path_of(part_of(name)), status.st_size if entry.name == name else None
                 reported.append(
                     Placeholder(stored_path, PLACEHOLDER, status.st_mtime_ns, size, stat.S_ISDIR(status.st_mode))
@@ -335,7 +335,7 @@ class _Walk:
         return statuses
 
 
-def reason_to_skip(name: str, status: Status, borders: ScanLimits, path_of: Callable[[str], str]) -> str | None:
+def reason_to_skip(name: str, status: Status, scan_limits: ScanLimits, path_of: Callable[[str], str]) -> str | None:
     """Return why an entry of a folder is skipped; None if it is not."""
     if name.startswith(".") and name.endswith(PART_SUFFIX):
         return "part"
@@ -343,10 +343,10 @@ def reason_to_skip(name: str, status: Status, borders: ScanLimits, path_of: Call
         return kind
     if stat.S_ISDIR(status.st_mode):
         may_be_target = name == layout.FOLDER and not is_placeholder(status)
-        return "target" if may_be_target and _is_target(Path(path_of(name))) else borders.reason(status)
-    if borders.size_max is not None and stat.S_ISREG(status.st_mode) and status.st_size > borders.size_max:
+        return "target" if may_be_target and _is_target(Path(path_of(name))) else scan_limits.reason(status)
+    if scan_limits.size_max is not None and stat.S_ISREG(status.st_mode) and status.st_size > scan_limits.size_max:
         return "large"
-    return None if borders.specials else SPECIAL_KINDS.get(stat.S_IFMT(status.st_mode))
+    return None if scan_limits.specials else SPECIAL_KINDS.get(stat.S_IFMT(status.st_mode))
 
 
 def _is_target(folder: Path) -> bool:
@@ -473,9 +473,9 @@ def _job(path: str, stored_path: str, status: Status, reader: AttributeReader, p
     return named_exactly(job)
 
 
-def _open_local(job: Job, borders: ScanLimits) -> Source:
+def _open_local(job: Job, scan_limits: ScanLimits) -> Source:
     """Open a file, unless it has become a placeholder since it was listed."""
-    if (status := status_of(job.local_path, follow=False)) is not None and borders.spares(status):
+    if (status := status_of(job.local_path, follow=False)) is not None and scan_limits.spares(status):
         raise RefusedError(f"{shown(job.local_path)} was moved to the cloud before it was read.", _DOWNLOAD_HINT)
     return job.open()
 
@@ -499,7 +499,7 @@ def _path_error(stored_path: str, name: str, start: int) -> UsageError | None:
 
 @contextmanager
 def open_folder(
-    path: str, rules: Rules, within: str, borders: ScanLimits, *, follow: bool
+    path: str, rules: Rules, within: str, scan_limits: ScanLimits, *, follow: bool
 ) -> Iterator[tuple[Mapping[str, Entry], Rules, Status]]:
     """Open a folder, and yield its entries, the exclusion rules extended by its `.capsaignore`, and its status.
 
@@ -515,7 +515,7 @@ def open_folder(
                 entries = stubs | entries
             ignore = entries.get(IGNORE_FILE) if rules.reads_ignore_files else None
             if ignore is not None and not ignore.is_dir(follow_symlinks=False):
-                if ignore.name != IGNORE_FILE or borders.spares(ignore.stat(follow_symlinks=False)):
+                if ignore.name != IGNORE_FILE or scan_limits.spares(ignore.stat(follow_symlinks=False)):
                     raise RefusedError(f"The {IGNORE_FILE} of {shown(path)} is only in the cloud.", _DOWNLOAD_HINT)
                 rules = _rules_within(rules, descriptor, path, within)
             yield entries, rules, status

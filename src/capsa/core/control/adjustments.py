@@ -40,7 +40,7 @@ class RouterSet(Message, frozen=True, array_like=True):
     allowed: Text
 
 
-class TellRouter(Message, frozen=True, array_like=True):
+class DescribeRouter(Message, frozen=True, array_like=True):
     """Ask the local node for the state of port forwarding. The reply is `RouterReport`."""
 
     code = 262

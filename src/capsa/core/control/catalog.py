@@ -11,8 +11,8 @@ from capsa.core.members.named_nodes import NamedNodes
 from capsa.core.messages import Blob, Blobs, Claims16, Count, Id, Ids, Indexes, Message, Text
 
 
-class HearAll(Message, frozen=True, array_like=True):
-    """Tell the local node to fetch the network's state from every reachable member. The reply is `HeardAll`."""
+class SyncWithMembers(Message, frozen=True, array_like=True):
+    """Tell the local node to fetch the network's state from every reachable member. The reply is `MembersSynced`."""
 
     code = 150
     after: Blob = b""
@@ -33,8 +33,8 @@ class DeviceBehind(msgspec.Struct, frozen=True, array_like=True):
     sequence: Count
 
 
-class HeardAll(Message, frozen=True, array_like=True):
-    """The reply to `HearAll`: which members answered, and the catalog heads of the owner's devices.
+class MembersSynced(Message, frozen=True, array_like=True):
+    """The reply to `SyncWithMembers`: which members answered, and the catalog heads of the owner's devices.
 
     The heads are paginated as in `HeadsReply`.
     """
@@ -78,7 +78,7 @@ class Gathered(Message, frozen=True, array_like=True):
     lost: bool
 
 
-class TellDevice(Message, frozen=True, array_like=True):
+class DescribeDevice(Message, frozen=True, array_like=True):
     """Ask the local node about one of the owner's devices and its catalog heads. The reply is `DeviceReport`."""
 
     code = 187
@@ -86,7 +86,7 @@ class TellDevice(Message, frozen=True, array_like=True):
 
 
 class DeviceReport(Message, frozen=True, array_like=True):
-    """The reply to `TellDevice`: the state of one of the owner's devices, and its earlier catalog heads."""
+    """The reply to `DescribeDevice`: the state of one of the owner's devices, and its earlier catalog heads."""
 
     code = 188
     name: Text
@@ -126,14 +126,14 @@ class ReleasedFound(Message, frozen=True, array_like=True):
     indexes: Indexes
 
 
-class HearElsewhere(Message, frozen=True, array_like=True):
-    """Fetch the owner's catalog heads from other nodes only, as a new computer would. The reply is `HeardElsewhere`."""
+class FetchRemoteHeads(Message, frozen=True, array_like=True):
+    """Fetch the owner's catalog heads from other nodes only, as a new computer would. The reply is `RemoteHeads`."""
 
     code = 236
     after: Blob = b""
 
 
-class HeardElsewhere(Message, frozen=True, array_like=True):
+class RemoteHeads(Message, frozen=True, array_like=True):
     """The catalog heads that other nodes or a target returned for a test restore, paginated as in `HeadsReply`."""
 
     code = 237
@@ -145,7 +145,7 @@ class HeardElsewhere(Message, frozen=True, array_like=True):
     last: Blob = b""
 
 
-class FetchElsewhere(Message, frozen=True, array_like=True):
+class FetchRemoteBlock(Message, frozen=True, array_like=True):
     """Fetch a block from another reachable node, bypassing the local store. The reply is `Got`.
 
     The block is not cached. `size` is its approximate size in bytes.
@@ -156,8 +156,8 @@ class FetchElsewhere(Message, frozen=True, array_like=True):
     size: Count = 0
 
 
-class HearTarget(Message, frozen=True, array_like=True):
-    """Read the catalog heads from a target's newest state files, for a test restore. The reply is `HeardElsewhere`.
+class FetchTargetHeads(Message, frozen=True, array_like=True):
+    """Read the catalog heads from a target's newest state files, for a test restore. The reply is `RemoteHeads`.
 
     `key` is the owner's `state_key`, which decrypts these files.
     """
@@ -168,7 +168,7 @@ class HearTarget(Message, frozen=True, array_like=True):
     after: Blob = b""
 
     def __repr__(self) -> str:
-        return "HearTarget()"
+        return "FetchTargetHeads()"
 
 
 class FetchFromTarget(Message, frozen=True, array_like=True):
@@ -196,7 +196,7 @@ class FindOldHeads(Message, frozen=True, array_like=True):
     nodes: Ids = ()
 
 
-class CheckPast(Message, frozen=True, array_like=True):
+class CheckExpiredHeads(Message, frozen=True, array_like=True):
     """Ask whether other nodes or targets still have the catalog heads of a time beyond the bin's retention period.
 
     Heads that were superseded at or before the Unix time `ripe` may have expired. The other fields are as in
@@ -209,7 +209,7 @@ class CheckPast(Message, frozen=True, array_like=True):
     nodes: Ids = ()
 
 
-class PastChecked(Message, frozen=True, array_like=True):
+class ExpiredHeadsChecked(Message, frozen=True, array_like=True):
     code = 258
     is_kept: bool
     """Whether the catalog heads of the requested time are still reliably available.

@@ -26,7 +26,7 @@ _Runs = Annotated[tuple[Annotated[int, Meta(ge=0, le=LIST_MAX)], ...], Meta(max_
 # --- snapshots, copies and moves
 
 
-class TellBlocks(Message, frozen=True, array_like=True):
+class ListClaimBlocks(Message, frozen=True, array_like=True):
     """Ask the local node which blocks some of its own claims cover. The reply is `ClaimBlocks`."""
 
     code = 230
@@ -38,7 +38,7 @@ class TellBlocks(Message, frozen=True, array_like=True):
 
 
 class ClaimBlocks(Message, frozen=True, array_like=True):
-    """The reply to `TellBlocks`: the ids and sizes of up to 1,024 blocks, grouped into runs by claim.
+    """The reply to `ListClaimBlocks`: the ids and sizes of up to 1,024 blocks, grouped into runs by claim.
 
     A claim may have several runs. A claim that the node does not know has none.
     """
@@ -151,15 +151,15 @@ class RepeatReleases(Message, frozen=True, array_like=True):
 # --- the bin
 
 
-class Whereabouts(Message, frozen=True, array_like=True):
-    """Ask where these blocks are now, claimed or not. The reply is `WhereaboutsReply`."""
+class LocateBlocks(Message, frozen=True, array_like=True):
+    """Ask where these blocks are now, claimed or not. The reply is `BlockLocations`."""
 
     code = 166
     ids: Ids
 
 
-class WhereaboutsReply(Message, frozen=True, array_like=True):
-    """The reply to `Whereabouts`: which of the requested blocks are stored locally, in the bin or on other nodes."""
+class BlockLocations(Message, frozen=True, array_like=True):
+    """The reply to `LocateBlocks`: which of the requested blocks are stored locally, in the bin or on other nodes."""
 
     code = 167
     here: Indexes
@@ -209,7 +209,7 @@ class BinHolders(Message, frozen=True, array_like=True):
 class RestoreBlocks(Message, frozen=True, array_like=True):
     """Restore blocks from the bin: verify them, fetch any that are not local, and keep all for a new claim.
 
-    The reply is `TakenBack`.
+    The reply is `BlocksRestored`.
     """
 
     code = 168
@@ -217,7 +217,7 @@ class RestoreBlocks(Message, frozen=True, array_like=True):
     ids: Annotated[tuple[Id, ...], Meta(min_length=1, max_length=RESTORED_BLOCKS_MAX)]
 
 
-class TakenBack(Message, frozen=True, array_like=True):
+class BlocksRestored(Message, frozen=True, array_like=True):
     """The reply to `RestoreBlocks`: which of the blocks were restored."""
 
     code = 169

@@ -185,7 +185,7 @@ class Stranded(Message, frozen=True, array_like=True):
     claims: Claims16 = ()
 
 
-class Disregard(Message, frozen=True, array_like=True):
+class StopCountingCopies(Message, frozen=True, array_like=True):
     """Stop counting the copies of these claims, without releasing them. The reply is `Done`."""
 
     code = 246

@@ -13,7 +13,7 @@ _Names: TypeAlias = Annotated[tuple[Annotated[bytes, Meta(max_length=PIECE_NAME_
 _Values: TypeAlias = Annotated[tuple[Annotated[bytes, Meta(max_length=200)], ...], Meta(max_length=LIST_MAX)]
 
 
-class TellForms(Message, frozen=True, array_like=True):
+class CheckFormats(Message, frozen=True, array_like=True):
     """Ask whether all readers are new enough for packs and compact catalog pages. The reply is `AllowedFormats`."""
 
     code = 195

@@ -322,12 +322,12 @@ class BalanceReply(Message, frozen=True, array_like=True):
 
 
 class MaintenanceStatus(Message, frozen=True, array_like=True):
-    """Ask for the state of the store's garbage collection and scrubbing. The reply is `CareReply`."""
+    """Ask for the state of the store's garbage collection and scrubbing. The reply is `MaintenanceStatusReply`."""
 
     code = 164
 
 
-class CareReply(Message, frozen=True, array_like=True):
+class MaintenanceStatusReply(Message, frozen=True, array_like=True):
     """The state of the store's bin, and of the current or else the last scrub (check for damaged blocks)."""
 
     code = 165

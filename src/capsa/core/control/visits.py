@@ -10,14 +10,14 @@ from capsa.core.members.named_nodes import NamedNode
 from capsa.core.messages import LIST_MAX, Count, Id, Ids, Message
 
 
-class TellPresence(Message, frozen=True, array_like=True):
+class ListOnlineNodes(Message, frozen=True, array_like=True):
     """Ask which other nodes are online. The reply is `Presence`."""
 
     code = 270
 
 
 class Presence(Message, frozen=True, array_like=True):
-    """The reply to `TellPresence`: which other nodes are online, and which are offline."""
+    """The reply to `ListOnlineNodes`: which other nodes are online, and which are offline."""
 
     code = 271
     online: Ids = ()

@@ -11,16 +11,16 @@ from msgspec import Struct
 
 from capsa.core.catalog.heads import Head
 from capsa.core.catalog.old_heads import by_device, fit_into_reply
-from capsa.core.control.catalog import CheckPast, FindOldHeads, PastChecked
+from capsa.core.control.catalog import CheckExpiredHeads, ExpiredHeadsChecked, FindOldHeads
 from capsa.core.control.claims import (
     BinHolders,
     BinShare,
     BinShares,
+    BlockLocations,
+    BlocksRestored,
     DescribeBin,
+    LocateBlocks,
     RestoreBlocks,
-    TakenBack,
-    Whereabouts,
-    WhereaboutsReply,
 )
 from capsa.core.control.status import HoldersReply, NodeHolds
 from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId
@@ -65,15 +65,15 @@ class BinHandlers(Component):
         self._recent: dict[BlockId, Buffer] = {}
         self._block_locks = WeakValueDictionary[BlockId, asyncio.Lock]()
         self.handlers: Handlers = {
-            Whereabouts: self._whereabouts,
+            LocateBlocks: self._whereabouts,
             BinHolders: self._holders,
             RestoreBlocks: self._restore_blocks,
             DescribeBin: self._describe,
             FindOldHeads: self._find_old_heads,
-            CheckPast: self._check_past,
+            CheckExpiredHeads: self._check_past,
         }
 
-    async def _whereabouts(self, session: Session, message: Whereabouts, payload: memoryview) -> Answer:
+    async def _whereabouts(self, session: Session, message: LocateBlocks, payload: memoryview) -> Answer:
         blocks = [BlockId(block) for block in message.ids]
         since = await self._store.binned_since(blocks)
         missing = list(dict.fromkeys(await self._store.missing(blocks)))
@@ -81,7 +81,7 @@ class BinHandlers(Component):
         answers = await self._fetcher.find(dict.fromkeys(asked, missing))
         gone, found = set(missing), set[BlockId]().union(*answers.values())
         binned = tuple(index for index, block in enumerate(blocks) if block in since)
-        return WhereaboutsReply(
+        return BlockLocations(
             here=tuple(index for index, block in enumerate(blocks) if block not in gone),
             binned=binned,
             since=tuple(max(0, since[blocks[index]]) for index in binned),
@@ -111,7 +111,7 @@ class BinHandlers(Component):
         first = min((first for _, first in told.values() if first), default=0)
         return OldHeads(fit_into_reply([head.signed for head in heads] for heads in devices), first), ()
 
-    async def _check_past(self, session: Session, message: CheckPast, payload: memoryview) -> Answer:
+    async def _check_past(self, session: Session, message: CheckExpiredHeads, payload: memoryview) -> Answer:
         """Answer whether the catalog history is reliably known back to a given time.
 
         Only the catalogs' writers and the targets can confirm that. A holder may have been offline while later catalog
@@ -128,11 +128,11 @@ class BinHandlers(Component):
         devices = set[NodeId]().union(*known.values())
         # A node that knows fewer devices than another has already discarded some catalog heads of that time.
         if any(some != devices for some in known.values()):
-            return PastChecked(False), ()
+            return ExpiredHeadsChecked(False), ()
         kept = [True] if devices and devices <= known.keys() else []
         if self._targets and not message.nodes:
             kept += await self._targets.check_history_reaches(message.before, message.ripe)
-        return PastChecked(bool(kept) and all(kept)), ()
+        return ExpiredHeadsChecked(bool(kept) and all(kept)), ()
 
     async def _ask_heads(self, node: NodeId, before: int) -> tuple[list[Head], int]:
         """Return the owner's old catalog heads that a node keeps, and the Unix time at which its history begins.
@@ -177,7 +177,7 @@ class BinHandlers(Component):
             # bypassed.
             store = self._store if await self._store.missing(list(had)) else self._storage.segments
             await store.put(ClaimId(message.claim), [(block, one.data) for block, one in had.items()])
-        return TakenBack(
+        return BlocksRestored(
             sizes=tuple(len(had[block].data) if block in had else 0 for block in blocks),
             lost=tuple(index for index, block in enumerate(blocks) if isinstance(outcomes[block], NotFoundError)),
             fetched=tuple(index for index, block in enumerate(blocks) if block in had and had[block].fetched),

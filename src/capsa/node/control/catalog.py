@@ -98,12 +98,12 @@ class CatalogHandlers(Component):
             HoldOnTarget: self._hold_on_target,
             TellChain: self._tell_chain,
             ChangeChain: self._change_chain,
-            h.HearAll: self._hear_all,
-            h.HearElsewhere: self._hear_elsewhere,
+            h.SyncWithMembers: self._hear_all,
+            h.FetchRemoteHeads: self._hear_elsewhere,
             h.FallBack: self._fall_back,
             h.Gather: self._gather,
             h.FindReleased: self._find_released,
-            h.TellDevice: self._tell_device,
+            h.DescribeDevice: self._tell_device,
         }
 
     async def _heads(self, session: Session, message: c.Heads, payload: memoryview) -> Answer:
@@ -252,14 +252,14 @@ class CatalogHandlers(Component):
             await chain.close([head.device for head in ends], int(self._clock.now()))
         return c.Done(), ()
 
-    async def _hear_all(self, session: Session, message: h.HearAll, payload: memoryview) -> Answer:
+    async def _hear_all(self, session: Session, message: h.SyncWithMembers, payload: memoryview) -> Answer:
         asked = set() if message.after else await self._gossiper.ask_all()
         answered = {self._members.roster.owner_of(node) for node in asked} - {None}
         others = {self._members.roster.owner_of(node) for node in self._members.others()} - {None, self._config.owner}
         known = {head.device: complete for head, complete in self._members.own_newest()}
         newest, last = fitting_heads([head for head, _ in self._members.own_newest() if head.device > message.after])
         behind, computers = self._members.behind(), self._members.other_computers()
-        return h.HeardAll(
+        return h.MembersSynced(
             tuple(sorted(owner for owner in answered if owner)),
             len(others | answered),
             tuple(
@@ -272,11 +272,11 @@ class CatalogHandlers(Component):
             silent=name_nodes(self._members, computers - asked),
         ), ()
 
-    async def _hear_elsewhere(self, session: Session, message: h.HearElsewhere, payload: memoryview) -> Answer:
+    async def _hear_elsewhere(self, session: Session, message: h.FetchRemoteHeads, payload: memoryview) -> Answer:
         answered, came = await self._gossiper.ask_for_own_heads()
         heads, last = fitting_heads(keep(head for head in came if head.device > message.after))
         silent = name_nodes(self._members, set(self._members.others()) - answered)
-        return h.HeardElsewhere(len(answered), silent, tuple(head.signed for head in heads), last), ()
+        return h.RemoteHeads(len(answered), silent, tuple(head.signed for head in heads), last), ()
 
     async def _fall_back(self, session: Session, message: h.FallBack, payload: memoryview) -> Answer:
         return c.Done(), ()
@@ -292,7 +292,7 @@ class CatalogHandlers(Component):
             released |= await self._releases.learn_own(set(claims) - released)
         return h.ReleasedFound(tuple(index for index, claim in enumerate(claims) if claim in released)), ()
 
-    async def _tell_device(self, session: Session, message: h.TellDevice, payload: memoryview) -> Answer:
+    async def _tell_device(self, session: Session, message: h.DescribeDevice, payload: memoryview) -> Answer:
         acknowledged = (await self._last_count.recall()).acknowledged
         device, chain = NodeId(message.device), self._members.chain.own
         record, earlier = self._members.record(device), self._members.earlier_heads(device)

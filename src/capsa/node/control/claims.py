@@ -18,10 +18,10 @@ from capsa.core.control.claims import (
     ClaimBlocks,
     ClaimList,
     ClaimsOfBatch,
+    ListClaimBlocks,
     ListClaims,
     RepeatReleases,
     SnapshotClaims,
-    TellBlocks,
 )
 from capsa.core.control.commands import Committed, Done
 from capsa.core.copies.offload import freed_sizes
@@ -86,7 +86,7 @@ class ClaimHandlers(Component):
         self._listed: Sequence[bytes] = []
         """The digests of the owner's claim parts, cached for a paginated listing whose command holds the head lock."""
         self.handlers: Handlers = {
-            TellBlocks: self._tell_blocks,
+            ListClaimBlocks: self._tell_blocks,
             Adopt: self._adopt,
             BatchClaims: self._batch_claims,
             SnapshotClaims: self._snapshot_claims,
@@ -94,7 +94,7 @@ class ClaimHandlers(Component):
             RepeatReleases: self._repeat_releases,
         }
 
-    async def _tell_blocks(self, session: Session, message: TellBlocks, payload: memoryview) -> Answer:
+    async def _tell_blocks(self, session: Session, message: ListClaimBlocks, payload: memoryview) -> Answer:
         ranges = await self._on_disk(self._copies.ranges, message.claims, message.part, message.first, LIST_MAX + 1)
         runs, rest = await read_runs(self._storage, ranges, message.part, message.first)
         places = {claim: place for place, claim in enumerate(message.claims)}

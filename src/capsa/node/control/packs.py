@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from capsa.core.control.commands import Done
-from capsa.core.control.packs import AllowedFormats, FindPieces, ForgetPieces, NotePieces, PiecesFound, TellForms
+from capsa.core.control.packs import AllowedFormats, CheckFormats, FindPieces, ForgetPieces, NotePieces, PiecesFound
 from capsa.core.members.features import PACKS
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
@@ -20,13 +20,13 @@ class PackHandlers(Component):
         self._members = peers.members
         self._features = peers.features
         self.handlers: Handlers = {
-            TellForms: self._forms,
+            CheckFormats: self._forms,
             FindPieces: self._find,
             NotePieces: self._note,
             ForgetPieces: self._forget,
         }
 
-    async def _forms(self, session: Session, message: TellForms, payload: memoryview) -> Answer:
+    async def _forms(self, session: Session, message: CheckFormats, payload: memoryview) -> Answer:
         if (forced := self._config.packs) is not None:
             return AllowedFormats(forced, forced), ()
         nodes = self._members.roster.nodes

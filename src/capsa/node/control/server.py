@@ -8,7 +8,7 @@ from typing import Final
 from capsa.advice import advise
 from capsa.core.catalog.chains import ChangeChain
 from capsa.core.control import commands as c
-from capsa.core.control.catalog import FetchElsewhere
+from capsa.core.control.catalog import FetchRemoteBlock
 from capsa.core.control.claims import Adopt, RestoreBlocks
 from capsa.core.control.copies import Evict, Rescue
 from capsa.core.control.target_writes import HoldOnTarget
@@ -121,7 +121,7 @@ class CommandHandlers(Component):
             c.Greet: self._greet,
             c.End: self._end,
             c.Fetch: self._fetch,
-            FetchElsewhere: self._fetch_elsewhere,
+            FetchRemoteBlock: self._fetch_elsewhere,
             FetchOnline: self._fetch_online,
             c.FetchSeveral: self._fetch_several,
             **self._catalog.handlers,
@@ -214,7 +214,7 @@ class CommandHandlers(Component):
                 error.advice = OFFLINE_HINT if self._peers.pool.suspension else error.advice
                 raise
 
-    async def _fetch_elsewhere(self, session: Session, message: FetchElsewhere, payload: memoryview) -> Answer:
+    async def _fetch_elsewhere(self, session: Session, message: FetchRemoteBlock, payload: memoryview) -> Answer:
         async with self._pacer.fetching(message.size):
             # Only reachable nodes are asked, because otherwise every block would wait for the offline nodes.
             near = set(self._peers.links.within_reach())

@@ -172,7 +172,7 @@ class StatusHandlers(Component):
     ) -> Answer:
         stats, _, _ = await self._store_statistics()
         progress = await self._maintenance.scrubber.progress()
-        return q.CareReply(
+        return q.MaintenanceStatusReply(
             binned=stats.binned,
             binned_size=stats.binned_size_bytes,
             hindrance=await self._maintenance.collector.hindrance(),

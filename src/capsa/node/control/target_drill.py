@@ -29,7 +29,11 @@ class TargetDrillHandlers(Component):
         super().__init__(context)
         self._keeper = keeper
         self._connections: dict[str, TargetConnection] = {}
-        self.handlers: Handlers = {h.HearTarget: self._hear, h.FetchFromTarget: self._fetch, h.EndDrill: self._end}
+        self.handlers: Handlers = {
+            h.FetchTargetHeads: self._hear,
+            h.FetchFromTarget: self._fetch,
+            h.EndDrill: self._end,
+        }
 
     def _connection(self, target: str) -> TargetConnection:
         keeper = self._keeper
@@ -39,7 +43,7 @@ class TargetDrillHandlers(Component):
         self._connections[target].move_to(address)
         return self._connections[target]
 
-    async def _hear(self, session: Session, message: h.HearTarget, payload: memoryview) -> Answer:
+    async def _hear(self, session: Session, message: h.FetchTargetHeads, payload: memoryview) -> Answer:
         connection, came = self._connection(message.target), list[Head]()
         try:
             # Discard any index that an interrupted test restore has left behind.
@@ -54,7 +58,7 @@ class TargetDrillHandlers(Component):
         with suppress(CapsaError):
             await self._keeper.check_states(self._keeper.connection(message.target))
         heads, last = fitting_heads(keep(head for head in came if head.device > message.after))
-        return h.HeardElsewhere(1, (), tuple(head.signed for head in heads), last), ()
+        return h.RemoteHeads(1, (), tuple(head.signed for head in heads), last), ()
 
     async def _fetch(self, session: Session, message: h.FetchFromTarget, payload: memoryview) -> Answer:
         try:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capsa.core.control.visits import FetchPartAt, ListPartsAt, Presence, TellPresence
+from capsa.core.control.visits import FetchPartAt, ListOnlineNodes, ListPartsAt, Presence
 from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX, GetPart, Got, Inventory, Message, Parts
 from capsa.errors import LostConnectionError, ProtocolError, UnreachableError
@@ -20,9 +20,9 @@ class VisitHandlers(Component):
         super().__init__(context)
         self._members = peers.members
         self._links = peers.links
-        self.handlers: Handlers = {TellPresence: self._presence, ListPartsAt: self._list, FetchPartAt: self._fetch}
+        self.handlers: Handlers = {ListOnlineNodes: self._presence, ListPartsAt: self._list, FetchPartAt: self._fetch}
 
-    async def _presence(self, session: Session, message: TellPresence, payload: memoryview) -> Answer:
+    async def _presence(self, session: Session, message: ListOnlineNodes, payload: memoryview) -> Answer:
         others = set(self._members.others())
         online = others.intersection(self._links.within_reach())
         return Presence(tuple(sorted(online)[:LIST_MAX]), name_nodes(self._members, others - online)), ()

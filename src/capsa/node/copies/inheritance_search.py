@@ -13,7 +13,7 @@ from msgspec import Struct
 
 from capsa.core.claims import ClaimPart
 from capsa.core.control.commands import Done
-from capsa.core.control.copies import Disregard, ListStranded, Stranded
+from capsa.core.control.copies import ListStranded, StopCountingCopies, Stranded
 from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.ids import NodeId
 from capsa.errors import CapsaError
@@ -72,7 +72,7 @@ class InheritanceSearch(Component):
         self._failures = Counter[NodeId]()
         self._failed = BackoffList(self._timing.replicate)
         self._revisited_at = -math.inf
-        self.handlers: Handlers = {ListStranded: self._list_stranded, Disregard: self._disregard}
+        self.handlers: Handlers = {ListStranded: self._list_stranded, StopCountingCopies: self._disregard}
 
     @property
     def under_way(self) -> bool:
@@ -235,6 +235,6 @@ class InheritanceSearch(Component):
                 return Stranded(digest, tuple(claims)), ()
         return Stranded(), ()
 
-    async def _disregard(self, session: Session, message: Disregard, payload: memoryview) -> Answer:
+    async def _disregard(self, session: Session, message: StopCountingCopies, payload: memoryview) -> Answer:
         await self._on_disk(self._copies.end, message.claims)
         return Done(), ()

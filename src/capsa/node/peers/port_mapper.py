@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 from msgspec import Meta, Struct
 
-from capsa.core.control.adjustments import RouterReport, RouterSet, SetRouter, TellRouter
+from capsa.core.control.adjustments import DescribeRouter, RouterReport, RouterSet, SetRouter
 from capsa.core.peers.port_mapping import NONCE_SIZE, WORDS, Outcome, renewal_seconds
 from capsa.errors import DiskError, NoSpaceError, RefusedError
 from capsa.net.base import Listener
@@ -65,7 +65,7 @@ class PortMapper(Component):
         self._stored: _Stored | None = None
         self._listener: Listener | None = None
         self._woken, self._settled = asyncio.Event(), asyncio.Event()
-        self.handlers: Handlers = {SetRouter: self._set, TellRouter: self._tell}
+        self.handlers: Handlers = {SetRouter: self._set, DescribeRouter: self._tell}
 
     def wake(self) -> None:
         """Trigger a new attempt to map the port."""
@@ -103,7 +103,7 @@ class PortMapper(Component):
         self.wake()
         return RouterSet(self._allowed or ""), ()
 
-    async def _tell(self, session: Session, message: TellRouter, payload: memoryview) -> Answer:
+    async def _tell(self, session: Session, message: DescribeRouter, payload: memoryview) -> Answer:
         if message.wait:
             await self.settle()
         outcome = self._outcome if self._settled.is_set() else Outcome.TRYING

@@ -11,7 +11,14 @@ from typing import Final
 from capsa.client.catalog.current import Owner
 from capsa.client.catalog.recovery import recover
 from capsa.core.control.commands import Copies, CopiesReply
-from capsa.core.control.status import CareReply, Holders, HoldersReply, MaintenanceStatus, Status, StatusReply
+from capsa.core.control.status import (
+    Holders,
+    HoldersReply,
+    MaintenanceStatus,
+    MaintenanceStatusReply,
+    Status,
+    StatusReply,
+)
 from capsa.core.ids import BlockId
 from capsa.errors import CapsaError
 from capsa.runtime import loop_time
@@ -303,5 +310,7 @@ async def _copies(ask: Copies, client: SimulatedClient) -> CopiesReply:
     return await client.link.ask(ask, CopiesReply)
 
 
-async def _asked(client: SimulatedClient) -> tuple[StatusReply, CareReply]:
-    return await client.link.ask(Status(), StatusReply), await client.link.ask(MaintenanceStatus(), CareReply)
+async def _asked(client: SimulatedClient) -> tuple[StatusReply, MaintenanceStatusReply]:
+    return await client.link.ask(Status(), StatusReply), await client.link.ask(
+        MaintenanceStatus(), MaintenanceStatusReply
+    )

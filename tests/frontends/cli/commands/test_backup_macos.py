@@ -181,8 +181,8 @@ def test_only_the_own_mounts_in_a_folder_are_asked_and_they_are_not_entered(tmp_
     (tmp_path / "docs").mkdir()
     (tmp_path / "link").symlink_to("docs")
     monkeypatch.setattr(Path, "stat", stat)
-    borders = make_sources([str(tmp_path / "link")], None, homes=[]).borders_of(tmp_path / "link")
-    assert [borders.reason(SimpleNamespace(st_dev=device, st_ino=1)) for device in (77, 78)] == ["stored", None]
+    scan_limits = make_sources([str(tmp_path / "link")], None, homes=[]).scan_limits_of(tmp_path / "link")
+    assert [scan_limits.reason(SimpleNamespace(st_dev=device, st_ino=1)) for device in (77, 78)] == ["stored", None]
     assert mounts.name_file_systems()[f"{tmp_path}/docs/nas"] == "smbfs //nas/x /"
 
 

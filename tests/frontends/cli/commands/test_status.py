@@ -15,7 +15,15 @@ from capsa.api.home.folder import DataDirectory
 from capsa.api.home.node_status import ask_peers
 from capsa.api.results import KeysState, peer_of
 from capsa.client.link import ControlClient
-from capsa.core.control.status import MISPLACED, CareReply, PeerLine, Peers, PeersReply, SlowedOwner, StatusReply
+from capsa.core.control.status import (
+    MISPLACED,
+    MaintenanceStatusReply,
+    PeerLine,
+    Peers,
+    PeersReply,
+    SlowedOwner,
+    StatusReply,
+)
 from capsa.core.copies.grades import Grade, GradeSummary
 from capsa.core.health.files import FileFacts
 from capsa.core.health.status import HealthFacts, judge
@@ -44,7 +52,7 @@ Ben           alive    seen 42 s ago  1.0 GB of 1.0 TB free
   aaaqeayeauda  tcp://[2001:db8::1]:4747, tcp://[2001:db8::2]:4747 and 2 more
 """
 FINE = StatusReply(True, 1, 1000, 2, 0, 0, 0, "yes", ("tcp://0.0.0.0:4747",), 0, True)
-CARED = CareReply(0, 0, "", 100, 1_767_225_600, 1_767_312_000, 0)
+CARED = MaintenanceStatusReply(0, 0, "", 100, 1_767_225_600, 1_767_312_000, 0)
 STATUS = f"""\
 ok: Your files are safe on other computers.
   node       aaaqeayeaudaocajbifqydiob4ibceqtcqkrmfyydenbwha5dypq
@@ -61,7 +69,9 @@ OPEN, LOCKED = KeysState(passphrase=False, unlocked=True), KeysState(passphrase=
 NOW = 1_767_400_000.5
 
 
-def lines_of(reply: StatusReply, care: CareReply, keys: KeysState, width: int, worst=Grade.SAFE) -> list[str]:
+def lines_of(
+    reply: StatusReply, care: MaintenanceStatusReply, keys: KeysState, width: int, worst=Grade.SAFE
+) -> list[str]:
     facts = FileFacts(reply, GradeSummary(worst, entries=1000), NODE)
     assessment = Assessment(judge(HealthFacts(facts), moment(NOW)), facts)
     status = status_of(assessment, DataDirectory(Path("home"), NODE, NODE, NODE, "Ann"), NOW)

@@ -79,7 +79,7 @@ from capsa.core.backup.records import describe_pinned, describe_schedule, mark_o
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.gaps import Gap, incomplete
 from capsa.core.catalog.notes import read_attributes
-from capsa.core.control.catalog import HearAll, HeardAll
+from capsa.core.control.catalog import MembersSynced, SyncWithMembers
 from capsa.core.files.names import SEPARATOR, spellings
 from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import UNFINISHED, Selection
@@ -403,7 +403,7 @@ async def _find(connection: CommandContext, stored_path: str, *states: str, devi
         web="If that one is lost, replace it first.",
         computer=computer,
     )
-    heard = await connection.link.ask(HearAll(), HeardAll)
+    heard = await connection.link.ask(SyncWithMembers(), MembersSynced)
     if heard.others and not heard.answered:
         hint += "That needs a member to be online, and none answers now."
         if targets := [line.name for line in await ask_targets(connection)]:

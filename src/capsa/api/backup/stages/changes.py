@@ -83,7 +83,7 @@ class FolderChanges:
         if settings.stdin_from or self.sources.unfinished or not is_folder(settings.folder):
             return
         # This raises an error if the folder must not be backed up. The scan would only report one failed file.
-        self.sources.borders_of(Path(settings.folder))
+        self.sources.scan_limits_of(Path(settings.folder))
         # With `retain`, the cache is not used, because the retention of unchanged files must be extended too.
         doubtful = await self._read_cache() if trust_cache and not settings.retain else set()
         scan = await self._scan_once(doubtful)

@@ -16,7 +16,7 @@ from capsa.advice import Advice, advise
 from capsa.api.backup.jobs.retention import RetentionPreview
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.settings import settings_or_defaults
-from capsa.api.keystore.unattended import NoWayError, can_open_unattended, can_service_open, check_unattended
+from capsa.api.keystore.unattended import NoUnlockMethodError, can_open_unattended, can_service_open, check_unattended
 from capsa.errors import CapsaError
 from capsa.frontends.cli.homes import home_root
 from capsa.frontends.cli.keys.prompts import can_prompt, is_interactive
@@ -74,7 +74,7 @@ class ScheduleDialogue:
     async def prepare(self, preview: RetentionPreview | None = None) -> bool:
         """Ask all questions for a new backup schedule, and return whether its keep rules may forget existing snapshots.
 
-        Raises `NoWayError` if the node would find the keys locked.
+        Raises `NoUnlockMethodError` if the node would find the keys locked.
         """
         await self.require_keys()
         may_forget = preview is None or await self._may_forget(preview)
@@ -82,14 +82,14 @@ class ScheduleDialogue:
         return may_forget
 
     async def require_keys(self) -> None:
-        """Offer to let the node unlock the keys, and raise `NoWayError` if it would still find them locked."""
+        """Offer to let the node unlock the keys, and raise `NoUnlockMethodError` if it would still find them locked."""
         await self.offer_keys()
         try:
             await check_unattended(self.connection)
-        except NoWayError as error:
+        except NoUnlockMethodError as error:
             if not self._has_offered_keys:
                 raise
-            raise NoWayError(error.message, _AFTER_DECLINING) from None
+            raise NoUnlockMethodError(error.message, _AFTER_DECLINING) from None
 
     async def offer_keys(self) -> None:
         """Offer to set up unattended unlocking of the keys, unless that already works or there is no terminal."""
