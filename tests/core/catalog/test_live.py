@@ -71,7 +71,7 @@ def test_spent_pages_never_hide_a_path_whatever_two_devices_do(seed):
                 hidden[path] = Marker(path, Dot(device, step, len(entries)), step, bytes(16), 0)
                 entries.append(hidden[path].as_entry())
             elif deed == "show" and path in hidden:
-                entries.append(place(hidden.pop(path), index=len(entries)))
+                entries.append(place(hidden.pop(path).as_entry(), index=len(entries)))
         roots[device] = shelf.insert(roots[device], entries).root
         for paths in (PathRange.under(str(rng.randrange(9))), PathRange()):
             wanted = sorted(path for path in versions if path not in hidden and path in paths)
