@@ -38,9 +38,7 @@ def may_lag(bucket: Bucket) -> bool:
 
 
 async def poll(ask: Callable[[], Awaitable[R]], seconds: float) -> R:
-    """Call `ask` with growing pauses until its result is truthy or `seconds` have passed, and return the last
-    result.
-    """
+    """Call `ask` with growing pauses until its result is truthy or `seconds` are over. Return the last result."""
     deadline, pause = loop_time() + seconds, _PAUSE_SECONDS_MIN
     while True:
         # The deadline is checked before the request, because a slow answer may describe an earlier moment.

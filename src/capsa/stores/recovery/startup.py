@@ -71,10 +71,12 @@ _UNREADABLE_FILE_ERRORS: Final = (
     errno.EACCES,
     errno.EPERM,
     errno.EIO,
-    errno.ENOENT,  # a link to nowhere
+    # A dangling symbolic link causes ENOENT.
+    errno.ENOENT,
     errno.ELOOP,
     errno.EISDIR,
-    errno.ENXIO,  # a pipe
+    # A named pipe in place of the file causes ENXIO or ESPIPE.
+    errno.ENXIO,
     errno.ESPIPE,
 )
 """The errno values that mean that one particular file is unreadable, rather than that a resource is exhausted."""
@@ -349,7 +351,8 @@ def _write_header(file: DiskFile, header: SegmentHeader, frontier: int) -> None:
 
     Without the header, the segment's records would be lost when the index is rebuilt.
     """
-    with suppress(OSError):  # the next opening tries again
+    # A failure is ignored, because the repair is tried again when the store is next opened.
+    with suppress(OSError):
         if next(headers(file, header, SEGMENT_HEADER_SIZE, frontier), None) is not None:
             file.write(0, [encode_segment_header(header)])
             file.sync()

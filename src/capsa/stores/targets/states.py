@@ -63,9 +63,7 @@ class States:
 
     @property
     def rejected(self) -> list[StateName]:
-        """Return the state files that have failed authentication so far, because they are damaged or not the
-        owner's.
-        """
+        """Return the state files that have failed authentication so far: they are damaged or not the owner's."""
         return sorted(self._rejected)
 
     @property
