@@ -27,8 +27,11 @@ class Holder(Struct, frozen=True):
     """A node that stores blocks of a file."""
 
     node: str
+    """The node's id."""
     name: str
+    """The name of the node's computer."""
     zone: str
+    """The node's zone (failure domain); empty if none is known."""
     here: bool
     """Whether this is the local node."""
     blocks: int | None
@@ -41,6 +44,7 @@ class Holders(Struct, frozen=True):
     """The nodes and targets that store a file."""
 
     key: str
+    """The file's stored path."""
     blocks: int
     """The total number of the file's blocks."""
     holders: tuple[Holder, ...]
@@ -88,7 +92,8 @@ async def prove_file(connection: CommandContext, path: Spellings, version: str |
     holdings, own = await find_holdings(link, found), found.dot.device == home
     [recorded] = await ask_copies(link, [found], home=home, prove=own, watched=True)
     now, peers = connection.clock.now(), {line.node: line for line in await ask_peers(link)}
-    roster = await connection.roster()  # a node that does not listen is not among its own peers
+    # The roster supplies the local node's name, because a node that does not listen is not in its own peer list.
+    roster = await connection.roster()
 
     def holder(node: bytes, name: str, blocks: int | None, known: datetime | None) -> Holder:
         peer = peers.get(node)

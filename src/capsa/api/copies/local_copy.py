@@ -133,11 +133,12 @@ async def _choose(connection: CommandContext, sources: PutSources, size: int | N
     if (room := await ask_room(connection.link, [version.claim for version in sample])) is None:
         return True
     if room.without_local_copy and _FETCH_PENDING not in earlier:
-        # A recovery also leaves content on the target alone, which says nothing about what the owner wants.
+        # Files without a local copy usually show that the owner wants none. But after a recovery, files are only on the
+        # target whatever the owner wants.
         was_recovered = not any(earlier) and any(version.dot.device != connection.home.node for version in sample)
         if not (room.to_targets and (was_recovered or earlier == {_KEEPS})):
             return False
-    # Most folders fit as a whole, which needs no look into the catalog.
+    # Most folders fit completely, and then the catalog need not be read to find out which files are new.
     fits = await _fits(sources, room.room // 2) if size is None else size <= room.room // 2
     return fits or await _fits(sources, room.room // 2, contents)
 

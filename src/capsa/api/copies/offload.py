@@ -54,7 +54,8 @@ async def offload(
             yield result_of(outcome)
         if not found:
             yield FailedFile(selection.path, nothing_under(selection.path))
-        elif undo and not dry_run:  # or the next backup would drop these copies again
+        elif undo and not dry_run:
+            # Reset the choice to keep no local copy, because the next backup would otherwise drop these copies again.
             for folder in await find_backed_up(connection):
                 if not selection.path or is_under(folder, selection.path):
                     note_choice(connection.home.root, folder, "auto")

@@ -12,9 +12,7 @@ __all__ = ["CopyOutlook", "ask_outlook"]
 
 
 async def ask_outlook(connection: CommandContext) -> CopyOutlook:
-    """Return the facts that explain missing copies, such as how many peers are online and whether the node is
-    paused.
-    """
+    """Return the facts that explain missing copies, such as offline peers or a paused node."""
     status, pause = await ask_status(connection.link), await ask_pause(connection)
     targets = await ask_targets(connection)
     return CopyOutlook(

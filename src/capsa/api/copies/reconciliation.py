@@ -77,10 +77,12 @@ async def _add_targets(connection: CommandContext, report: CopyReport, targets: 
     """Add the results of the targets to a report. Like an offline node, an absent but complete target still counts."""
     rewritten = sum(one.repaired for one in targets)
     coverage = await ask_coverage(connection)
-    restored = max(0, report.corrupt - report.missing) if coverage.replace_members else 0  # fetched from a target
+    # Corrupt local blocks that are not missing any more were fetched from a target, and count as repaired.
+    restored = max(0, report.corrupt - report.missing) if coverage.replace_members else 0
     lines = await ask_targets(connection) if targets else ()
     absent = tuple(line.name for line in lines if not line.is_present)
-    unchecked = len(report.damaged_snapshots) if absent else 0  # their lists of files may be on those targets
+    # Snapshots that seem damaged count only as unchecked, because their listings may be on an absent target.
+    unchecked = len(report.damaged_snapshots) if absent else 0
     return replace(
         report,
         damaged_snapshots=() if absent else report.damaged_snapshots,
@@ -119,19 +121,22 @@ async def repair_copies(
     if as_stored_path(stored_path) and release_unneeded:
         raise UsageError("Unneeded data belongs to no file or folder.", "Leave out the name.")
     targets = await update_targets(connection, check=True, progress=observers.get("progress", ignore_progress))
-    deep = (await ask_coverage(connection)).replace_members  # no holder's proof would reveal local damage
+    # Without other members, no holder's proof can reveal local damage, so all local blocks are read.
+    deep = (await ask_coverage(connection)).replace_members
     if as_stored_path(stored_path):
         report = await verify_copies(connection, stored_path, deep=deep, repair=True, **observers)
         return await _add_targets(connection, report, targets)
     await wait_for_inheritance(connection.link)
     renewed = await renew_claims(connection) + (await renew_for_targets(connection) if targets else 0)
     report = await verify_copies(connection, deep=deep, repair=True, **observers)
-    if report.damaged_snapshots and (healed := await renew_claims(connection)):  # the damage was not known before
+    # The verification may have found damage that the first renewal did not know of, so renew again.
+    if report.damaged_snapshots and (healed := await renew_claims(connection)):
         renewed += healed
         report.update(await verify_copies(connection, repair=True))
     swept = await release_claims(connection, at_once=release_unneeded)
     report.renewed, report.released, report.unexplained = renewed, swept.released, swept.unexplained
-    if targets:  # renewed claims have changed the catalog
+    # Update the targets again, because renewing claims changes the catalog.
+    if targets:
         targets = [one.after(targets) for one in await update_targets(connection)]
     report.lost_catalogs = await find_lost_catalogs(connection)
     await count_needed(connection)
@@ -145,7 +150,8 @@ async def reconcile_if_due(connection: CommandContext) -> None:
         return
     is_new_home = last_reconciled(root) is None and len(await find_recorded_snapshots(connection)) <= 1
     if not is_new_home:
-        note_reconciled(root, now - WEEK_SECONDS + _RETRY_SECONDS)  # in case this attempt fails
+        # Backdate the record, so that a failed attempt is retried after `_RETRY_SECONDS` instead of a week.
+        note_reconciled(root, now - WEEK_SECONDS + _RETRY_SECONDS)
         await renew_claims(connection)
         swept = await release_claims(connection)
         await count_needed(connection)

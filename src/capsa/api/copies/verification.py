@@ -257,7 +257,8 @@ class _VerificationPass:
             self._damaged |= need.snapshots if hash(version.cap) in self._lost else 0
 
     def _add_version(self, version: VersionEntry, found: VerifiedVersion, replication: Replication) -> None:
-        if _is_unclaimed(version, replication):  # its copies may be deleted at any time
+        # Without a claim, the version's copies may be deleted at any time, so all its blocks count as missing.
+        if _is_unclaimed(version, replication):
             found.missing = found.blocks
         if self._needed.snapshots:
             self._verified.add(mark := hash(version.cap))

@@ -64,7 +64,9 @@ async def wait_for_copies(
     if paths:
         contents = await connection.contents()
         waiting = [(await find_view(contents, path)).versions[0] for path in paths]
-    elif not unless_full:  # a disk image learns from the members that it stored more; a backup has asked them already
+    elif not unless_full:
+        # A node that was restored from a disk image learns only from the members which files it stored later. Backups,
+        # which set `unless_full`, have asked them already.
         with suppress(UnknownKindError):
             await link.ask(SyncWithMembers(), MembersSynced)
     if (left := await _wait_for_targets(connection, waiting, timeout, on_targets, on_failure)) is not None:
@@ -77,7 +79,8 @@ async def wait_for_copies(
                 on_file(copies)
         lacking = [copies for copies in found if copies.under_replicated]
         waiting = [copies.version for copies in lacking]
-        work = await ask_unfinished(link)  # first: once no claims are being fetched, the count is complete
+        # This is asked before the status, because the count is complete only once no claims are being fetched.
+        work = await ask_unfinished(link)
         if work.catching_up and not (paths or unless_full) and not (await ask_status(link)).serving:
             raise RefusedError(
                 "This computer was restored from a disk image, and only a running node can count the later copies.",
@@ -119,9 +122,11 @@ async def _count_short_elsewhere(connection: CommandContext) -> int:
     except UnknownKindError:  # a node of an older capsa still runs
         return 0
     if summary.searching:
-        return 1  # they are not counted yet
+        # The node is still searching for these claims, so assume that some lack copies.
+        return 1
     if summary.watched_short and summary.is_count_due and connection.opened is not None:
-        await count_needed(connection)  # they may be left over from a put that never ended
+        # Check whether the claims are needed, because they may be left over from an interrupted put.
+        await count_needed(connection)
         summary = await ask_summary(connection.link)
     if summary.watched_short and (
         effective_grade(summary)[0] > Grade.ASLEEP or await _does_catalog_lack_copies(connection)
@@ -190,7 +195,8 @@ async def _locate_on_targets(connection: CommandContext, versions: Sequence[Vers
     link, lines = connection.link, await ask_targets(connection)
     summary = await ask_summary(link)
     if not versions and summary.suspects_loss and summary.current is None and connection.opened is not None:
-        await count_needed(connection)  # the missing claims may be needed by nothing
+        # Check whether any file or snapshot needs the missing claims.
+        await count_needed(connection)
         summary = await ask_summary(link)
     coverage = summary.targets
     if not versions:

@@ -77,6 +77,7 @@ class LocalBackup(Struct, frozen=True):
     key: str
     """The folder's stored path."""
     folder: str
+    """The local path that is backed up."""
     state: Literal["idle", "waiting", "running", "stopped"]
     schedule: str
     keeps: str
@@ -92,7 +93,7 @@ class LocalBackup(Struct, frozen=True):
     runs: tuple[BackupRun, ...] = ()
     """The latest runs, the oldest first."""
     local_copy: bool = True
-    """Whether its runs keep a copy in the data directory."""
+    """Whether the backup keeps an encrypted local copy in the data directory."""
 
 
 class LocalBackups(Struct, frozen=True):
@@ -211,7 +212,8 @@ async def _find_rule(connection: CommandContext, folder: str) -> tuple[BackupSet
         return kept[real], False
     for around in (one for one in real.parents if one in kept and not kept[one].stopped):
         inner = SEPARATOR.join((kept[around].key, *map(part_of, real.relative_to(around).parts)))
-        if await (await connection.contents()).is_folder(inner):  # else it may be excluded
+        # A subfolder that is not in the catalog may be excluded from the outer backup, so it may have its own.
+        if await (await connection.contents()).is_folder(inner):
             raise RefusedError(f"{path} is backed up already, as a part of {kept[around].key}.")
     others = (await list_backups(connection)).folders
     if any(one.state == "paused" and without_links(Path(one.target)) == real for one in others):
@@ -219,7 +221,8 @@ async def _find_rule(connection: CommandContext, folder: str) -> tuple[BackupSet
             f"{path.name} has not been restored from your lost computer yet.", "Restore your folders first."
         )
     taken = {one.key for one in others} | {one.key for one in read_schedules(root)}
-    albums = {one.key.partition(SEPARATOR)[0] for one in await list_published(connection)}  # all members would read it
+    # The names of published folders are avoided, because all members could read a backup that is stored there.
+    albums = {one.key.partition(SEPARATOR)[0] for one in await list_published(connection)}
     stored_path = await _free_stored_path(connection, path, taken | albums)
     return replace(default_settings(path, stored_path), every=_EVERY_S, forget=_RULES), True
 

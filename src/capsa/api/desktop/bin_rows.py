@@ -67,13 +67,15 @@ async def list_rows(connection: CommandContext, folder: str = "", *, after: str 
     contents, prefix = await connection.contents(), Selection.of(folder).prefix
     rows, last, silent = list[BinRow](), "", set[str]()
     async for entry in list_bin(connection, prefix_spellings(prefix), after, on_silent=silent.update):
-        if entry.key == last:  # an older version
+        # Skip the older versions of the file that was just counted.
+        if entry.key == last:
             continue
         if not (rows and rows[-1].key.endswith(SEPARATOR) and entry.key.startswith(rows[-1].key)):
             if len(rows) == limit:
                 return BinRows(tuple(rows), last, tuple(sorted(silent)))
             stored_path = await _row_path(contents, entry, prefix)
-            rows = [row for row in rows if row.key != stored_path]  # it was stored empty, and filled later
+            # A folder has a row already if it was first stored empty, and got its files later. Replace that row.
+            rows = [row for row in rows if row.key != stored_path]
             rows.append(BinRow(stored_path, entry.state, until=entry.until))
         _add(rows[-1], entry)
         last = entry.key

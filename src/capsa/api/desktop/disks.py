@@ -56,7 +56,8 @@ class DiskMeter:
 
     def _read(self, folder: Path) -> None:
         try:
-            self._latest[folder] = available_space(folder) if folder.is_dir() else None  # containers mount single files
+            # A mount point need not be a folder, because containers also mount single files.
+            self._latest[folder] = available_space(folder) if folder.is_dir() else None
         except OSError:
             self._latest[folder] = None
         finally:

@@ -53,7 +53,8 @@ def list_subfolders(text: str = "~") -> LocalFolder:
     try:
         with os.scandir(path) as entries:
             for entry in islice(entries, _SCANNED_MAX):
-                with suppress(OSError, UnicodeError):  # `capsa.toml` could not name it
+                # Names that are not valid UTF-8 are skipped, because they could not be written to `capsa.toml`.
+                with suppress(OSError, UnicodeError):
                     if entry.name.encode() and not is_hidden(entry) and entry.is_dir():
                         names.append(entry.name)
             more = next(entries, None) is not None or len(names) > _SHOWN_MAX
@@ -71,8 +72,9 @@ def mounted_disks() -> tuple[str, ...]:
 
 def usual_folders() -> list[Path]:
     """Return the user's folders for pictures and documents, by their names on this desktop, if they exist."""
-    with suppress(Exception):  # the desktop's file of names may be broken in any way
+    # The desktop's configuration of these folders (`user-dirs.dirs`) may be broken in any way.
+    with suppress(Exception):
         found = dict.fromkeys((platformdirs.user_pictures_path(), platformdirs.user_documents_path()))
-        # Desktops put the home directory in the place of one that was deleted.
+        # If a standard folder was deleted, desktops report the user's home directory instead.
         return [path for path in found if path != users_home() and path.is_dir()]
     return []

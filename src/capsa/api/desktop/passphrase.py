@@ -83,7 +83,9 @@ async def _set_and_unlock(connection: CommandContext, before: Keystore | None, e
     home = connection.home
     warning = await set_passphrase(home, before, entropy, new)
     if new is None or not await does_file_unlock(home):
-        await choose_passphrase_file(home, None)  # the owner's own file has the old one: the web UI asks again
+        # A passphrase file that the owner maintains still has the old passphrase. Stop using it, so that the web UI
+        # asks again how to unlock the keys.
+        await choose_passphrase_file(home, None)
     if new is not None:
         await unlock_home(connection, unlock_with(new), _OPEN_FOR)
     return warning.web if was_node_given_passphrase(home) else ""

@@ -146,8 +146,10 @@ async def change_preferences(connection: CommandContext, new: NewPreferences) ->
     )
     try:
         write_settings(connection.home.root, settings)
-    except NoSpaceError as error:  # just when less space for others is wanted
-        if ntfy_url is not None or healthcheck_url is not None:  # these are only read from the file
+    except NoSpaceError as error:
+        # A full disk is a likely reason to reduce the space for others, so say that the change is in effect.
+        # Alert URLs are read only from the settings file, so changing them has had no effect.
+        if ntfy_url is not None or healthcheck_url is not None:
             raise
         raise NoSpaceError(error.message, "The change applies until capsa restarts.") from None
 

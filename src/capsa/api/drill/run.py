@@ -59,7 +59,8 @@ async def try_and_record(connection: CommandContext, order: DrillOptions) -> Dri
     now = connection.clock.now()
 
     def record(latest: DrillHistory) -> DrillHistory:
-        overtaken = latest.problem and latest.failed != history.failed  # by a drill whose losses this one did not try
+        # A concurrent drill may have found lost files that this drill did not try. Its failure must not be erased.
+        overtaken = latest.problem and latest.failed != history.failed
         return latest if overtaken and not has_lost_files else latest.after(done, suspects, now)
 
     with suppress(CapsaError):  # a full disk is no reason to withhold the result

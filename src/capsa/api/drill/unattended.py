@@ -77,9 +77,7 @@ class UnattendedDrill:
 
     @asynccontextmanager
     async def _throttled(self) -> AsyncIterator[None]:
-        """Throttle one fetch: wait until no backup or put is running, and afterwards pause in proportion to its
-        duration.
-        """
+        """Throttle one fetch: wait until no backup or put runs, and then pause in proportion to the fetch's time."""
         async with self._fetch_lock:
             while True:
                 before = self._stored

@@ -62,7 +62,8 @@ async def finish_put(
     async def make() -> None:
         known = {one.prefix for one in await find_recorded_snapshots(connection)}
         for stored_path in sources.stored_paths:
-            with suppress(NotFoundError):  # nothing was ever stored there, as of a folder that is mistyped
+            # No snapshot is needed if nothing was ever stored under the path, as with a mistyped folder name.
+            with suppress(NotFoundError):
                 made.append(await make_snapshot(connection, stored_path, maybe_empty=stored_path in known))
 
     if mirror is not None:
@@ -93,7 +94,8 @@ async def finish_put(
             newest = await run.make()
             await require_separate_copy(connection, stored_path, newest.id)
             yield newest
-        elif (gone or not made) and status_of(path):  # a file; or a folder without a key, among all others
+        elif (gone or not made) and status_of(path):
+            # The source is a single file, or a folder such as `.` whose files are stored at the top level.
             with suppress(NotFoundError):
                 yield await make_snapshot(connection, stored_path)
     if failure is not None:
@@ -237,7 +239,8 @@ async def _remove(mirror: FolderMirror, most: int, gate: ReleaseGate, waiting: s
             )
         waiting |= await find_waiting(gate, share.gone)
         async for removed in mirror.remove([view for view in share.gone if view.path not in waiting]):
-            if not isinstance(removed.error, SurpriseError):  # another command changed it, and it stays
+            # A file that another command has changed meanwhile is kept, and is not reported.
+            if not isinstance(removed.error, SurpriseError):
                 yield removed
 
 

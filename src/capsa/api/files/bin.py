@@ -125,7 +125,8 @@ async def empty_bin(connection: CommandContext, *, preview: bool = False) -> Emp
     with suppress(CapsaError):
         shares = (await connection.link.ask(DescribeBin(), BinShares)).owners
         members = [one.name for one in shares if one.owner != connection.home.owner]
-    with suppress(CapsaError, TimeoutError):  # this is how a full disk is freed: nothing must stand in its way
+    # Emptying the bin is how users free a full disk, so a failed prediction must not prevent it.
+    with suppress(CapsaError, TimeoutError):
         keys = connection.opened or await unlock_with(None)(connection.home, connection.link)
         async with asyncio.timeout(_PREDICTION_SECONDS):
             loss = await predict_bin_loss(replace(connection, opened=keys))
@@ -236,13 +237,15 @@ async def restore_at(
         yield failure
     path, files = await past.spelling(Selection.spellings(folder or ".")), connection.files()
     if path and await anext(past.scan_folder(path), None) is None:
-        if expired:  # it may well have been stored
+        # The folder may have been in a catalog that has expired, so do not report that it was not stored.
+        if expired:
             return
         raise NotFoundError(f"{path} was not stored at that time.", "Give another time, or leave out the name.")
     if confirm_removal:
         await _check_may_remove_from(connection, path)
     is_complete = not (lacking or expired)
-    async with snapshot_service(connection) as service:  # also lets one such command run at a time
+    # The snapshot service's lock also keeps two such restores from running at once.
+    async with snapshot_service(connection) as service:
         async for stored in rewind(files, past, path, progress):
             is_complete = is_complete and stored.error is None
             yield result_of(stored)
@@ -254,7 +257,8 @@ async def restore_at(
             count += 1
         on_added(count)
     if confirm_removal:
-        if not is_complete:  # an added file may be the only copy of a file that is not back
+        # An added file may be the only copy of a file that could not be restored.
+        if not is_complete:
             raise RefusedError(
                 f"No file was removed, because {path} could not be restored in full.",
                 "Correct the errors that were reported, and run the command again.",

@@ -35,7 +35,7 @@ async def find_expired(
     added = roster.devices_added(connection.home.owner)
     errors: dict[NodeId, NotFoundError] = {}
     if before <= ripe:
-        # These include the computers whose catalogs this one has taken over.
+        # The local node's catalog heads include those of the computers whose catalogs it has taken over.
         current += await _find_heads_here(connection, connection.clock.now() + _DAY_SECONDS)
         own = [head for head in await _find_heads_here(connection, before) if head.device == connection.home.node]
         replaced = [head for head in find_replaced(past.heads, current) if head not in own]

@@ -87,7 +87,7 @@ class Download:
         return path
 
     async def stream(self, out: Writable, span: tuple[int, int], progress: Progress) -> None:
-        """Write a span of its bytes to `out`, in order. The digest of a whole file is checked after its last byte."""
+        """Write a byte range of the file to a stream. If that is the whole file, its digest is checked at the end."""
         check_is_file(self.root, at_terminal("Fetch it by its path with `capsa get -r PATH`."))
         await self.reader.read(self.root, out, start=span[0], stop=span[1], progress=progress)
 
@@ -197,7 +197,7 @@ async def get_folder(
 
     if prefetcher:
         await prefetcher.begin_round(versions())
-    # No task group: the caller may take each item in a task of its own.
+    # A task group cannot be used, because the caller may fetch each item of this generator in a different task.
     restoring = asyncio.create_task(restorer.restore(versions))
     restoring.add_done_callback(lambda _: done.put_nowait(None))
     as_given, absolute = _prefixes_of(target)
@@ -226,8 +226,9 @@ async def get_folder(
 async def _open_origins(
     connection: CommandContext, shown: CatalogView, order: RestoreOptions
 ) -> RestoredOrigins | None:
-    """Return a recorder of where other computers' files are restored to; None if the owner never had another
-    computer.
+    """Create the object that records the local paths to which other computers' files are restored.
+
+    Returns None if the owner never had another computer.
     """
     journal = Journal(connection.link, connection.keys, connection.entropy)
     current = shown if isinstance(shown, CurrentContents) else await connection.contents()

@@ -31,7 +31,8 @@ def track_folder(connection: CommandContext, folder: str, stored_path: str) -> l
     name, cipher = blake3(secret).hexdigest(16), AESSIV(secret)
     identity = [ascii((place.system, status.st_ino)).encode()]
     known: list[str] = []
-    with suppress(InvalidTag, ValueError):  # there is no note, or it is another folder's
+    # Decryption fails if there is no record, or if the record belongs to a folder with another inode.
+    with suppress(InvalidTag, ValueError):
         known = cipher.decrypt(notes.read(name), identity).decode().split("\0")
     former = [path for path in known if path != place.path][-_PATHS_MAX:]
     if place.path and known[-1:] != [place.path]:

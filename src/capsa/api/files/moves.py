@@ -55,7 +55,8 @@ async def copy_or_move(
     files = connection.files()
     await files.catalog.release_stale()
     async for moved in files.mover.carry(route, expected, make_way):
-        if is_published:  # with the first files, so that an interrupted move can be finished by a merge
+        # The publication moves with the first files, so that an interrupted move can be finished by a merge.
+        if is_published:
             await follow_move(connection, route)
             is_published = False
         file = stored_file_of(moved.stored)

@@ -118,14 +118,16 @@ class AsyncStoredFile:
             if ahead is None:
                 self._held = self._budget.take(self._step)
                 if not goes_on and self._held == _FIRST_SIZE:
-                    start -= start % _FIRST_SIZE  # where a block begins
+                    # Align the fetch with the start of a block.
+                    start -= start % _FIRST_SIZE
                 here = await self._fetch(start, self._held)
             else:
                 task, self._held = ahead
                 here = await task
             self._buffer, self._start = here, start
             end = start + len(here)
-            if goes_on and end < self._end:  # after a jump, the next read may be anywhere
+            # Read ahead only during sequential reads, because the next read after a seek may be anywhere.
+            if goes_on and end < self._end:
                 taken = self._budget.take(self._step)
                 self._ahead = asyncio.create_task(self._fetch(end, taken)), taken
         return memoryview(self._buffer)[self._position - self._start :]
@@ -189,4 +191,5 @@ async def _end(task: asyncio.Task[bytes]) -> None:
 
 def _ignore(task: asyncio.Task[bytes]) -> None:
     if not task.cancelled():
-        task.exception()  # marks it as retrieved: no caller waits
+        # Nobody awaits the task, so retrieve its exception to keep asyncio from logging it.
+        task.exception()

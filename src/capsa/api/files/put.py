@@ -108,7 +108,8 @@ async def put_sources(
         track_folder(connection, folder, sources.stored_path_of(folder))
     if expected is not None:
         assert sources.stored_path is not None
-        (await files.catalog.contents()).check_whole(CONDITION_UNKNOWN)  # before a byte is sent
+        # The condition can be checked only against a complete catalog, so fail before any data is sent.
+        (await files.catalog.contents()).check_whole(CONDITION_UNKNOWN)
         files.catalog.expect(sources.stored_path, expected)
     files.catalog.needs_holder, files.catalog.asked_copies = options.needs_holder, options.copies
     async for result in run.preview(files) if dry_run else run.put(files, progress):
@@ -119,7 +120,7 @@ async def put_sources(
     if sources.placeholders.found:
         await _compare_placeholders(sources, await files.catalog.contents())
         for stored_path in () if sources.scan_limits.specials else sorted(sources.placeholders.not_backed_up):
-            # A backup counts them instead, so its snapshot is not partial.
+            # Only a plain put reports cloud-only files as failed. A backup counts them, so its snapshot is not partial.
             yield FailedFile(stored_path, only_in_cloud(stored_path))
 
 
@@ -273,7 +274,8 @@ async def _put_single(
     results = put_sources(connection, sources, put_options, expected=expected, progress=progress)
     [result] = [one async for one in results]
     stored = stored_or_raise(result)
-    if stored.unchanged and expected is not None and not expected(stored.version):  # the catalog was not asked
+    # An unchanged file needs no commit, so its condition has not been checked yet.
+    if stored.unchanged and expected is not None and not expected(stored.version):
         raise SurpriseError(stored.key)
     return stored
 

@@ -118,7 +118,8 @@ class PutRun:
     ) -> None:
         """Prepare the put. `begin` is called with the stored path of each file that is read."""
         self._sources = sources
-        if sources.findings is None:  # a watched folder is put many times
+        # A watched folder reuses its sources for many puts, so forget the previous put's cloud placeholders.
+        if sources.findings is None:
             sources.placeholders.clear()
         self._options = put_options
         self._begin = begin
@@ -255,7 +256,8 @@ class PutRun:
 
     def _jobs_of(self, paths: Collection[str]) -> Iterator[Job]:
         """Scan the sources again, and return the jobs for the given stored paths."""
-        sources = replace(self._sources, findings=None)  # this walk must not hide a change from the next one
+        # This scan is not recorded, because it could hide a change from the check for folders that changed.
+        sources = replace(self._sources, findings=None)
         return self._jobs(one for one in sources.find() if isinstance(one, Job) and one.path in paths)
 
     def _is_reported(self, path: str, error: CapsaError | None) -> bool:
@@ -286,7 +288,8 @@ class PutRun:
     def _reopen(self, job: Job) -> Source:
         source, findings = self._open(job), self._sources.findings
         if findings and self._sources.takes_changing:
-            findings.changing.discard(job.path)  # only the last reading counts
+            # A file is marked as changing only if it changes during its last read.
+            findings.changing.discard(job.path)
             source.on_change = partial(findings.changing.add, job.path)
         return source
 

@@ -84,7 +84,8 @@ class Removal:
                 on_unreadable(error)
         purges, failed = self._from_snapshots and bool(self.shown.own), False
         async for removed in self._remove(connection.files().remover, paths, prefixes, expected):
-            if not (purges and isinstance(removed.error, NotFoundError)):  # else only snapshots have it
+            # A path that is not in the catalog is no error if it is about to be removed from snapshots.
+            if not (purges and isinstance(removed.error, NotFoundError)):
                 failed = failed or removed.error is not None
                 self.withheld = self.withheld or removed.withheld
                 yield removal_result(removed)

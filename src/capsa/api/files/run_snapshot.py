@@ -143,7 +143,7 @@ class RunSnapshot:
             return
         if not fewest or (found := await self._count(fewest, with_folders=with_folders)) == fewest:
             return
-        # It was empty then, too.
+        # An empty folder counts as one file, so the folder may have been empty in the last snapshot too.
         if files == 1 and self.before and (await self._listing().look_up(self.stored_path)).current:
             return
         if await self._count(fewest, with_excluded=True, with_folders=with_folders) == fewest:
@@ -165,9 +165,7 @@ class RunSnapshot:
         return not await self._count(1, with_folders=False)
 
     def _check_has_content(self, before: StoredSnapshot, remedy: Hint) -> None:
-        """Raise `RefusedError` if a single-file source has become empty, or a new marker file excludes the whole
-        folder.
-        """
+        """Raise `RefusedError` if a single-file source is now empty, or a new marker excludes the whole folder."""
         path, size = Path(self._path), before.record.size
         if (status := status_of(path)) and stat.S_ISREG(status.st_mode):
             has_shrunk = status.st_size < min(size, EMPTY_OUTPUT_SIZE_MAX)
@@ -232,7 +230,8 @@ class RunSnapshot:
         count = partial(
             count_changes, now=contents, folder=self.stored_path, shown=self._included_versions, verbose=verbose
         )
-        with suppress(IntegrityError, NotFoundError, UnreachableError):  # else the list of the last one is not there
+        # If the last snapshot's listing cannot be read, the folder is compared with an empty listing below.
+        with suppress(IntegrityError, NotFoundError, UnreachableError):
             if self.before and self.before.id == self._findings.snapshot and self._findings.changed_paths is not None:
                 tally = await count(self._listing(), paths=self._findings.changed_paths)
                 return replace(tally, files=self.before.record.files)
@@ -281,7 +280,8 @@ class RunSnapshot:
 
         patterns = self._sources.exclusions.patterns_of(self._path)
         unread = within(findings.failed | findings.passed | findings.placeholders.not_backed_up)
-        # A folder that is skipped for what is in it, such as a cache, is known by that again.
+        # Mount points come first, because the list may be truncated. A folder that is skipped for its content, such as
+        # a cache, can be recognised again without this list.
         skipped = sorted(
             within(set(findings.skipped)), key=lambda stored_path: findings.skipped[stored_path] != "mount"
         )
@@ -305,9 +305,8 @@ class RunSnapshot:
         )
         fits = truncate_to_size(texts := (*patterns, *listed, *tags, top)) == texts
         if any(SEPARATOR in tag.partition(":")[0] for tag in tags):
-            fits &= len(truncate_to_size(skipped)) == len(
-                skipped
-            )  # such a marker is not stored, so only this list tells
+            # A marker in a subfolder is not stored, so only a complete list shows which folders it has excluded.
+            fits &= len(truncate_to_size(skipped)) == len(skipped)
         return RunRecord(
             b"" if self._sources.streams else portable(self._path),
             self._lamport,
@@ -326,9 +325,7 @@ class RunSnapshot:
         )
 
     def _included_versions(self, view: PathView) -> Sequence[VersionEntry]:
-        """Return the versions of a path to include in the snapshot: those that this run read, even if newer ones
-        exist.
-        """
+        """Return a path's versions for the snapshot: the versions that this run read, even if newer ones exist."""
         self._last_change = max(self._last_change, view.lamport)
         entries = [one for one in current_of(view) if self._includes(one)]
         for place, entry in enumerate(entries):
@@ -370,8 +367,7 @@ class RunSnapshot:
         return status_of(Path(self._path, name_of(within)), follow=False) is None
 
     def is_needed_at_once(self, tally: Tally) -> bool:
-        """Whether a snapshot is needed now, because the previous one plus the newer files would restore the wrong
-        state.
+        """Whether a snapshot is needed now, since restoring the last snapshot plus the newer files would be wrong.
 
         That is the case if a file was deleted, such as a database's journal, or if the sets of unreadable or changing
         files differ.
@@ -384,7 +380,9 @@ class RunSnapshot:
         if (before := self.before) is None or before.run is None or tally.differs or self._follows_interim:
             return False
         if min(self._checkpoint or 0, self._last_change) > before.run.lamport:
-            return False  # a restore would add what a watched folder stored since, and what was undone after that
+            # Without a new snapshot, a restore would add the files that the watched folder has stored since the last
+            # snapshot, although these changes were undone later.
+            return False
         looks = attrgetter("folder", "failed", "unread", "changing", "exclude", "filters", "in_cloud", "continues")
         return before.device == self._connection.home.node and looks(before.run) == looks(self.record(owns=True))
 
@@ -397,7 +395,7 @@ class RunSnapshot:
 
 
 def _encode_tag(tag: str) -> bytes:
-    """Return the bytes of a tag as they are on the disk; in UTF-8 if no name can have it in this locale."""
+    """Encode an `--exclude-if-present` marker in the file system's encoding, or in UTF-8 if that is impossible."""
     try:
         return os.fsencode(tag)
     except UnicodeEncodeError:

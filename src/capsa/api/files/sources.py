@@ -93,9 +93,7 @@ class PutSources(Struct, frozen=True):
                 yield Stored(part_of(Path(path).name) or shown(path), error=error)
 
     def lies_in_folder(self, stored_path: str) -> bool:
-        """Whether a stored path comes from scanning a folder or from a backup, instead of being an argument of a
-        put.
-        """
+        """Whether a stored path comes from a folder scan or a backup, instead of from a file that a put names."""
         prefixes = [self.stored_path_of(path) for path in self.paths if self.scan_limits.specials or is_folder(path)]
         return any(not prefix or f"{stored_path}/".startswith(f"{prefix}/") for prefix in prefixes)
 
@@ -131,7 +129,8 @@ class PutSources(Struct, frozen=True):
                 f"{shown(str(folder))} is part of a capsa data directory, which would grow while it is being stored.",
                 advise("Exclude it. The recovery kit (`capsa kit`) and the other nodes already protect it."),
             )
-        mounted = frozenset(self.scan_limits.mounted) - {device}  # a folder in one may be asked for by its name
+        # Scans skip capsa's own mounts, but the user may explicitly name a folder inside such a mount.
+        mounted = frozenset(self.scan_limits.mounted) - {device}
         return replace(
             self.scan_limits, mounted=mounted, device=device if self.one_file_system else self.scan_limits.device
         )

@@ -35,7 +35,8 @@ async def bridge_stream(pieces: AsyncIterable[bytes]) -> AsyncIterator[tuple[Str
 
 async def _feed(stream: StreamBridge, pieces: AsyncIterable[bytes]) -> None:
     try:
-        await stream.wanted.wait()  # what is refused for its name need not be sent
+        # Wait for the first read, so that the sender transmits nothing if the file's path is refused.
+        await stream.wanted.wait()
         async for piece in pieces:
             await stream.add(piece)
     except Exception as error:  # noqa: BLE001 - it belongs to the reader

@@ -90,7 +90,8 @@ class Alarms:
         if health_status is not None and any(finding.name == UNREADABLE_RECORD for finding in health_status.findings):
             seen = with_unknown(before, seen)
         self._troubles, alarms = judge(before, seen, self._clock.now(), passed_s)
-        for alarm in alarms:  # one after the other, so that there is never more than one command
+        # Alarms are sent sequentially, so that only one alert command runs at a time.
+        for alarm in alarms:
             if not await self._send_alarm(alarm, health_status):
                 trouble = self._troubles.get(alarm.problem) or before[alarm.problem]
                 self._troubles[alarm.problem] = after_failed_alert(trouble, alarm, self._retry_s)
@@ -129,7 +130,7 @@ class Alarms:
             _log.warning("%s took longer than %g seconds, and was stopped", self._name, self._command_s)
             return False
         finally:
-            # After success, what it started may go on: `mail` leaves the delivery to a process in the background.
+            # After a success, the command's children may keep running, because `mail` delivers in the background.
             if process.returncode != 0:
                 kill_group(process)
             await process.wait()
@@ -143,7 +144,8 @@ class DesktopAlarms(Alarms):
 
     _name = "the desktop's notification"
     _file = "notified.json"
-    _retry_s = 3600.0  # the screen may be locked at this time of every day
+    # A failure is retried every hour, because the screen may be locked at the same time of every day.
+    _retry_s = 3600.0
 
     def _problems_of(self, health_status: HealthStatus) -> Mapping[Problem, str]:
         return health_status.web_problems
@@ -156,7 +158,8 @@ class RemoteAlarms(Alarms):
     """Reports problems to an ntfy topic, independently of other alerts, and pings a healthcheck URL while healthy."""
 
     _file = "alerted.json"
-    _retry_s = 0.0  # at the next look: a laptop is often offline for a moment
+    # A failure is retried at the next check, because a laptop is often offline only briefly.
+    _retry_s = 0.0
 
     def __init__(self, root: Path, to: Destinations, workers: Workers) -> None:
         super().__init__(root, (), workers)
@@ -173,7 +176,8 @@ class RemoteAlarms(Alarms):
         return await self._send(alert_of(alarm, DataDirectory.open(self._root).name))
 
     async def _send(self, alert: Alert) -> bool:
-        if alert.service not in self._to.urls:  # an alarm stays unheard, for a topic that is set later
+        # The alarm counts as undelivered, so that it is sent if a topic is configured later.
+        if alert.service not in self._to.urls:
             return False
         if failure := await deliver(self._root, self._to, alert, self._workers):
             _log.warning("%s", failure)
@@ -184,7 +188,8 @@ def main() -> None:
     """Run one health check in a worker process, with the alert destination that the node sends on stdin."""
     path, to, passed_s = msgspec.json.decode(sys.stdin.buffer.readline(), type=tuple[bytes, str | Destinations, float])
     root = Path(os.fsdecode(path))
-    with closing(ThreadWorkers()) as workers, suppress(CapsaError):  # the node has ended
+    # The node may have stopped since it started this process.
+    with closing(ThreadWorkers()) as workers, suppress(CapsaError):
         alarms = DesktopAlarms(root, [to], workers) if isinstance(to, str) else RemoteAlarms(root, to, workers)
         asyncio.run(alarms.ask_node(passed_s))
 

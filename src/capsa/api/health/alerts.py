@@ -52,7 +52,8 @@ class Destinations(Struct, frozen=True):
 
 async def deliver(root: Path, to: Destinations, alert: Alert, workers: Workers) -> str:
     """Send an alert to its service, and record the outcome. Return the error message, or "" on success."""
-    from capsa.net.webhook import call_webhook  # here, since few homes send alerts
+    # This import is deferred because few nodes send alerts.
+    from capsa.net.webhook import call_webhook
 
     url = to.urls[alert.service]
     try:

@@ -89,7 +89,7 @@ class Health(Struct, frozen=True):
     advice: str = ""
     """What to do about the problem, if there is one."""
     drilled: datetime | None = None
-    """When a drill passed last."""
+    """The time of the last successful drill (test restore); None if there was none."""
     notices: tuple[Notice, ...] = ()
     """The messages of the health status, worst first, each with its own advice and remedies as data."""
 
@@ -159,7 +159,8 @@ async def assess(connection: CommandContext, patience: float | None = PATIENCE_S
 
 async def _assess(connection: CommandContext, patience: float | None) -> Assessment:
     link, home, locked, keys = connection.link, connection.home, connection.opened is None, None
-    targets = await ask_targets(connection, look=True)  # first, since what it finds can make the last count outdated
+    # The targets are checked first, because a change in their state can make the last count of files outdated.
+    targets = await ask_targets(connection, look=True)
     summary, findings = await _count(connection, patience)
     status, now = await ask_status(link), connection.clock.now()
     heads = [Head.parse(head, home.network) for head in await ask_heads(link)] if locked or summary is None else []
@@ -169,7 +170,7 @@ async def _assess(connection: CommandContext, patience: float | None) -> Assessm
     with suppress(HomeError, LockedError):
         keys = await read_keys_state(connection)
     pause = await ask_pause(connection)
-    # If the backups are spared, there is no other node either, so the owner has nothing that waits.
+    # A pause spares backups only if there is no other node. Then it delays nothing, and is not reported.
     reason = None if pause.spares_backups else pause.pause_reason
     check = partial(check_backups, home, keys, now, serving=status.serving, pause=reason)
     findings += await connection.workers.run(Lane.DISK, check)
@@ -179,7 +180,8 @@ async def _assess(connection: CommandContext, patience: float | None) -> Assessm
     peers = await ask_peers(link) if status.suspect or status.gone else ()
     silent = tuple(line for line in peers if line.state != "alive")
     binned = await _find_binned(connection) if status.refusing else None
-    if targets:  # reading the catalog may have met damage on them
+    # Ask again, because reading the catalog may have revealed damage on the targets.
+    if targets:
         targets = await ask_targets(connection)
     local_now = moment(now).astimezone()
     findings += check_targets(targets, local_now, overdue_days(connection)) if targets else []
@@ -234,19 +236,22 @@ async def _count(connection: CommandContext, patience: float | None) -> tuple[Gr
                 # Reading the catalog can fetch lost pages from a target, which makes the stored count outdated.
                 if summary and summary.count and summary.count.lost_pages:
                     summary, contents = await ask_summary(link), await connection.contents()
-                with suppress(CapsaError):  # then the last list holds
+                # If this fails, the cached list of backups is used.
+                with suppress(CapsaError):
                     await refresh_backups(connection, contents)
                 if summary and summary.is_count_due and (patience is None or _is_worth_counting(summary, connection)):
                     _extend_timeout(summary.entries, limit, patience)
                     await look_for_changes(connection, contents, summary.marks.heads)
                     await count_files(link, contents, summary, connection.clock.now())
                     summary = await ask_summary(link)
-                elif summary and _is_comparison_due(summary, connection, patience):  # another command has counted
+                elif summary and _is_comparison_due(summary, connection, patience):
+                    # Another command may have counted the files without checking for a mass change.
                     await look_for_changes(connection, contents, summary.marks.heads)
     except CatalogLostError as error:
         lost.append(Finding("catalog", Level.ERROR, error.message, error.advice))
     except (CapsaError, TimeoutError):
-        pass  # the claims decide
+        # Without the catalog, the health status is computed from the node's claims alone.
+        pass
     return summary, [*lost, *check_gaps(link.gaps.since(mark))]
 
 
@@ -260,7 +265,8 @@ def _is_comparison_due(summary: GradeSummary, connection: CommandContext, patien
 
 async def _compare_unattended(connection: CommandContext, summary: GradeSummary) -> None:
     """Look for a mass change while the keys are locked, if the owner lets the node unlock them."""
-    from capsa.api.keystore.unattended import open_unattended  # here, since few homes need it
+    # This import is deferred because it is rarely needed.
+    from capsa.api.keystore.unattended import open_unattended
 
     unlocked = replace(connection, opened=await open_unattended(connection), catalog=CatalogCache(), snapshots={})
     try:

@@ -49,7 +49,8 @@ def check_backups(
     if gateways := " and ".join(title for name, title in _GATEWAYS.items() if saved_address(home.root, name)):
         needed.append(now)
     if needed and keys is not None and keys.passphrase:
-        from capsa.api.keystore.keychain import recall_keys  # here, since few homes need them
+        # These imports are deferred because they are rarely needed.
+        from capsa.api.keystore.keychain import recall_keys
         from capsa.api.keystore.unattended import has_passphrase_source
 
         until = keys.until.timestamp() if keys.until else 0.0
@@ -125,7 +126,8 @@ def targets_left_behind(root: Path, own: Sequence[TargetLine]) -> tuple[OtherTar
 
 def _check_settings(home: DataDirectory) -> list[Finding]:
     """Return an error finding if the settings cannot be read, which would hide the scheduled backups."""
-    from capsa.api.home.settings import read_settings  # here, as in `job_histories`
+    # This import is deferred because every client loads this module, but few call this function.
+    from capsa.api.home.settings import read_settings
 
     try:
         read_settings(home.root)
@@ -139,7 +141,8 @@ def _find_read_problem(folder: str, files: int, exclude_files: Iterable[str] = (
 
     A hung disk blocks one daemon thread. The next backup reports the hang.
     """
-    from capsa.api.backup.settled import check_folder  # here: all clients load this module, few keep folders
+    # This import is deferred because every client loads this module, but few call this function.
+    from capsa.api.backup.settled import check_folder
 
     name, reasons = f"capsa-look {folder}", [""]
 

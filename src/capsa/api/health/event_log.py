@@ -56,7 +56,7 @@ class LifecycleLog:
         self.why = ""
 
     def began(self, ready: Callable[[Ready], None], capacity: int | None) -> Callable[[Ready], None]:
-        """Return what to call once the node is ready: it logs that, and calls `ready`."""
+        """Wrap a node's `ready` callback, so that the node's start is logged before the callback runs."""
 
         def begin(node: Ready) -> None:
             self._began = asyncio.get_running_loop().time()

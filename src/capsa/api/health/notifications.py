@@ -58,7 +58,8 @@ async def show_event(root: Path, settings: HomeSettings, text: str) -> None:
                 if process.returncode is None:
                     process.kill()
                     await process.wait()
-    except OSError as error:  # which includes the timeout
+    except OSError as error:
+        # This includes `TimeoutError`, which is a subclass of `OSError`.
         _log.warning("no notification on the desktop: %r", error)
 
 

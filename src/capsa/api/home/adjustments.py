@@ -44,7 +44,8 @@ async def ask_pause(connection: CommandContext) -> Adjusted:
     """Return whether and why the node is paused."""
     try:
         return await connection.link.ask(Adjust(), Adjusted)
-    except UnknownKindError:  # an older node knows no pause
+    except UnknownKindError:
+        # A node of an older capsa version cannot be paused.
         return Adjusted(0)
 
 

@@ -234,7 +234,8 @@ def _parse_table(table: Mapping[str, object], path: Path) -> BackupSettings:
 def _expanded(folder: str, path: Path) -> Path:
     try:
         return native_path(folder).expanduser()
-    except RuntimeError:  # no such user
+    except RuntimeError:
+        # The path begins with `~NAME`, and there is no user of that name.
         raise _error("folder", path) from None
 
 
@@ -263,7 +264,8 @@ def _every(table: Mapping[str, object], path: Path) -> int:
 def _at(table: Mapping[str, object], path: Path) -> int | None:
     """Parse the time of a daily backup into minutes after midnight; None if the table sets no time."""
     at = table.get("at")
-    if isinstance(at, time):  # written without quotes
+    # TOML parses a time without quotes as a `datetime.time`.
+    if isinstance(at, time):
         return at.hour * 60 + at.minute
     return _parse(parse_time_of_day, "at", table, path)
 

@@ -109,5 +109,6 @@ def _read(path: str, what: str, size_max: int) -> bytes:
         # A plain `open` of a FIFO would wait for a writer.
         with open(path, "rb", opener=lambda name, _: open_file(name)) as file:
             return file.read(size_max) or b""
-    except OSError as error:  # without the path: a secret may have been typed in its place
+    except OSError as error:
+        # The message omits the path, because the user may have typed a secret instead of a path.
         raise UsageError(f"{what} cannot be read: {reason_of(error)}.", "Check its path.") from None

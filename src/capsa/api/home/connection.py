@@ -102,7 +102,8 @@ class CommandContext:
 
         A node of capsa 0.1.0 cannot report it, so the statements saved in the data directory are used instead.
         """
-        from capsa.client.members import read_roster, roster_of  # here, since most commands need none
+        # This import is deferred because most commands do not need the membership.
+        from capsa.client.members import read_roster, roster_of
 
         try:
             return await read_roster(self.link, self.home.network)
@@ -115,7 +116,8 @@ class CommandContext:
 
     def files(self) -> FileWriter:
         """Create a writer that stores files and commits them to the catalog."""
-        from capsa.client.puts.file_writer import FileWriter  # here, since most commands only read
+        # This import is deferred because most commands only read.
+        from capsa.client.puts.file_writer import FileWriter
 
         owner, pages = self.owner(), self.catalog.pages
         return FileWriter(
@@ -164,7 +166,8 @@ async def connect_home(
             joined = await join_node(home, on_silent)
             lasting = joined is not None and joined[1].serving
             if joined is None and is_read_only(home):
-                from capsa.api.home.read_only import writable_copy  # here, since it is rarely needed
+                # This import is deferred because it is rarely needed.
+                from capsa.api.home.read_only import writable_copy
 
                 home, settle = copied.enter_context(writable_copy(home)), 0.0
                 group.create_task(_serve_until(home, workers, done, read_only=True))
@@ -233,8 +236,10 @@ async def _serve_until(
     """
     while not done.is_set():
         try:
-            with nullcontext() if read_only else home.locked():  # no other process has the copy
-                from capsa.api.home.node_factory import make_temporary_node  # here, since most find a node running
+            # On a read-only disk, the node runs in a private copy of the data directory, which needs no lock.
+            with nullcontext() if read_only else home.locked():
+                # This import is deferred because most commands find a running node.
+                from capsa.api.home.node_factory import make_temporary_node
 
                 node = make_temporary_node(home, workers, read_only=read_only)
                 async with asyncio.TaskGroup() as group:

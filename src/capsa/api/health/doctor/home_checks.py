@@ -74,7 +74,8 @@ def _is_missing(path: Path) -> bool:
         path.lstat()
     except (FileNotFoundError, NotADirectoryError):
         return True
-    except OSError:  # it cannot be looked at
+    except OSError:
+        # The file may exist but be inaccessible, which is reported separately.
         return False
     return False
 
@@ -121,7 +122,8 @@ def check_databases(root: Path) -> Iterator[Finding]:
     """Check the integrity of the SQLite databases. The data directory must not be in use."""
     if not (root / _STATE).exists() and any((root / "store").iterdir()):
         yield judge.check_database(_STATE, problem="the file is missing", precious=True)
-    if look_at_disk(root).read_only:  # SQLite opens none there, which says nothing about them
+    # SQLite cannot open the databases on a read-only disk, which does not mean that they are damaged.
+    if look_at_disk(root).read_only:
         return
     for name, precious in ((_STATE, True), (_INDEX, False), *((name, False) for name in _OF_BUCKET)):
         if (root / name).exists():
@@ -134,7 +136,7 @@ def _database_problem(path: Path, version_max: int | None) -> str:
     """Return what is wrong with a database; empty if it is sound, or too large to tell."""
     give_up = time.monotonic() + DATABASE_SECONDS
     try:
-        # Where nothing can be written, SQLite opens only what is said to stay as it is (sqlite.org/uri.html).
+        # In a folder that is not writable, SQLite opens a database only as immutable (sqlite.org/uri.html).
         name = str(path) if may_use(path.parent, write=True) else f"{path.as_uri()}?immutable=1"
         database = apsw.Connection(name, flags=apsw.SQLITE_OPEN_READONLY | apsw.SQLITE_OPEN_URI)
         try:

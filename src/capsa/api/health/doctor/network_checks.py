@@ -77,7 +77,8 @@ def _describe_lock_holder(home: DataDirectory) -> str | None:
             return None
     except HomeInUseError as held:
         return held.message
-    except HomeError:  # this user may not use the home: said as such
+    except HomeError:
+        # This user may not use the data directory, which the check of permissions reports.
         return None
 
 
@@ -90,7 +91,8 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> Examination:
         facts = await link.ask(q.Examine(), q.Examined)
         others = [line for line in lines if line.node != connection.home.node]
         findings = [machine.check_clock(time.time(), newest_file=newest_file(root), ahead=facts.clocks_ahead)]
-        async with asyncio.TaskGroup() as group:  # each of them may wait for silent addresses
+        # The probes run concurrently, because each may have to wait for addresses that do not answer.
+        async with asyncio.TaskGroup() as group:
             routes = group.create_task(_routes(link))
             answers = group.create_task(_probe_offline_peers(link, others))
             own = group.create_task(_own_addresses(connection, facts, status.reachable))
@@ -99,11 +101,12 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> Examination:
             findings.append(machine.check_node_version(node=connection.facts.version, command=str(this_build())))
             bound = None if status.bucket else disk
             findings.append(machine.check_capacity(capacity=facts.capacity, used=facts.used, disk=bound))
-            if status.admitted:  # else it does not even let itself in
+            # A node that is not admitted yet rejects even its own probe, so the result would be misleading.
+            if status.admitted:
                 findings.append(own.result())
             if (router := await ask_router(connection)).map_port:
                 findings.append(judge.check_router(router.state, router.addresses, router.sentence, router.advice))
-        # Otherwise, the health status explains why no peer answers.
+        # If the members reject this node, the health status already explains why no peer answers.
         if not status.shut_out:
             known, targets = (
                 [_peer(line) for line in others],
@@ -114,7 +117,8 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> Examination:
             findings += check_routes(routes.result())
         findings += judge.check_secret([_display_name(node) for node in await _without_secret(link)])
         findings += await _successions(connection)
-        patience.reschedule(None)  # a million files take their time
+        # The time limit is lifted, because counting the files of a large catalog can take long.
+        patience.reschedule(None)
         health_status = (await assess(connection, None)).health_status
         return Examination([*findings, *health_status.findings], health_status, await is_standalone(connection))
 

@@ -36,7 +36,8 @@ async def check_a_folder_is_restored_as_it_was_after_each_backup(place: Path) ->
         restored, original = _describe(place / target / "source"), _describe(source)
         different = sorted(name for name in {*restored, *original} if restored.get(name) != original.get(name))
         assert not different, f"The {target} restore differs in: {', '.join(different)}"
-        (source / "text").write_bytes(b"changed")  # with the same size and the same modification time
+        # The second backup must notice this change, although it keeps the file's size and modification time.
+        (source / "text").write_bytes(b"changed")
         os.utime(source / "text", ns=(_TIME_NS, _TIME_NS))
 
 

@@ -17,7 +17,8 @@ async def check_a_group_ends_with_its_descendants(place: Path) -> None:
         assert process.stdout is not None and await process.stdout.readline()
         assert not processes.is_suspended(process.pid)
         processes.kill_group(process)
-        assert await process.stdout.read() == b""  # the grandchild had the pipe, too
+        # The grandchild inherited the pipe, so the end of the output proves that it was killed too.
+        assert await process.stdout.read() == b""
         assert (code := await process.wait()) and not has_crashed(code)
     finally:
         processes.kill_group(process)
