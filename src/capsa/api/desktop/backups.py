@@ -181,8 +181,8 @@ async def add_backup(connection: CommandContext, folder: str, *, keep_all: bool 
     """Schedule an hourly backup of a folder, starting now, and return its stored path.
 
     If the folder has a stopped backup, that backup is resumed. If `keep_all` is set, a new schedule never deletes
-    snapshots. Raises `RefusedError` if the folder is part of another backup or has yet to be restored, and `NoUnlockMethodError`
-    if the node could not unlock the keys.
+    snapshots. Raises `RefusedError` if the folder is part of another backup or has yet to be restored, and
+    `NoUnlockMethodError` if the node could not unlock the keys.
     """
     job, is_new = await _find_rule(connection, folder)
     if not is_new:

@@ -97,7 +97,7 @@ def find_job(root: Path, text: str, stored_path: str | None) -> tuple[Path, str,
 
 
 async def save_schedule(connection: CommandContext, settings: BackupSettings, *, is_new: bool) -> None:
-    """Save a scheduled backup in `capsa.toml`. Raises `NoUnlockMethodError` if the node could not unlock the keys for it."""
+    """Save a scheduled backup in `capsa.toml`. Raises `NoUnlockMethodError` if the node cannot unlock the keys."""
     await check_unattended(connection)
     record = FolderRecord.of(settings, abbreviated(settings.folder))
     more = {"before": settings.before, "after": settings.after, "stdin_from": settings.stdin_from, "movable": True}
