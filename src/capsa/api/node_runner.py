@@ -114,7 +114,8 @@ async def run_node(
 
 def _frontend_task(frontend: Frontend, root: Path) -> BackgroundTask:
     async def show() -> None:
-        from capsa.api.async_client import AsyncClient  # here, since `capsa up` passes no frontends
+        # This import is deferred because `capsa up` passes no frontends.
+        from capsa.api.async_client import AsyncClient
 
         async with AsyncClient(root) as client:
             await frontend(client)
@@ -168,7 +169,7 @@ async def run_home(
     `LOCK_SECONDS`. If `until_exit` is set, the data directory stays locked until the process exits.
     """
     home = DataDirectory.open(root)
-    # A node needs these sooner or later. With a limit on threads, it fails now rather than in its first scrub.
+    # These threads start now, so that a limit on threads makes the node fail at once, not in its first scrub.
     workers = ThreadWorkers(Lane.DISK, Lane.READ, Lane.CARE)
     try:
         with ExitStack() as held:
@@ -224,7 +225,8 @@ async def _run_until_asked(
         try:
             again = await node.shutdown.asked()
             asked(again)
-        finally:  # they use the node, and end first
+        finally:
+            # The background tasks use the node, so they must end before it does.
             for task in others:
                 task.cancel()
             if others:

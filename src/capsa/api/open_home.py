@@ -189,10 +189,15 @@ class OpenHome:
         return await list_replaceable(await self._unlocked())
 
     async def replace(self, name: str) -> Replacement:
-        """Take over the backups of a lost computer, and revoke that computer unless it still answers."""
+        """Revoke a lost computer, given by name or id, and make this computer its replacement.
+
+        Its backups are paused until `resume_backup` continues them. Raises `RefusedError` if that computer still
+        answers.
+        """
         connection = await self._unlocked()
         replacement = await replace_computer(connection, name)
-        await list_backups(connection)  # so that `status` knows the paused ones, also with locked keys
+        # Refresh the cached list of backups, so that `status` shows the paused backups even with locked keys.
+        await list_backups(connection)
         return replacement
 
     async def copies(self, number: int | None = None) -> CopyPolicy:
@@ -260,9 +265,7 @@ class OpenHome:
         return await rotate(await self._unlocked(), finish=finish)
 
     async def card(self) -> str:
-        """Return the network's contact card, which a new computer needs, with the recovery words, to find your
-        files.
-        """
+        """Return the network's contact card. With it and the recovery words, a new computer can find your files."""
         return format_card(await network.make_contact_card(self._open))
 
     async def use_card(self, card: str) -> list[str]:

@@ -21,7 +21,8 @@ async def start_python(order: bytes, *arguments: str, stderr: int | None = None)
     The pipe stays open until this process exits; the worker must exit when it closes. Raises `CapsaError` if no process
     can be started, for example for lack of memory. A later attempt may succeed.
     """
-    try:  # -P: a module in the folder where the node was started is not taken for one of ours
+    # With -P, Python cannot import a module from the node's working directory in place of a real module.
+    try:
         process = await start_group(sys.executable, "-P", *arguments, stdin=PIPE, stdout=PIPE, stderr=stderr)
     except OSError as error:
         raise from_os_error(error, "A process cannot be started") from None

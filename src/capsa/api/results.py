@@ -31,7 +31,10 @@ _Result = TypeVar("_Result", bound=Struct)
 
 
 class Copies(Struct, frozen=True):
-    """The actual and the desired number of copies of a file. Both include the local copy."""
+    """The actual and the desired number of copies of a file.
+
+    Both numbers include the local copy, except in a field named `remote_copies`.
+    """
 
     durable: int
     """The number of copies that exist."""
@@ -57,10 +60,12 @@ class File(Struct, frozen=True):
     key: str
     """The stored path."""
     kind: str
+    """The type of the entry: `file`, `link` or `folder`."""
     size: int
     """The size in bytes."""
     media_type: str
     mtime: datetime
+    """The file's modification time."""
     cap: str
     """The secret token with which any member can read this version. `repr` omits it."""
     retain_until: datetime | None = None
@@ -86,10 +91,11 @@ class FileDetails(Struct, frozen=True):
     """The options with which a file was stored, and the target of a symbolic link."""
 
     private: bool
-    """Whether the file was stored with the option `private`."""
+    """Whether the file is encrypted with a key of its own, so that equal files cannot be recognised."""
     copies: int
     """The number of remote copies that was requested."""
     link_target: str = ""
+    """The path to which a symbolic link points; empty for other files."""
 
 
 class Listing(Struct, frozen=True):
@@ -119,14 +125,17 @@ class StoredFile(Struct, frozen=True):
     key: str
     """The stored path."""
     cap: str
+    """The secret token with which any member can read this version. `repr` omits it."""
     size: int
     blocks: int
+    """The number of blocks in which the file is stored."""
     new_bytes: int
     """The number of bytes that the local node did not have yet."""
     unchanged: bool
     """Whether the path already held the same content."""
     copies: Copies
     retain_until: datetime | None = None
+    """The time before which the file cannot be removed, if it is retained."""
     growing: bool = False
     """Whether the file grew while it was read. It is stored up to its initial size."""
     metadata_changed: bool = False
@@ -177,6 +186,7 @@ class SkippedFile(Struct, frozen=True):
     """A file that was skipped: a special file such as a socket, or a missing file that a mirror does not remove."""
 
     key: str
+    """The stored path."""
     what: str
     """The kind of file or the reason for skipping it, such as `socket`."""
 
@@ -193,6 +203,7 @@ class OffloadedFile(Struct, frozen=True):
     """The result of deleting a file's local copy, or of fetching that copy back."""
 
     key: str
+    """The stored path."""
     size: int
     """The size in bytes."""
     offloaded: bool
@@ -205,8 +216,11 @@ class TrashEntry(Struct, frozen=True):
     """A removed file version in the bin."""
 
     key: str
+    """The stored path that the file had."""
     number: int
+    """The version's position in the file's history; the oldest version is 1."""
     id: str
+    """The permanent id of the version."""
     size: int
     state: str
     """How much can be restored: `whole`, `partly` or `gone`.
@@ -214,6 +228,7 @@ class TrashEntry(Struct, frozen=True):
     The state is `unknown` if blocks are missing and a computer did not answer.
     """
     removed: datetime | None
+    """The time at which the version was removed, if known."""
     until: datetime | None
     """The time until which the version can be restored, if known."""
 
@@ -262,7 +277,7 @@ class NamedNode(Struct, frozen=True):
 
 
 class NodeOffline(Struct, frozen=True):
-    """An offline node that holds copies of this computer's files."""
+    """An offline node that holds copies of your files."""
 
     node: str
     name: str
@@ -274,6 +289,7 @@ class KeptFolder(Struct, frozen=True):
     """The state of a scheduled backup on this computer."""
 
     folder: str
+    """The local path that is backed up."""
     key: str
     """The folder's stored path."""
     last: datetime | None
@@ -283,7 +299,7 @@ class KeptFolder(Struct, frozen=True):
     failed: int
     """The number of files that the last backup could not store."""
     problem: str
-    """Why no backup has succeeded since the last one; empty if there is no problem."""
+    """Why the latest attempt to back up the folder failed; empty if there is no problem."""
     slower: str = ""
     """Why changes in a watched folder are stored within an hour instead of immediately; usually empty."""
 
@@ -294,16 +310,18 @@ class Backup(Struct, frozen=True):
     key: str
     """The folder's stored path."""
     computer: str
+    """The name of the computer that backs up the folder."""
     device: str
+    """The id of the computer that backs up the folder."""
     folder: str
     """The folder's local path on the computer that backs it up."""
     schedule: str
-    """The backup schedule; empty if it is not known."""
+    """A description of the schedule; empty if none is recorded, or `unknown` if the computer's settings are lost."""
     state: str
     """Where the backup runs: `here` or `elsewhere`.
 
     The state is `paused` if this computer has replaced the folder's computer, and `stopped` if that computer was
-    revoked without being replaced.
+    revoked and this computer has not replaced it.
     """
     last: datetime | None
     """The time of the last backup."""
@@ -337,9 +355,11 @@ class OtherTarget(Struct, frozen=True):
     location: str
     """The target's path or URL on the computer that used it."""
     computer: str
+    """The name of the computer that used the target."""
     state: str
     """`elsewhere` if its computer is in use, `paused` if this computer has replaced it, or `stopped` if revoked."""
     sentence: str
+    """A description of the target's state, for display."""
     advice: str
     """The commands that continue with the target or forget it; empty while it is updated `elsewhere`."""
     full_advice: Advice = Advice()
@@ -347,12 +367,12 @@ class OtherTarget(Struct, frozen=True):
 
     @property
     def is_left_behind(self) -> bool:
-        """Whether its computer is revoked."""
+        """Whether the computer that used this target is revoked, and therefore no longer updates it."""
         return self.state != "elsewhere"
 
 
 class Backups(Struct, frozen=True):
-    """The backed-up folders and the targets of all your computers."""
+    """The backed-up folders of all your computers, and the targets of your other computers."""
 
     folders: tuple[Backup, ...] = ()
     on_problem: dict[str, tuple[str, ...]] = {}
@@ -364,14 +384,19 @@ class Restoration(Struct, frozen=True):
     """The progress or the result of restoring a folder from a backup. Sizes are in bytes."""
 
     key: str
+    """The folder's stored path."""
     folder: str
     """The local folder to which the files are restored."""
     made: datetime | None
-    """When the backup was made."""
+    """When the restored snapshot was made; None if the folder is restored as it was last stored instead."""
     files: int = 0
+    """The number of files that have been restored so far, or were on the disk already."""
     size: int = 0
+    """The bytes that have been restored so far."""
     files_total: int = 0
+    """The total number of files to restore."""
     size_total: int = 0
+    """The total size of the files to restore."""
     failed: int = 0
     """The number of files that could not be restored."""
     notes: tuple[str, ...] = ()
@@ -397,11 +422,13 @@ class Resumption(Struct, frozen=True):
     """The result of resuming a backup on this computer."""
 
     key: str
+    """The folder's stored path."""
     folder: str
+    """The local path that is backed up from now on."""
     schedule: str
     """The backup schedule; empty if the original backup had none."""
     notes: tuple[str, ...]
-    """Messages that say what happened to the files of an interrupted backup."""
+    """Messages for the user, for example about an interrupted backup's files, or settings that were not taken over."""
     locked: bool = False
     """Whether scheduled backups cannot run yet, because the node has no way to unlock the keys."""
     advice: tuple[Advice, ...] = ()
@@ -422,14 +449,17 @@ class Peer(Struct, frozen=True):
     """A node of the network."""
 
     node: str
+    """The node's id."""
     owner: str
+    """The id of the member who owns the node."""
     name: str
     zone: str
+    """The node's failure domain, such as its building; empty if none is set."""
     state: str
     """Whether the node answers: `alive`, `suspect` or `gone`."""
     addresses: tuple[str, ...]
     free: int
-    """The node's free space in bytes."""
+    """The bytes that the node can still store for other members."""
     capacity: int
     """The space that the node offers, in bytes."""
     seen: datetime | None
@@ -442,6 +472,7 @@ class OwnerBalance(Struct, frozen=True):
     """The storage that you exchange with one other member."""
 
     owner: str
+    """The member's id."""
     name: str
     kept_for: int
     """The bytes that this computer stores for the member."""
@@ -479,6 +510,7 @@ class EvictedOwner(Struct, frozen=True):
     """A member whose data this computer no longer accepts, and is moving to other nodes."""
 
     owner: str
+    """The member's id."""
     name: str
     left: int
     """The bytes that remain to be moved."""
@@ -575,23 +607,27 @@ class Event(Struct, frozen=True):
     kind: str
     """What changed: `files` (list them again), `node`, `copies` or `health`. The initial event is `status`."""
     at: datetime
+    """The time at which the change was noticed."""
     name: str = ""
+    """In a `node` event, the name of the node, or its id if it has no name."""
     state: str = ""
-    """The new state of the node, or the health status."""
+    """The new `Peer.state` in a `node` event, or the value of `Status.health` in a `health` or `status` event."""
     missing: int = 0
-    """The number of items that have too few copies; 0 when all copies exist."""
+    """In a `copies` event, the new value of `Status.underreplicated`, which is 0 when all copies exist."""
 
 
 class NewHome(Struct, frozen=True):
     """A newly created data directory, with the ids of its owner, network and node."""
 
     home: str
+    """The path of the data directory."""
     owner: str
     network: str
     node: str
     phrase: str = field(default="")
     """The 24 recovery words. They are secret, and are the only way to recover the files."""
     admitted: bool = True
+    """Whether you are a member already. If not, the node completes the join when it reaches a member."""
 
     def __repr__(self) -> str:
         return f"NewHome(home={self.home!r}, owner={self.owner!r}, network={self.network!r}, node={self.node!r})"
@@ -601,19 +637,23 @@ class RecoveredHome(Struct, frozen=True):
     """The result of recovering a data directory from the recovery words."""
 
     home: str
+    """The path of the data directory."""
     owner: str
+    """Your id as a member of the network."""
     network: str
+    """The network's id."""
     node: str
+    """The id of this computer's node."""
     files: int
-    """The number of files that can be read."""
+    """The number of files that the recovered catalogs list."""
     answered: int
     """The number of other members that answered."""
     others: int
     """The total number of other members."""
     warnings: tuple[str, ...] = ()
-    """The reasons why files may be missing."""
+    """Warnings for the user: the reasons why files may be missing, and any change to the passphrase."""
     replaced: str = ""
-    """The id of the computer that was to be replaced, if any."""
+    """The id of the lost computer that this computer has replaced; empty if none was named."""
     backups: Backups = Backups()
     """The backed-up folders of your computers."""
     complete: bool = True

@@ -49,7 +49,8 @@ class ThreadWorkers:
         try:
             return await done
         finally:
-            del done  # as in `_LaneThreads._do`
+            # Break the reference cycle between an error and its future, as `_LaneThreads._do` explains.
+            del done
 
     def close(self) -> None:
         """Wait for all submitted jobs, and stop the threads."""
@@ -88,7 +89,8 @@ class _LaneThreads:
     def _work(self) -> None:
         while (job := self._jobs.get()) is not None:
             self._do(*job)
-            del job  # what it was given may be large
+            # Release the job's arguments, which may be large, before waiting for the next job.
+            del job
 
     def _do(self, done: asyncio.Future[Any], work: Callable[[], Any]) -> None:
         if done.cancelled():
@@ -96,7 +98,8 @@ class _LaneThreads:
         loop = done.get_loop()
         try:
             self._ended.append((done, work(), None))
-        except StopIteration:  # which no future takes
+        except StopIteration:
+            # An asyncio future does not accept `StopIteration` as its exception.
             self._ended.append((done, None, RuntimeError("A job ended in StopIteration.")))
         except BaseException as error:  # noqa: BLE001 (it belongs to the caller)
             self._ended.append((done, None, error))
@@ -106,7 +109,8 @@ class _LaneThreads:
             del done, work
         if self._waking is not loop:
             self._waking = loop
-            with suppress(RuntimeError):  # it is closed, and nobody waits
+            # If the event loop is closed, nobody is waiting for the result.
+            with suppress(RuntimeError):
                 loop.call_soon_threadsafe(self._deliver_results)
 
     def _deliver_results(self) -> None:

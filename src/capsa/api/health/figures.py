@@ -31,8 +31,10 @@ class NodeFigures(Struct, frozen=True):
     """The metrics of another node, as the local node sees it."""
 
     node: str
+    """The other node's id."""
     name: str
     state: str
+    """Whether that node answers: `alive`, `suspect` or `gone`."""
     silent_seconds: float | None
     """The seconds since that node last answered; None if it never did."""
     sent: int
@@ -42,46 +44,59 @@ class NodeFigures(Struct, frozen=True):
 
 
 class TargetFigures(Struct, frozen=True):
-    """The parity metrics of a backup target. `Target` documents the fields."""
+    """The parity (error correction) metrics of a backup target."""
 
     id: str
     name: str
     corrected_sectors: int
+    """The number of bad 4 KiB sectors that this computer has corrected since it added the target."""
     objects_without_parity: int
+    """The number of this computer's objects on the target that should have parity, but have none."""
 
 
 class Figures(Struct, frozen=True):
     """The metrics of this computer's node, for monitoring."""
 
     health: str
+    """The overall health: `ok`, `degraded` or `alone`, as in `Status`."""
     failure: str
-    """A description of the disk's failure; empty if the disk works."""
+    """The error message if the disk or bucket of the node's store has failed; otherwise empty."""
     full: bool
     """Whether the disk is too full to accept new data."""
     blocks: int
+    """The number of blocks in this node's store, including other members' blocks."""
     bytes: int
+    """The total size of the blocks in this node's store."""
     damaged: int
+    """The number of damaged blocks in this node's store. Blocks that nobody has claimed are not counted."""
     missing_copies: int
-    """The number of missing copies of stored files."""
+    """The number of missing copies, summed over the claims (requests to keep blocks) of all your computers.
+
+    A claim can cover many files, or a part of the catalog.
+    """
     missing_bytes: int
-    """The bytes that remain to be sent for the missing copies."""
+    """The bytes that this node must still upload to make the missing copies."""
     capacity: int
     """The bytes that this node offers to other members."""
     used: int
     """The bytes that other members use on this node."""
     disk_size: int
-    """The size of the disk in bytes."""
+    """The size in bytes of the disk that contains the data directory."""
     disk_free: int
-    """The free bytes on the disk."""
+    """The free bytes on the disk that contains the data directory."""
     nodes: tuple[NodeFigures, ...]
+    """The metrics of each other node."""
     safety: Safety
+    """Whether your files are safe, as in `Health`."""
     targets: tuple[TargetFigures, ...] = ()
+    """The metrics of each target whose kind supports parity."""
 
 
 class Flow(Struct, frozen=True):
     """The current rates of file data sent to and received from another node, in bytes per second."""
 
     node: str
+    """The other node's id."""
     sending: int
     receiving: int
 
@@ -99,24 +114,28 @@ class Traffic(Struct, frozen=True):
     copies: int = 0
     """The number of blocks of this computer's files that were replicated to that node."""
     under_way: int = 0
+    """The number of blocks that are being transferred to or from that node now."""
 
 
 class Sample(Struct, frozen=True):
     """One measurement of the local node's status, peers, traffic and disk space."""
 
     at: float
+    """The Unix time of the measurement."""
     node: bytes
     peers: tuple[PeerLine, ...]
     status: StatusReply
     short: tuple[ShortLine, ...]
+    """The numbers of under-replicated claims, grouped by their actual and wanted copies, worst first."""
     refilling: bool
+    """Whether the node is downloading data that its store has lost."""
     traffic: dict[bytes, Traffic]
     disk_free: int
     disk_size: int
     health_status: HealthStatus
 
     def of(self, node: bytes) -> Traffic:
-        """Return what was exchanged with one node."""
+        """Return the traffic between the local node and the node with the given id."""
         return self.traffic.get(node, Traffic())
 
 
@@ -160,8 +179,10 @@ class Sampler:
     def _note(self, now: float, line: NodeTransfers) -> Traffic:
         received, sent = line.taken_size + line.fetched_size, line.copies_size + line.served_size
         if line.node == self._connection.home.node:
-            received = sent = 0  # its own copies are not sent
-        if line.node not in self._meters:  # one that was not known at the first sample began with nothing
+            # The copies that the local node stores for itself cause no network traffic.
+            received = sent = 0
+        # In the first sample, the totals so far are the baseline. A node that appears later starts from zero.
+        if line.node not in self._meters:
             self._meters[line.node] = (Meter(), Meter()) if self._asked else (Meter(received), Meter(sent))
         inward, outward = self._meters[line.node]
         inward.note(now, received)

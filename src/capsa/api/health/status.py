@@ -63,6 +63,7 @@ class SlowedMember(Struct, frozen=True):
     """A member whom this computer rate-limits for making too many requests."""
 
     owner: str
+    """The member's id."""
     name: str
     work: tuple[str, ...]
     """The kinds of work for which the member exceeded the limit."""
@@ -72,7 +73,7 @@ class JoinedCopies(Struct, frozen=True):
     """The state of merging the catalogs of a data directory that was cloned, for example by a disk image."""
 
     joining: bool
-    """Whether a merge is in progress."""
+    """Whether a merge is pending. The next change to the catalog carries it out."""
     joined: datetime | None
     """When the last merge happened, if any did."""
 
@@ -106,44 +107,73 @@ class Status(Struct, frozen=True):
     """The status of this computer's node, as `capsa status` shows it."""
 
     node: str
+    """The id of this computer's node."""
     owner: str
+    """Your id as a member of the network."""
     network: str
+    """The network's id."""
     running: bool
+    """Whether a long-running node (`capsa up`) answered. False if a command or a client is acting as the node."""
     admitted: bool
+    """Whether you are a member of the network, as far as this node knows. False while a join is pending."""
     health: str
-    """The node's health: `ok`, `degraded` or `alone`."""
+    """The overall health: `ok`, `degraded` if any check has found a problem, or `alone` if no other node answers.
+
+    A computer that has targets, and is the only node of its network, does not count as `alone`.
+    """
     reasons: tuple[str, ...]
     """The reasons why the health is not `ok`."""
     blocks: int
+    """The number of blocks in this node's store, including other members' blocks."""
     bytes: int
+    """The total size of the blocks in this node's store."""
     underreplicated: int
+    """The number of claims (requests to keep blocks) of all your computers that have too few copies.
+
+    A claim can cover many files, or a part of the catalog, so this is not a number of files.
+    """
     offline: tuple[NodeOffline, ...]
+    """The offline nodes whose copies of your files still count, the longest offline first."""
     alive: int
+    """The number of other nodes that are online."""
     suspect: int
+    """The number of other nodes that have recently stopped answering."""
     gone: int
+    """The number of other nodes that have not answered for longer, and are considered offline."""
     kept: tuple[KeptFolder, ...]
     """This computer's scheduled backups."""
     peers: PeerCounts
+    """The numbers of other nodes by state. It repeats the fields `alive`, `suspect` and `gone`."""
     listening: tuple[str, ...]
+    """The addresses on which the node accepts connections from other nodes."""
     reachable: str
-    """Whether the node can be reached from outside: `yes`, `no` or `unknown`."""
+    """Whether other nodes can connect to this node: `yes`, `no` or `unknown`."""
     repair: RepairWork
+    """The data that this node must still upload to make the missing copies."""
     distrusted: tuple[NamedNode, ...]
-    """The nodes whose copies are not counted, because they are not trusted to have them."""
+    """The nodes whose copies are not counted, because they keep losing blocks."""
     refusing: tuple[NamedNode, ...]
     """The nodes that refuse new copies for lack of space."""
     waits_for: tuple[NamedNode, ...]
     """The outdated nodes that must be updated before newer formats can be used."""
     missed: int
+    """The number of blocks that another node had stored on this node, and has reported as missing."""
     damaged: int
+    """The number of damaged blocks in this node's store. Blocks that nobody has claimed are not counted."""
     disk_failure: str | None
+    """The error message if the disk or bucket of the node's store has failed; otherwise None."""
     version: str | None
+    """The capsa version and build of the running node; None if no node runs, or it does not report one."""
     as_of: datetime
+    """The time at which this status was determined."""
     left: bool
     """Whether this computer has left the network."""
     copied: JoinedCopies
+    """Whether a clone of this data directory has forked the catalog, and when such a fork was last merged."""
     slowed: tuple[SlowedMember, ...]
+    """The members whom this node has rate-limited within the last day."""
     watched: tuple[WatchedFolder, ...]
+    """The folders that running `capsa put --watch` commands are watching."""
     safety: Safety
     """Whether your files are safe, as in `Health`."""
     sentence: str
@@ -153,13 +183,15 @@ class Status(Struct, frozen=True):
     backups: tuple[Backup, ...] = ()
     """The backed-up folders of your other computers, as of the last time that the keys were unlocked."""
     drilled: datetime | None = None
-    """When a drill passed last."""
+    """The time of the last successful drill (test restore); None if there was none."""
     bin_days: int | None = None
     """For how many days this computer keeps removed files of all owners."""
     shortest_bin_days: int | None = None
     """The shortest time, in days, for which any other computer with your copies keeps removed files."""
     router: Router | None = None
+    """The state of port forwarding on the router."""
     paused_until: datetime | None = None
+    """When the pause of copying that you requested ends; None if there is no such pause."""
     bucket: BucketUsage | None = None
     """The usage of the node's storage bucket; None if the node stores its blocks on the local disk."""
     s3: str | None = None
@@ -167,6 +199,7 @@ class Status(Struct, frozen=True):
     dav: str | None = None
     """The URL at which the running node answers WebDAV requests; None if it does not."""
     targets: tuple[Target, ...] = ()
+    """This computer's backup targets: disks, shares and buckets."""
     pause_reason: PauseReason | None = None
     """Why the node has paused by itself: `metered` or `battery`."""
     targets_left_behind: tuple[OtherTarget, ...] = ()
@@ -180,6 +213,7 @@ class StatusReport(Struct, frozen=True):
     keys: KeysState | None
     """The lock state of the owner's keys; None if the keystore cannot be read."""
     care: MaintenanceStatusReply
+    """The state of the block store's maintenance, such as scrubbing and garbage collection."""
     away: tuple[AwayLine, ...]
     """The nodes of `Status.offline`, with their blocks and the absence that they announced."""
     notices: tuple[Notice, ...]

@@ -436,7 +436,8 @@ def _warnings(recovered: Recovered, roster: Roster, owner: OwnerId, *, has_sourc
     """Say why files may be missing after a recovery."""
     has_few = recovered.answered < ANSWERS_WANTED and bool(recovered.others or not has_source)
     warnings = [_warn_of_few_answers(recovered.answered, recovered.others)] if has_few else []
-    if recovered.computers and recovered.others == 1:  # that one member is the owner
+    # The owner's other computers count as one member, so the network has no member besides the owner.
+    if recovered.computers and recovered.others == 1:
         warnings = [*_warn_of_silent_computers(recovered, roster, owner)]
     for devices, sentence, advice in (
         (recovered.fallen_back, _FALLEN_BACK, Advice()),
@@ -453,7 +454,8 @@ def _warn_of_silent_computers(recovered: Recovered, roster: Roster, owner: Owner
     A computer that answers hides none of its own changes, so the number of members does not matter.
     """
     computers = {node for node, its_owner in roster.nodes.items() if its_owner == owner}
-    if recovered.silent or len(computers) > recovered.computers + 1:  # one that never ran a node has no name here
+    # A computer that never ran a node is in the roster, but is not among the named silent computers.
+    if recovered.silent or len(computers) > recovered.computers + 1:
         names = join_words(sorted(recovered.silent)) or "Another of your computers"
         return [f"{names} did not answer, so very recent files from there may be missing."]
     if roster.revoked_devices(owner):

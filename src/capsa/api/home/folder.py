@@ -322,7 +322,8 @@ class DataDirectory(Struct, frozen=True):
             _write_number(descriptor, os.getpid())
             self._remove_keystore_drafts()
             if until_exit:
-                os.dup(descriptor)  # a lock lasts until its last descriptor is closed
+                # The duplicate is never closed, so the lock is held until the process exits.
+                os.dup(descriptor)
             yield
         finally:
             os.close(descriptor)
@@ -381,7 +382,8 @@ def _make_root(root: Path) -> None:
 
     if root.is_dir():
         return
-    make_folder(root)  # only a folder that exists shows whether Windows redirects it
+    # The folder is created first, because a redirection by Windows shows only for a folder that exists.
+    make_folder(root)
     if (real := place_in_package(root)) and not root.is_relative_to(tempfile.gettempdir()):
         root.rmdir()
         raise HomeError(
@@ -393,7 +395,8 @@ def _make_root(root: Path) -> None:
 def _make_private(root: Path) -> None:
     """Restrict a folder's permissions to the current user, unless the folder contains unrelated files."""
     if not {path.name for path in root.iterdir()} - _UNFINISHED:
-        with suppress(OSError):  # a memory stick has no permissions, as 'capsa doctor' tells
+        # Some file systems, such as those of USB sticks, have no permissions. `capsa doctor` reports that.
+        with suppress(OSError):
             make_private(root)
 
 
@@ -497,9 +500,11 @@ def check_working_folders(root: Path) -> None:
 
 def access_error(root: Path, barred: Sequence[Path], cause: OSError | None = None) -> HomeError:
     """Return the error that explains why this user cannot access some files of the data directory."""
-    from capsa.core.health.diagnosis.home import no_access  # here, since every command loads this module
+    # This import is deferred because every command loads this module.
+    from capsa.core.health.diagnosis.home import no_access
 
-    if cause is not None and cause.errno == errno.EPERM:  # neither chmod nor chown would help
+    # `EPERM` does not come from the file's mode or owner, so advice to run chmod or chown would not help.
+    if cause is not None and cause.errno == errno.EPERM:
         return HomeError(f"{barred[0]} cannot be used: {reason_of(cause)}.", "Check whether the system protects it.")
     owner, user = _owner(barred[0]), current_user()
     return no_access(

@@ -12,7 +12,7 @@ from capsa.platform.privacy import create_private_file
 
 
 def check_new(path: Path) -> None:
-    """Raise `RefusedError` if something is there already."""
+    """Raise `RefusedError` if a path exists already, even as a broken symbolic link."""
     if path.exists() or path.is_symlink():
         raise RefusedError(f"{path} already exists.", "Choose another name, or delete the file first.")
 
@@ -42,9 +42,11 @@ def write_new_file(path: Path, data: bytes) -> None:
 
 def _link_without_replacing(draft: Path, path: Path) -> None:
     try:
-        os.link(draft, path)  # unlike a rename, it fails if something came there meanwhile
+        # Unlike a rename, a hard link fails if another file has been created at the path meanwhile.
+        os.link(draft, path)
     except FileExistsError:
         raise
-    except OSError:  # a memory stick has no hard links
+    except OSError:
+        # Some file systems, such as those of USB sticks, have no hard links.
         check_new(path)
         replace_file(draft, path)

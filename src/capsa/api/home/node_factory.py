@@ -141,7 +141,8 @@ def _bucket(home: DataDirectory, settings: HomeSettings, *, serving: bool) -> Bu
     The credentials are checked immediately only for a long-running node.
     """
     if not settings.store:
-        if (home.root / FOLDER).exists():  # on its disk, the node would seem to have lost everything
+        # If a node with a bucket fell back to the local disk, it would seem to have lost all its blocks.
+        if (home.root / FOLDER).exists():
             read_settings(home.root)
             raise HomeError(
                 "This data directory's store is in a bucket, but capsa.toml does not name it.",
@@ -151,7 +152,8 @@ def _bucket(home: DataDirectory, settings: HomeSettings, *, serving: bool) -> Bu
                 ),
             )
         return None
-    from capsa.stores.bucket.s3 import S3Bucket  # here, since most homes have none
+    # This import is deferred because most nodes use no bucket.
+    from capsa.stores.bucket.s3 import S3Bucket
 
     endpoint, credentials = settings.store_endpoint or "", partial(read_credentials, settings.store_credentials or "")
     region, authorities = region_of(settings.store_region), read_authorities(settings.tls_authorities)

@@ -30,7 +30,8 @@ async def borrow_home(other: Path | None, scratch: Path) -> AsyncIterator[Borrow
         make_folder(scratch, parents=False)
         if other is not None:
             borrow_files(other, scratch, "store", ("state.db", "store/index.db"))
-            with suppress(HomeError):  # state.db may have these statements, too
+            # The membership statements are optional here, because `state.db` may have them too.
+            with suppress(HomeError):
                 return BorrowedDisk(BorrowingDisk(scratch), DataDirectory.open(other).credentials().statements)
         return BorrowedDisk(BorrowingDisk(scratch))
 

@@ -77,7 +77,8 @@ def explain_unsafe_path(target: Path, root: Path) -> str:
 
     Returns an empty string if the path is safe. `root` is the data directory.
     """
-    from capsa.core.backup.records import is_sensitive_path  # here, since each put of a folder loads this module
+    # This import is deferred because every put of a folder loads this module.
+    from capsa.core.backup.records import is_sensitive_path
 
     if is_foreign(target):
         return f"{typed_path(target.as_posix())} is a path of another operating system"
@@ -96,7 +97,8 @@ def record_source_folder(root: Path, folder: str, stored_path: str) -> None:
 
     The record does not reveal the local path, and contains the stored path only if that differs from the folder's name.
     """
-    from capsa.stores.ownership import make_folder, write_unsynced  # here, since most commands only read the notes
+    # This import is deferred because most commands only read these records.
+    from capsa.stores.ownership import make_folder, write_unsynced
 
     path = normalize_typed_path(folder)
     with suppress(OSError):

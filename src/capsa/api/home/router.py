@@ -31,6 +31,7 @@ class Router(Struct, frozen=True):
     """The status of port forwarding on the router, which lets other households connect to this node."""
 
     map_port: bool
+    """Whether port forwarding is switched on."""
     state: State
     """The result of the last attempt. `elsewhere` means that the current router is not the allowed router."""
     addresses: tuple[str, ...]
@@ -57,7 +58,8 @@ def apply_option(root: Path, map_port: bool) -> None:
     """
     if map_port:
         allowed_router(root)
-    with suppress(NoSpaceError):  # a node starts on a full disk, too
+    # The node must start even if the disk is too full to save the setting.
+    with suppress(NoSpaceError):
         write_settings(root, HomeSettings(map_port=map_port))
     if not map_port:
         with suppress(OSError):
@@ -80,7 +82,8 @@ def allowed_router(root: Path) -> str:
 
 
 def _current_router() -> str:
-    from capsa.net.router.gateway import find_gateway  # here, since most homes map no port
+    # This import is deferred because most nodes forward no port.
+    from capsa.net.router.gateway import find_gateway
 
     gateway = find_gateway()
     return gateway.identity if gateway else ""
@@ -97,7 +100,8 @@ async def ask_router(connection: CommandContext, *, wait: bool = False) -> Route
     """Return the status of port forwarding. If `wait` is true, wait up to 8 seconds for a running attempt."""
     try:
         reply = await connection.link.ask(DescribeRouter(wait), RouterReport)
-    except UnknownKindError:  # no node runs, or an older one
+    except UnknownKindError:
+        # Neither a command's temporary node nor a node of an older capsa version knows this request.
         settings = settings_or_defaults(connection.home.root)
         outcome = Outcome.NO_NODE if settings.map_port and not connection.facts.serving else Outcome.OFF
         reply = RouterReport((), settings.public_host or "", *WORDS[outcome])
@@ -119,7 +123,9 @@ async def set_router(connection: CommandContext, *, map_port: bool | None = None
     root, reply = connection.home.root, await connection.link.ask(SetRouter(map_port, host), RouterSet)
 
     def remember() -> None:
-        if map_port:  # switching off keeps the record: a service's `on` must not find it missing
+        # Switching off keeps the record of the allowed router. Without a record, a service that starts with port
+        # forwarding on would allow whichever router it finds.
+        if map_port:
             _record(root, reply.allowed)
         write_settings(root, HomeSettings(map_port=map_port, public_host=host))
 

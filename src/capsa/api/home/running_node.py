@@ -144,7 +144,8 @@ async def stop_node(root: Path, on_silent: OnSilent = lambda _: None) -> bool:
     holder = home.holder
     await _request_stop(home, session, again=False)
     async for _ in attempts(END_SECONDS):
-        if not home.is_held() or home.holder != holder:  # another program may have it already
+        # Another process may have taken the lock as soon as the node released it.
+        if not home.is_held() or home.holder != holder:
             return True
     raise _not_stopped_error(home)
 
@@ -179,7 +180,8 @@ async def _join_starting(home: DataDirectory, on_silent: OnSilent) -> Session | 
             session, facts = joined
             if facts.serving:
                 return session
-            session.close()  # a command, which will end by itself
+            # This is only a command's temporary node, which stops by itself.
+            session.close()
             return None
         if not home.is_held():
             return None
@@ -192,7 +194,8 @@ async def _request_stop(home: DataDirectory, session: Session, *, again: bool) -
     """Ask the node to stop, or to restart if `again` is true, and wait until it closes the session."""
     try:
         async with asyncio.timeout(END_SECONDS):
-            with suppress(LostConnectionError):  # it may end before its answer has left
+            # The node may exit before it has sent its reply.
+            with suppress(LostConnectionError):
                 await session.call(End(again), timeout=END_SECONDS)
             await session.wait_closed()
     except TimeoutError:

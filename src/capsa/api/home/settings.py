@@ -275,10 +275,7 @@ class HomeSettings(Struct, frozen=True):
     The minimum is 20 kB, and 0 means no limit. Default: no limit.
     """
     limit_download: int | None = None
-    """The download bandwidth per second, in the same form.
-
-    Default: no limit.
-    """
+    """The download bandwidth per second, in the same form as `limit_upload`. Default: no limit."""
     lan: bool | None = None
     """Whether to [discover members in the local network](../guides/networking.md#find-members-in-a-local-network), and
     to let them discover this node.
@@ -434,7 +431,7 @@ class HomeSettings(Struct, frozen=True):
     `"50GB"`.
     """
     store_requests: int | None = None
-    """How many requests the node may make per month for the same purposes.
+    """How many requests the node may make per month to check and compact the bucket.
 
     With 0, nothing is ever deleted from the bucket. Default: 100000.
     """
@@ -445,7 +442,7 @@ class HomeSettings(Struct, frozen=True):
     Default: `true`.
     """
     pause_on_battery: int | None = None
-    """The battery level below which they pause while no charger is connected.
+    """The battery level below which scheduled backups, repair and incoming copies pause without a charger.
 
     0 means never. Default: `"20%"`.
     """
@@ -527,7 +524,8 @@ def add_folder(
     tables: dict[str, object] = {}
     if forget and before.forget is None and not before.keep:
         tables["forget"] = forget_table(forget)
-    if isinstance(listed := document.get("keep"), tomlkit.items.Array):  # written as `keep = [{…}]`
+    # The user has written the backups as an inline array, `keep = [{…}]`.
+    if isinstance(listed := document.get("keep"), tomlkit.items.Array):
         listed.append(table)
     else:
         tables["keep"] = [table]
@@ -601,12 +599,14 @@ def _template() -> str:
 
 def _revised(text: str, changed: Mapping[str, object]) -> str:
     """Return the text with these settings changed, each in place of its old value or of our example."""
-    import tomlkit  # takes 12 ms, and is needed only when an option changes
+    # This import is deferred because it takes 12 ms, and is needed only when an option changes.
+    import tomlkit
 
     for name in changed.keys() - tomllib.loads(text).keys():
         example = f"{name} = {ABOUT[name][1]}\n"
         revised = text.replace(f"\n# {example}", f"\n{example}", 1)
-        text = revised if name in tomllib.loads(revised) else text  # else it would belong to a folder that is kept
+        # An example below a `[[keep]]` header stays a comment, because it would become a setting of that table.
+        text = revised if name in tomllib.loads(revised) else text
     document = tomlkit.parse(text)
     document.update(changed)
     return document.as_string()

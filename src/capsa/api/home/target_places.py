@@ -41,13 +41,15 @@ class Adapter(Struct, frozen=True):
 
 
 def _sftp_remote(location: str) -> Remote:
-    from capsa.stores.targets.remote.sftp.bucket import SftpRemote  # here, since most commands do not need it
+    # This import is deferred because most commands do not need it.
+    from capsa.stores.targets.remote.sftp.bucket import SftpRemote
 
     return SftpRemote(parse_sftp_location(location), SystemEntropy())
 
 
 def _rclone_remote(location: str) -> Remote:
-    from capsa.stores.targets.remote.rclone import RcloneRemote  # here, since few users need its HTTP/2 library
+    # This import is deferred because few users need the HTTP/2 library that it loads.
+    from capsa.stores.targets.remote.rclone import RcloneRemote
 
     return RcloneRemote(location)
 
@@ -71,7 +73,9 @@ ADAPTERS: Final[Mapping[TargetKind, Adapter]] = {
 
 
 class SystemPlaces:
-    """The `Places` of this computer. `authorities` is the file of further certificates to trust.
+    """Opens the real locations of backup targets: local folders, S3 buckets, SFTP servers and rclone remotes.
+
+    It implements `Places`. `authorities` is a file with further certificates to trust.
 
     It owns one connection for each location on a server, so whoever may have opened such a location calls `aclose`.
     """
@@ -103,7 +107,8 @@ class SystemPlaces:
         return self._remotes[location].bucket(folder)
 
     def _make_s3_bucket(self, address: TargetAddress, store: str) -> Bucket:
-        from capsa.stores.bucket.s3 import S3Bucket  # here, since most homes have none
+        # This import is deferred because most users have no bucket.
+        from capsa.stores.bucket.s3 import S3Bucket
 
         credentials = partial(read_credentials, os.fsdecode(address.credentials))
         region = region_of(address.region)

@@ -56,7 +56,8 @@ async def make_kit(connection: CommandContext, unlocker: Unlocker, *, to_print: 
     )
     if to_print:
         printed = format_card(kit.printed).encode()
-        with suppress(OSError):  # a kit matters most where the disk is failing
+        # A failed write must not withhold the kit, which is needed most when the disk is failing.
+        with suppress(OSError):
             await connection.workers.run(Lane.DISK, write_file, home.root / _CARD_FILE, printed)
     return kit
 
@@ -112,9 +113,11 @@ def were_words_shown(root: Path) -> bool | None:
     noted = read_note(root, WORDS_FILE)
     if noted == SHOWN or tried_at(root) is not None:
         return True
-    if os.path.lexists(root / WORDS_FILE):  # if it cannot be read, it may have said that they were not
+    # The record says that the words were not shown, or it is unreadable and may have said so.
+    if os.path.lexists(root / WORDS_FILE):
         return False
-    return True if read_note(root, _CARD_FILE) else None  # an earlier release noted each kit
+    # Earlier releases did not write that record, but they saved the card of each printed kit.
+    return True if read_note(root, _CARD_FILE) else None
 
 
 def tried_at(root: Path) -> datetime | None:

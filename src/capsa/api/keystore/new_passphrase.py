@@ -35,7 +35,8 @@ async def set_passphrase(
     failure = ""
     try:
         await renew_saved(home, passphrase)
-    except CapsaError as error:  # raising it would suggest that the old passphrase still applies
+    except CapsaError as error:
+        # The error becomes a warning, because raising it would suggest that the old passphrase still applies.
         failure = error.message
     return failure + (Advice() if passphrase is None else await _warn_if_node_is_locked_out(home))
 

@@ -67,7 +67,7 @@ class Unlocker:
         keystore = home.keystore()
         if isinstance(keystore, OpenKeystore):
             return keystore.reveal(home.owner)
-        # Threads of our own: waiting for a person must not hold up what else runs on the caller's.
+        # Separate threads are used, so that waiting for the user's input does not block the caller's workers.
         with closing(ThreadWorkers()) as workers:
             if passphrases := await self.given(workers):
                 return await self._open_with_any(home, keystore, passphrases, workers)
@@ -130,9 +130,11 @@ async def unlock_home(
             "The node is not running, and only a running node can keep the keys unlocked.",
             advise("Start one with `capsa up`, then run `capsa unlock` again."),
         )
-    entropy = await unlocker.reveal(home)  # not from the node: only the passphrase can make the keys stay longer
+    # The keys are not taken from the node, because extending their unlocked time must require the passphrase.
+    entropy = await unlocker.reveal(home)
     if keychain:
-        from capsa.api.keystore.keychain import remember_keys  # here, since every command loads this module
+        # This import is deferred because every command loads this module.
+        from capsa.api.keystore.keychain import remember_keys
 
         await asyncio.to_thread(remember_keys, home, entropy)
     if not connection.facts.serving:
@@ -154,7 +156,8 @@ def _kept_for(connection: CommandContext, seconds: int) -> KeysState:
 
 async def lock_node_keys(link: ControlClient) -> None:
     """Have the local node discard the unlocked keys."""
-    with suppress(UnknownKindError):  # a node of an earlier version keeps none
+    # A node of an earlier version never holds unlocked keys.
+    with suppress(UnknownKindError):
         await link.ask(DropKeys(), Done)
 
 
@@ -188,5 +191,6 @@ async def _take_keys(link: ControlClient) -> bytes | None:
     """Return the owner's master secret from the local node; None if the node has no unlocked keys."""
     try:
         return (await link.ask(TakeKeys(), KeysTaken)).entropy or None
-    except UnknownKindError:  # a node of an earlier version, which keeps none
+    except UnknownKindError:
+        # A node of an earlier version never holds unlocked keys.
         return None

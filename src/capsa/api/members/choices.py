@@ -68,7 +68,8 @@ async def set_copies(connection: CommandContext, copies: int) -> CopyPolicy:
     """
     home, roster = connection.home, await connection.roster()
     sign = partial(choose_copies, connection.keys.signing, home.network)
-    sign(copies, created=0)  # refuses a number that is out of range
+    # This trial signature only validates the number: it raises an error if the number is out of range.
+    sign(copies, created=0)
     before = await ask_copy_policy(connection)
     if copies > max(1, before.copies, before.holders):
         offers = count_of(before.holders, "other computer offers", "other computers offer")
@@ -76,7 +77,8 @@ async def set_copies(connection: CommandContext, copies: int) -> CopyPolicy:
     if steps := roster.copy_rule(home.owner).steps_to(copies, await _find_stored_numbers(connection)):
         first = time_after(roster.ledger.copy_choices.get(home.owner, ()), connection.clock.now())
         choices = [sign(number, created=created) for created, number in enumerate(steps, first)]
-        await publish(connection.link, choices[::-1])  # the one that counts goes first
+        # The newest statement, which determines the number of copies, is published first.
+        await publish(connection.link, choices[::-1])
     if (now := await ask_copy_policy(connection)).copies != copies:
         raise _rejection_error()
     return now
@@ -91,7 +93,8 @@ async def _find_stored_numbers(connection: CommandContext) -> set[int]:
             numbers.add(version.copies)
         if not needed.unreadable and not connection.link.gaps.since(mark):
             return numbers
-    return numbers | {1}  # files that cannot be listed now may have as few
+    # Files that cannot be listed now may have been stored with only one copy.
+    return numbers | {1}
 
 
 async def rename_computer(connection: CommandContext, name: str) -> None:

@@ -58,7 +58,7 @@ async def ask_balance(connection: CommandContext) -> Balance:
 async def make_contact_card(connection: CommandContext) -> ContactCard:
     """Return the network's contact card, with the addresses that the local node currently knows."""
     reply = await connection.link.ask(Contacts(), ContactsReply)
-    # A card that is shortened for print keeps the first addresses.
+    # Public addresses come first, because a card that is shortened for printing keeps the first addresses.
     contacts = tuple(
         Contact(line.node, line.owner, tuple(sorted(line.addresses, key=is_private))) for line in reply.contacts
     )

@@ -44,9 +44,8 @@ async def join_again(connection: CommandContext, text: str) -> None:
             "or the revocation is final.",
             "Keep this data directory. Try again with a new invite, while the inviter's node accepts connections.",
         )
-    await connection.link.ask(
-        SyncWithMembers(), MembersSynced
-    )  # so that the members know of this node even if it does not run
+    # Gossip now, so that the members learn of this node even if it does not keep running.
+    await connection.link.ask(SyncWithMembers(), MembersSynced)
 
 
 async def _is_in_own_roster(connection: CommandContext) -> bool:
@@ -70,7 +69,8 @@ async def _credentials(connection: CommandContext, invite: Invite) -> tuple[Sign
     certificate = next(one for one in own if one.kind == statements.KIND_CERTIFICATE)
     certified = statements.read_statement(certificate)
     assert isinstance(certified, statements.Certificate)
-    created = max(int(connection.clock.now()), certified.created + 1)  # see `Roster.has_rejoined`
+    # `Roster.has_rejoined` recognises a repeated join by its being later than the device's certificate.
+    created = max(int(connection.clock.now()), certified.created + 1)
     name = roster.given_name(home.owner) or _name_in_join(own, home.owner)
     joined = statements.join(invite.one_time, connection.keys.signing, home.network, created=created, name=name)
     return invite.grant_statement, joined, certificate

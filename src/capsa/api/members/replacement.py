@@ -38,6 +38,7 @@ class Computer(Struct, frozen=True):
     """Another of your computers, as a candidate for being replaced by this computer."""
 
     node: str
+    """The computer's id."""
     name: str
     seen: datetime | None
     """When the computer last answered or stored a file; None if that is unknown."""
@@ -114,7 +115,8 @@ async def replace_computer(connection: CommandContext, name: str) -> Replacement
                 "`capsa resume --restore`"
             ),
         )
-    revocation = await revoke(connection, format_id(old), now=True)  # it is silent: nothing can be fetched first
+    # The lost computer does not answer, so no last copies can be fetched from it before it is revoked.
+    revocation = await revoke(connection, format_id(old), now=True)
     roster = await _newest_roster(connection)
     if roster.successor_of(old) == old:
         now = int(connection.clock.now())
@@ -122,15 +124,18 @@ async def replace_computer(connection: CommandContext, name: str) -> Replacement
         roster = await _newest_roster(connection)
     if roster.successor_of(old) != home.node:
         raise _replaced_by_another(old, roster)
-    with suppress(CapsaError):  # the computer is replaced all the same
+    # This step only saves disk space, so its failure must not fail the replacement.
+    with suppress(CapsaError):
         await drop_large_local_copies(connection, roster.predecessors(home.node))
     notes = await restore_alert_urls(connection, old)
     if not heard.others:
         notes += (NO_MEMBER_KNOWN,)
-    if revocation.changed:  # otherwise the recovery has warned already
+    # If the computer had been revoked before, the recovery has already warned of its lost catalog.
+    if revocation.changed:
         with suppress(CapsaError):
             notes += warn_of_lost_catalogs(await find_lost_catalogs(connection))
-    loss = await try_predict_loss(connection, {old}) if revocation.changed else None  # last, since it may take long
+    # The prediction comes last, because it may take long.
+    loss = await try_predict_loss(connection, {old}) if revocation.changed else None
     return Replacement(lost.node, lost.name, replace(revocation, loss=loss), notes)
 
 

@@ -66,7 +66,9 @@ class Revocation(Struct, frozen=True):
     subject: str
     """The id of the revoked member or device."""
     name: str
+    """The name of the revoked member or device."""
     owner: str
+    """The id of the revoked member, or of the revoked device's owner."""
     device: bool
     """Whether a single device is revoked, instead of a member."""
     leaving: tuple[Member, ...]
@@ -162,7 +164,7 @@ async def revoke(
         loss = await _predict_plan_loss(connection, plan)
         if lose is not None and (loss is None or loss.endangered > lose):
             raise _loss_error(loss, hindrance)
-        # That may have taken hours: what is signed must keep the members who joined meanwhile.
+        # Fetching may have taken hours, so the revocation is planned again to keep members who joined meanwhile.
         shown = {one.node for one in found.devices}
         done = await revoke(connection, found.subject, with_invitees=with_invitees, shown=shown, now=True)
         return replace(done, loss=loss, fetched=fetched, hindrance="" if loss and loss.safe else hindrance.text)
@@ -172,7 +174,8 @@ async def revoke(
     for start in range(0, len(plan.statements), PUBLISHED_MAX):
         told = await publish(connection.link, plan.statements[start : start + PUBLISHED_MAX])
     secret = await rotate_after(connection, found.subject) if stolen else None
-    with suppress(CapsaError):  # the revocation holds, and the next put tries again
+    # If this fails, the revocation is still in effect, and the next put tries again.
+    with suppress(CapsaError):
         await connection.files().recorder.salvage()
         await record_lost_catalogs(connection)
     if not stolen:

@@ -34,6 +34,7 @@ class MemberDevice(Struct, frozen=True):
     """One of a member's computers."""
 
     node: str
+    """The device's id."""
     name: str
     since: datetime
     """When the device was added to the network."""
@@ -54,6 +55,7 @@ class Member(Struct, frozen=True):
     inviter: str | None
     """The id of the member who invited this member; None for the founder."""
     since: datetime
+    """When the member joined the network."""
     revoked: bool
     devices: tuple[MemberDevice, ...]
     leads: bool = False
@@ -94,7 +96,8 @@ def find_subjects(word: str, entries: Sequence[MemberEntry], peers: Mapping[byte
     """
     wanted = word.strip().casefold()
     for subject in (one for entry in entries for one in (entry.owner, *(device.node for device in entry.devices))):
-        if format_id(subject) == wanted:  # whatever others call themselves
+        # A full id takes precedence, even if somebody else has chosen that id as their name.
+        if format_id(subject) == wanted:
             return [subject]
     present, past = list[bytes](), list[bytes]()
     for entry in entries if wanted else ():

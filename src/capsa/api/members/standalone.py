@@ -17,7 +17,8 @@ _DIGITS_MAX: Final = 20
 
 def note_invite(root: Path, expires: int) -> None:
     """Remember that somebody may join until this Unix time. The invite works even if the disk refuses the note."""
-    from capsa.stores.ownership import write_file  # here, since few commands invite
+    # This import is deferred because few commands create invites.
+    from capsa.stores.ownership import write_file
 
     with suppress(OSError):
         write_file(root / _INVITED_FILE, b"%d" % max(expires, _invited_until(root)))
@@ -32,7 +33,8 @@ async def is_standalone(connection: CommandContext) -> bool:
     if any((settings.peers, settings.advertise, settings.public_host, settings.map_port, settings.s3, settings.dav)):
         return False
     try:
-        roster = await connection.roster()  # it also has the computers whose nodes have never run
+        # Unlike the node's count of members, the roster includes computers whose nodes have never run.
+        roster = await connection.roster()
     except CapsaError:
         return False
     return len(roster.members) == 1 and set(roster.nodes) == {connection.home.node}

@@ -47,7 +47,8 @@ def mount_point(typed: Path, home: Path) -> Iterator[Path]:
 
 def _clear_dead(folder: Path) -> None:
     try:
-        disk_space(folder)  # the kernel may still know the answer to a stat
+        # The file system itself is queried, because the kernel may answer a `stat` from its cache.
+        disk_space(folder)
     except OSError as error:
         kinds = [one.kind for one in read_mounts() if one.point == str(folder)]
         if error.errno in _DEAD and kinds[-1:] in ([], [OWN_KIND]):

@@ -34,7 +34,8 @@ class SnapshotFolders:
 
         It is passed to the next instance, so that names stay stable.
         """
-        folders = name_folders(snapshots, self.names)  # an unreadable one keeps no name: its whole id is unknown
+        # The folder names of unreadable snapshots are not remembered, because their full ids are unknown.
+        folders = name_folders(snapshots, self.names)
         self.unreadable = {folders[one.id]: one for one in snapshots if isinstance(one, UnreadableSnapshot)}
         self.links = name_links(snapshots, folders)
         """The target folder of each symbolic link, by the link's name."""

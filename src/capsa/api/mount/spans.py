@@ -99,7 +99,8 @@ class SpanCache:
                 continue
             if not isinstance(found := run.result(), CapsaError):
                 return found[index - spans.start]
-            if len(spans) == 1:  # else another span may be to blame
+            # If several spans were fetched together, another span may have failed, so this span is retried alone.
+            if len(spans) == 1:
                 raise found
             self.leave(file)
         self._spans.move_to_end(name)
@@ -108,7 +109,8 @@ class SpanCache:
     def _read_ahead(self, file: OpenFile, index: int) -> None:
         """Record that a span is being read, and read ahead if the access is sequential."""
         step = index - file.index
-        if step in (-1, 0):  # the kernel's own reads ahead overtake each other
+        # The kernel's own read-ahead requests can arrive out of order, so one step back is not a seek.
+        if step in (-1, 0):
             return
         file.index = index
         if step != 1:
@@ -167,7 +169,8 @@ class _SpanSplitter:
         while data:
             piece, data = data[: self._room], data[self._room :]
             self._room -= len(piece)
-            self._pieces.append(bytes(piece) if self._room else piece)  # the writer uses its buffer again
+            # A piece that is kept beyond this call is copied, because the writer reuses its buffer.
+            self._pieces.append(bytes(piece) if self._room else piece)
             if not self._room:
                 self.finish()
 

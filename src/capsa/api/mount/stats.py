@@ -91,7 +91,8 @@ class Stats:
             by_program = FOLDER_MODE if kind is Kind.FOLDER else FILE_MODE
             mode = root.mode if root else by_program if encoded else _UNKNOWN_MODES[kind]
             access = self.plain(_TYPES[kind] | mode)
-        elif access.is_linked:  # as a restore finds hard links
+        elif access.is_linked:
+            # Hard links share an inode number. As in a restore, they are recognised by content, time and attributes.
             name = b"\0%b%d%b" % (version.digest, version.mtime_ns, encoded)
         size = len(unescape_path(root.link_target)) if root and kind is Kind.LINK else version.size
         return Stat(inode_of(scope.name, name), access, size, version.mtime_ns)
@@ -119,7 +120,8 @@ class Stats:
     def _parse(self, kind: Kind, encoded: bytes) -> Access | None:
         try:
             attributes = Attributes.parse(encoded)
-        except FormatError:  # labels stand in their place
+        except FormatError:
+            # A file that a program has stored, for example through S3, has labels instead of POSIX attributes.
             return None
         extras, is_special = attributes.extras, attributes.special and kind is Kind.FILE
         return Access(

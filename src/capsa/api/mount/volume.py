@@ -106,8 +106,9 @@ class Volume:
     def _show(self, contents: CurrentContents) -> None:
         self._contents, self._pages = contents, self._connection.catalog.pages
         self._gaps = dict(contents.gaps)
-        """The unreadable parts of the catalog, copied before reading snapshots adds others that hide no current
-        file.
+        """The unreadable parts of the catalog that may hide current files.
+
+        This is a copy, because reading snapshots adds further gaps, which hide no current file.
         """
         self._snapshot_folders: SnapshotFolders | None = None
         self._known: dict[str, Stat] = {}
@@ -284,9 +285,7 @@ class Volume:
         return Stat(inode_of(b"", path.encode()), self._stats.plain(mode), 0, self._scope.mtime_ns)
 
     async def _with_roots(self, path: str, place: _Place) -> dict[str, Stat]:
-        """Return the stat result of a file whose first block must be fetched, and prefetch those of its next
-        siblings.
-        """
+        """Return stat results by path for a file whose first block must be fetched, and for its next siblings."""
         stored_path, folder = place.item.path, path.rpartition(SEPARATOR)[0]
         behind = await place.tree.children(stored_path.rpartition(SEPARATOR)[0], _ROOTS_MAX, stored_path + "\0")
         named = {path: place.item} | {f"{folder}/{plain(last_part(one.path))}": one for one in behind.items}

@@ -52,7 +52,8 @@ class ListingPrefetcher:
         coming += listing.folders(path)
         listed: dict[str, Listing] = {}
         left = min(_AHEAD_STEP * (self._steps - 1), _AHEAD_MAX)
-        with suppress(TimeoutError, CapsaError):  # who asks for it learns why
+        # Errors of prefetching are ignored. A program that really lists the folder gets the error then.
+        with suppress(TimeoutError, CapsaError):
             async with asyncio.timeout(_AHEAD_SECONDS):
                 while left > 0 and coming and (found := await self._list_folder(coming[-1])) is not None:
                     listed[folder := coming.pop()] = found

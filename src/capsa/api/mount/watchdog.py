@@ -36,7 +36,9 @@ class Watchdog:
         try:
             async with asyncio.timeout(None) as deadline:
                 began = loop_time()
-                if began < self._gave_up_at + _POLL_SECONDS:  # the kernel tries a read twice
+                # The kernel retries a failed read at once. That retry gets a short timeout instead of a second full
+                # one.
+                if began < self._gave_up_at + _POLL_SECONDS:
                     began += _POLL_SECONDS - STALL_SECONDS
                 self._waiting[deadline] = began
                 self._some_wait.set()

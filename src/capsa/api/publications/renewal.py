@@ -23,7 +23,8 @@ _log = logging.getLogger(__name__)
 @asynccontextmanager
 async def renewing(connection: CommandContext) -> AsyncIterator[None]:
     """Update the owner's published folders in the background whenever the catalog changes in this context."""
-    signers: list[OwnerKeys] = []  # the keys of the last change, while others do not see it
+    # This holds the owner's keys from the last change to the catalog, until that change is published.
+    signers: list[OwnerKeys] = []
     changed, turn = asyncio.Event(), asyncio.Lock()
 
     def recorded(keys: OwnerKeys) -> None:
@@ -57,7 +58,8 @@ async def renewing(connection: CommandContext) -> AsyncIterator[None]:
 
 
 async def _renew(connection: CommandContext) -> None:
-    from capsa.api.publications.folders import renew_publications  # here, since most commands only read
+    # This import is deferred because most commands only read.
+    from capsa.api.publications.folders import renew_publications
 
     try:
         await renew_publications(connection)

@@ -199,7 +199,7 @@ async def with_later_files(
 
 
 async def find_checkpoint(connection: CommandContext, snapshot: StoredSnapshot) -> int:
-    """Return the Lamport time up to which the runs over a snapshot's folder have finished; 0 if it is not watched.
+    """Return the Lamport time of the last finished run of a snapshot's folder; 0 if the folder is not watched.
 
     Most runs of a watched folder end with a checkpoint; one that finds a file gone makes an interim snapshot.
     """
@@ -207,7 +207,8 @@ async def find_checkpoint(connection: CommandContext, snapshot: StoredSnapshot) 
         return 0
     catalog = await connection.contents()
     checkpoint = await read_checkpoint(catalog, snapshot.maker, snapshot.prefix)
-    if checkpoint is None:  # capsa 0.3.0 writes none, so all that it has stored counts
+    # capsa 0.3.0 writes no checkpoints, so every file that it has stored from a watched folder is included.
+    if checkpoint is None:
         return catalog.lamport if await _is_watched(connection, snapshot) else 0
     return checkpoint
 
@@ -353,7 +354,8 @@ async def find_last_complete(connection: CommandContext, snapshots: Sequence[Sto
                 return snapshot
         except LostConnectionError:
             raise
-        except (IntegrityError, NotFoundError, UnreachableError):  # its list of files has no copy, either
+        except (IntegrityError, NotFoundError, UnreachableError):
+            # A snapshot whose listing cannot be read is not complete either.
             continue
     return snapshots[-1] if snapshots else None
 
@@ -379,13 +381,15 @@ async def find_later_changes(
     differences = Differences(roots, [*after.roots.values()], PathRange.under(stored_path + SEPARATOR))
     later, verifier, folders = LaterChanges(0, {}), CopyVerifier(connection.link), set[str]()
     unverified: dict[str, VersionEntry] = {}
-    reader = before if before and before.made else after  # only these contents have their pages in memory
+    # A view that was built in memory must do the reading, because no other view has its tree pages.
+    reader = before if before and before.made else after
 
     async def versions() -> AsyncIterator[VersionEntry]:
         while (found := await reader.drive(differences.next_one())) is not None:
             if found.after is None:
                 later.removed += 1
-            elif found.after.dot.device != connection.home.node:  # else its copies may be on their way
+            elif found.after.dot.device != connection.home.node:
+                # Files that this computer has stored are not checked, because their copies may still be in transit.
                 later.lost[found.path], unverified[found.path] = version_id(found.after), found.after
                 if found.after.is_folder_metadata:
                     folders.add(found.path)

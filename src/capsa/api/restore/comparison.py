@@ -216,7 +216,8 @@ class DiskComparison:
 
     def _compare_one(self, version: VersionEntry, place: RestorePath, status: Status) -> Look:
         is_alike = _type_of(version) == (stat.S_IFMT(status.st_mode), status.st_rdev)
-        if stat.S_ISDIR(status.st_mode) or version.kind is Kind.FOLDER:  # else what is there counts as extra
+        # A file in place of a folder, or the reverse, counts as an extra entry, and the stored entry as missing.
+        if stat.S_ISDIR(status.st_mode) or version.kind is Kind.FOLDER:
             return Existence.SAME if is_alike else Existence.NOTHING
         try:
             if is_alike and stat.S_ISREG(status.st_mode):
@@ -233,7 +234,8 @@ class DiskComparison:
         if error is None and not (found.status and found.look is Existence.NOTHING):
             return
         if error is not None and (isinstance(error, OnlineOnlyError) or isinstance(error.__cause__, OSError)):
-            return  # such a file counts as different
+            # A cloud-only or inaccessible file counts as different, not as blocked.
+            return
         path = None
         with suppress(CapsaError):
             path = self._tree.path_of(self._order.place(version))
@@ -245,7 +247,8 @@ class DiskComparison:
         stored_path, status = version.key, found.status
         if isinstance(found.look, CapsaError) and isinstance(found.look.__cause__, OSError):
             self.hidden[stored_path] = found.look
-        if isinstance(found.look, OnlineOnlyError):  # a stub stands for the file, or for a bundle around it
+        # An iCloud stub has replaced the file, or a bundle that contains the file.
+        if isinstance(found.look, OnlineOnlyError):
             self.different[stored_path] = self._tree.path_of(self._order.place(version))
             self.online_only.add(stored_path)
             return
@@ -285,9 +288,12 @@ class DiskComparison:
         spared = {*run.unread, *run.skipped, *mounted.difference(run.disks)} if run else mounted
         for tagged, tag in (one for one in self._tagged if one[0] != self._top and one[0] not in spared):
             if len(await self._contents.views(PathRange.under(tagged + SEPARATOR), 2)) == 1:
-                spared.add(tagged)  # the record names only the first few folders whose content was skipped
+                # A folder that was stored with nothing but its marker was skipped. The snapshot's record may not say
+                # so, because it names only the first few skipped folders.
+                spared.add(tagged)
             elif CACHE_TAG in self._tags and find_tag(str(tag.parent), [tag.name], [CACHE_TAG]):
-                self._tags.remove(CACHE_TAG)  # the backup has stored caches
+                # A cache folder was stored with its content, which shows that this backup did not exclude caches.
+                self._tags.remove(CACHE_TAG)
         scan_limits = replace(
             make_sources([folder], stored_path, homes=[self._connection.home.root]).scan_limits,
             specials=True,

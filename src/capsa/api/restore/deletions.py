@@ -15,9 +15,12 @@ from capsa.platform.status import is_same_file
 
 
 def without_occupied_folders(extra: Sequence[Job]) -> list[Job]:
-    """Return the extra entries without the folders that contain anything spared, such as a target. Reads the disk."""
+    """Filter the entries that a restore would delete: omit each folder that contains anything to keep.
+
+    Such a folder may contain a target, for example. This reads the disk.
+    """
     deleted = {job.local_path for job in extra}
-    # The innermost first.
+    # The innermost folders come first, because a folder that stays also keeps its parents from being deleted.
     for folder in sorted((job.local_path for job in extra if job.is_folder), key=len, reverse=True):
         with suppress(OSError):  # the attempt to delete the folder reports this
             if any(f"{folder}{os.sep}{name}" not in deleted for name in _names_in(folder)):
@@ -26,7 +29,10 @@ def without_occupied_folders(extra: Sequence[Job]) -> list[Job]:
 
 
 def find_freed(paths: Iterable[Path], deleted: Sequence[Job]) -> set[Path]:
-    """Return the paths at which, or above which, an entry is deleted. Reads the disk, which may ignore case."""
+    """Return the blocked destination paths that become free when the given entries are deleted.
+
+    A path is freed if it or one of its parents is deleted. This reads the disk, which may ignore letter case.
+    """
     spellings: dict[str, list[str]] = {}
     for job in deleted:
         spellings.setdefault(job.local_path.casefold(), []).append(job.local_path)

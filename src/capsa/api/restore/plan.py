@@ -85,6 +85,7 @@ class RestoreSummary(Struct):
     snapshot: Snapshot | None = None
     """The restored snapshot; None if the files come from the current catalog or from several snapshots."""
     files: int = 0
+    """The number of files that were selected for the restore."""
     size: int = 0
     """The total size of the selected files, in bytes."""
     unchanged: int = 0
@@ -100,8 +101,11 @@ class RestoreSummary(Struct):
     newer: Snapshot | None = None
     """A newer snapshot that was skipped because it lacks the requested path or cannot be read."""
     restored: int = 0
+    """The number of files that were written."""
     deleted: int = 0
+    """The number of extra files that the option `delete` has removed."""
     failed: int = 0
+    """The number of files that could not be restored or deleted. A damaged backup adds one."""
     failure: str = ""
     """Why the first file failed."""
     saved: str = ""
@@ -125,6 +129,7 @@ class RestoreSummary(Struct):
     left_out: tuple[str, ...] = ()
     """The first few paths in a watched folder whose newest version is skipped, since no finished backup stored it."""
     left_out_count: int = 0
+    """The total number of files whose newest version is skipped. `left_out` names the first few."""
     renamed: int = 0
     """How many files have another path, because Windows cannot hold their name or that of a folder above them."""
     diverged: tuple[Snapshot, ...] = ()

@@ -106,7 +106,8 @@ async def restore_folder(
             if visits.blocks.rounds:
                 await lock()
             await writer.write(visits.blocks, progress)
-            await locks.aclose()  # the wait for a holder may take days, in which backups must go on
+            # The locks are released between rounds, because backups must go on during a wait of days for a holder.
+            await locks.aclose()
 
         await lock()
         with closing(OpenedFolders()) as opened:
@@ -197,7 +198,9 @@ async def _note_restored(connection: CommandContext, plan: RestorePlan, *, is_ne
         record_source_folder(root, str(plan.path), done.key)
     if is_newest:
         await note_continued_from(connection, snapshot, is_restored=not (done.failed or plan.filter.name))
-    else:  # the owner has passed over the backups that are known now, but not those that may still turn up
+    else:
+        # By choosing an earlier snapshot, the owner has declined all backups that are known now. Only a backup that
+        # turns up later is reported as late.
         known = newest_first(one for one in (snapshot, *plan.backup.others) if one.prefix == done.key)
         await note_continued_from(connection, known[0], is_restored=False)
 
@@ -317,7 +320,7 @@ class _Writer:
                 elif await self._remove(tree, opened, stored_path, replaced[stored_path]):
                     found.obstacles.remove(stored_path)
         kept = set(found.kept.paths.values())
-        # The restored folders stay open, since they get their stored modes at the end.
+        # The restored folders keep their relaxed permissions for now, since they get their stored modes at the end.
         await workers.run(Lane.DISK, opened.close, lambda path: found.is_restored_folder(path) and path not in kept)
 
     async def write(self, blocks: Prefetcher, progress: Progress) -> None:
@@ -437,5 +440,6 @@ def _may_be_temporary(error: CapsaError) -> bool:
     """Whether an error may be temporary, so that repeating the restore could succeed."""
     if isinstance(error, RefusedError):
         return isinstance(error.__cause__, PermissionError)
-    is_unsupported = getattr(error.__cause__, "errno", None) == errno.ENOTSUP  # as a link on Windows
+    # An unsupported operation, such as creating a symbolic link on Windows, would fail again.
+    is_unsupported = getattr(error.__cause__, "errno", None) == errno.ENOTSUP
     return not (is_unsupported or isinstance(error, IntegrityError | NotFoundError))

@@ -88,7 +88,8 @@ class SavedFiles:
         """Store local files under the stored folder `top`, and return the cap of each file that succeeded."""
         connection, reader, jobs = self._connection, AttributeReader(), dict[str, Job]()
         for path in sorted(paths):
-            with suppress(OSError):  # then it is not replaced
+            # A file that cannot be read gets no safety copy, and is therefore not replaced.
+            with suppress(OSError):
                 parts = map(_exact_part, path.relative_to(self._plan.path).parts)
                 job = job_at(str(path), SEPARATOR.join((top, *parts)), reader)
                 jobs[job.path] = job

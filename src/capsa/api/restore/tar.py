@@ -37,7 +37,8 @@ async def restore_as_tar(
 
     A file that cannot be opened because it is lost is reported and skipped. An error in the middle of a file is raised.
     """
-    from capsa.client.gets.tar_stream import TarStream  # here, since every client loads this module
+    # This import is deferred because every client loads this module.
+    from capsa.client.gets.tar_stream import TarStream
 
     check_keywords(options, ArchiveArguments.__annotations__)
     if not hasattr(out, "write"):
@@ -62,7 +63,8 @@ async def _list_members(plan: RestorePlan) -> list[tuple[list[str], VersionEntry
     """Return each version with the parts of its path, folder by folder: tar finishes a folder when it leaves it."""
     order = plan.order
     members = [
-        ([as_text(encode_name(name)) for name in str(order.place(one)).split("/")], one)  # a tar holds any name
+        # A tar archive can hold any file name, so names need no escaping for this operating system.
+        ([as_text(encode_name(name)) for name in str(order.place(one)).split("/")], one)
         async for one in order.versions(plan.backup.contents)
     ]
     return sorted(members, key=itemgetter(0))

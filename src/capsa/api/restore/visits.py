@@ -161,11 +161,13 @@ class HolderVisits:
         """
         is_snapshot = not isinstance(contents, CurrentContents)
         if is_snapshot and not self._gaps:
-            self._is_uncertain = False  # only an interrupted backup of a revoked computer can be hidden
+            # The catalog has no gaps, so offline holders can only hide an interrupted backup of a revoked computer.
+            self._is_uncertain = False
         self.blocks.knows_all_files = not self._is_uncertain
         visited = set[bytes]()
         while True:
-            for gap in self._gaps:  # they hold for the result, even if a visit has closed them since
+            # The restore was planned with these gaps in the catalog, so they apply even if they were filled since.
+            for gap in self._gaps:
                 self._connection.link.gaps.note(gap)
             before = await ask_presence(self._connection)
             await write_round()

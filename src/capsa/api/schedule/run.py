@@ -87,7 +87,8 @@ async def run_once(order: RunOrder | str, *, thumbnails: bool = False) -> Run:
 async def _back_up_with_thumbnails(connection: CommandContext, order: RunOrder) -> Run:
     began, done = loop_time(), await run_scheduled_backup(connection, order)
     if not is_lock_held(connection.home.root, LOCK):
-        with suppress(CapsaError):  # the backup is good without them, and the next run tries again
+        # The backup is complete without thumbnails, and the next run tries again.
+        with suppress(CapsaError):
             await _add_thumbnails(connection, max(_THUMBNAILS_S, loop_time() - began))
     return done
 
@@ -105,7 +106,8 @@ async def _add_thumbnails(connection: CommandContext, seconds: float) -> None:
 
 async def run_scheduled_backup(connection: CommandContext, order: RunOrder) -> Run:
     """Back up a scheduled folder once. A failed file does not stop the rest; `CapsaError` if nothing can be stored."""
-    with suppress(CapsaError):  # first, since the computer may be lost during this run; the node tries again
+    # The settings are stored first, because the computer may be lost during this run. The node retries a failure.
+    with suppress(CapsaError):
         await store_settings(connection)
     history = order.history
     if not history.kept:
@@ -143,7 +145,8 @@ def _end_with_node() -> None:
     Until then, print empty lines as heartbeats while working.
     """
     reported = time.process_time()
-    with suppress(OSError):  # the node no longer reads
+    # A write fails if the node has closed the pipe, and then this process exits too.
+    with suppress(OSError):
         while not has_parent_ended(_LOOK_S):
             if time.process_time() - reported >= _WORK_S:
                 reported = time.process_time()

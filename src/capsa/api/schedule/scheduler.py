@@ -190,7 +190,8 @@ class Scheduler:
         began, at = loop.time(), self._clock.now()
         pace = self._paces[job.key]
         self._paces[job.key] = pace.begun()
-        begun = replace(history, changed=True)  # if this node ends meanwhile, the next one does not know what changed
+        # Record the folder as changed now, because a node that restarts during the run cannot know what was stored.
+        begun = replace(history, changed=True)
         await self._remember(job.key, begun)
         self.running.add(job.key)
         try:
@@ -198,7 +199,8 @@ class Scheduler:
         finally:
             self.running.discard(job.key)
         pace, now = self._paces[job.key], loop.time()
-        if done is None:  # it has not failed, and continues after the pause
+        # A backup that a pause has interrupted has not failed, and continues after the pause.
+        if done is None:
             self._paces[job.key] = pace.changed(now)
             return
         self._paces[job.key] = pace.failed(now) if done.problem else pace.ended(began + done.waited_s, now, busy=False)
@@ -209,7 +211,9 @@ class Scheduler:
     async def _run_unless_paused(self, job: BackupSettings, history: FolderHistory) -> Run | None:
         """Run a backup; return None if an automatic pause has interrupted it."""
         was_requested = take_request(self._root, job.key)
-        if was_requested or job.after:  # that command may have to start a service again that `before` has stopped
+        # A backup with an `after` command is never interrupted, because that command may have to restart a service that
+        # `before` has stopped.
+        if was_requested or job.after:
             return await self._keep(job, history, 0.0 if was_requested else QUIET_S)
         running = asyncio.ensure_future(self._keep(job, history, QUIET_S))
         try:
@@ -229,7 +233,8 @@ class Scheduler:
 
     async def _write(self, records: KeptRecords) -> None:
         self._records = records
-        async with self._writing:  # else older records could be written last
+        # Without the lock, older records could overwrite newer records.
+        async with self._writing:
             try:
                 self._adopt_later_runs()
                 await self._workers.run(Lane.DISK, write_records, self._root, self._records)
@@ -250,7 +255,8 @@ class Scheduler:
 
     async def _run_in_child_process(self, job: BackupSettings, history: FolderHistory, quiet_s: float) -> Run:
         if (before := self._processes.get(job.key)) is not None and before.returncode is None:
-            return Run(problem=_STALLED)  # not even a signal ends it, and the next one would hang, too
+            # The previous process hangs and could not even be killed, so a new process would hang too.
+            return Run(problem=_STALLED)
         watched = sum(other.watch for other in self._jobs.values())
         snapshot = may_snapshot(job, history, self._clock.now(), watched=watched)
         order = RunOrder(str(self._root), job, history, quiet_s, snapshot, self._forget)

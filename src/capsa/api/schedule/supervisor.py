@@ -126,7 +126,8 @@ class Supervisor:
                 last = await store_settings_in_child(root)
             except Exception as error:  # noqa: BLE001 - it must not end the node
                 last = Run(problem=str(error))
-            pace = pace.failed(loop.time())  # also if it worked: its note may not have been written
+            # Back off even after a success, because the local record of that success may not have been written.
+            pace = pace.failed(loop.time())
             if last.problem and last.problem != before.problem:
                 _log.warning("the settings of backups are not stored in the network yet: %s", last.problem)
 
