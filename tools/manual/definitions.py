@@ -19,6 +19,8 @@ from typing import Any, Final, TypeAlias
 from tools.manual.markup import from_docstring
 
 FunctionNode: TypeAlias = ast.FunctionDef | ast.AsyncFunctionDef
+_SHOWN_DECORATORS: Final = ("asynccontextmanager", "classmethod", "contextmanager", "staticmethod")
+"""The decorators that change how a function is called. All others are internal."""
 _SIGNATURE_WIDTH: Final = 88
 
 
@@ -136,7 +138,8 @@ def signature(function: Callable[..., Any], *, name: str = "", blocking: bool = 
     text = head + ", ".join(parameters) + tail
     if len(text) > _SIGNATURE_WIDTH:
         text = "\n".join([head, *(f"    {parameter}," for parameter in parameters), tail])
-    return "\n".join([*(f"@{_code(decorator)}" for decorator in node.decorator_list), text])
+    decorators = (name for name in map(_code, node.decorator_list) if name in _SHOWN_DECORATORS)
+    return "\n".join([*(f"@{name}" for name in decorators), text])
 
 
 def _parameters(arguments: ast.arguments, module: str) -> Iterator[str]:

@@ -37,7 +37,7 @@ def recover(
 ) -> RecoveredHome:
     """Create a data directory with access to all your files, from the recovery words and a card or an invite.
 
-    `name` is this computer's name in the network, by default the owner's name. `replaces` names a lost computer, as for
+    `name` is this computer's name in the network, by default its host name. `replaces` names a lost computer, as for
     `Client.replace`. If the replacement fails, the new data directory is kept.
 
     Repeating the call in the same folder asks all members again. In that case, a `passphrase` that does not unlock the

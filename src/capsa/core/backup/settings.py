@@ -44,7 +44,7 @@ class BackupSettings(Struct, frozen=True):
     mirror: MirrorLimit | None = None
     """How many deleted files one run may remove from the catalog; None if deleted files stay in it."""
     copies: int | None = None
-    """The number of remote copies; None for the owner's default."""
+    """The number of remote copies. If it is not set, the owner's default applies."""
     retain: str = ""
     """For how long the stored files cannot be removed, such as `30d`; empty for no such protection."""
     caches: bool = True
