@@ -16,15 +16,18 @@ else:
 
 
 async def listen_control(path: Path, factory: ProtocolFactory) -> Callable[[], Awaitable[None]]:
-    """Accept connections of this user on this computer; return a function that stops this, and can be repeated.
+    """Accept connections from this user's programs, and return an idempotent function that stops listening.
 
-    Raises `OSError` if a process listens there already. What a process that was killed has left is replaced.
+    Raises `OSError` if a process already listens at the path. A stale socket of a killed process is replaced.
     """
     return await system.listen(path, factory)
 
 
 async def dial_control(path: Path, protocol: asyncio.BaseProtocol) -> None:
-    """Connect a protocol; raise `OSError` if nothing listens there, or on Windows if another user's program does."""
+    """Connect an asyncio protocol to the control channel at `path`.
+
+    Raises `OSError` if nothing listens there, or on Windows if another user's program does.
+    """
     await system.dial(path, protocol)
 
 

@@ -94,12 +94,13 @@ def open_keychain() -> Any:
     backend.priority  # noqa: B018 - it raises where the system lacks something
     keychain = backend()
     if sys.platform == "win32":
-        keychain.persist = "local machine"  # by default, a credential roams to the other computers of a domain
+        # By default, Windows would copy the credential to the other computers of a domain.
+        keychain.persist = "local machine"
     return keychain
 
 
 def is_keychain_unlocked() -> bool:
-    """Whether reading the keychain shows no window. On macOS and Windows, that holds while the user is logged in."""
+    """Whether the keychain can be read without a prompt. On macOS and Windows, logging in unlocks it."""
     if sys.platform == "darwin" or sys.platform == "win32":
         return True
     else:

@@ -78,7 +78,7 @@ def write_at(descriptor: int, offset: int, buffers: Sequence[Buffer]) -> None:
         windows.retry_while_held(lambda: windows.write_at(descriptor, offset, b"".join(buffers)))
     else:
         if sys.platform == "linux" and max(map(len, buffers), default=0) >= LARGE:
-            # The last page stays: where the next write goes on, it would have to be read first.
+            # The last, partial page stays cached. Otherwise the next append would have to read it from the disk.
             size = sum(map(len, buffers))
             passing, buffers = _split(buffers, size - (offset + size) % _PAGE_SIZE)
             offset = _write_all(descriptor, offset, passing, _RWF_DONTCACHE)
@@ -106,7 +106,7 @@ def sync_with_metadata(descriptor: int) -> None:
 
 @contextmanager
 def _folder_may_refuse(descriptor: int) -> Iterator[None]:
-    """Ignore that a file system cannot sync folders. The same errors of a file are raised: its data is not safe."""
+    """Ignore the errors of a file system that cannot sync folders. For a regular file, they are still raised."""
     try:
         yield
     except OSError as error:
@@ -166,7 +166,8 @@ def sync_open_folder(descriptor: int) -> None:
     try:
         sync_with_metadata(descriptor)
     except OSError as error:
-        if error.errno not in _UNSUPPORTED:  # on Windows, a refusal with an unknown code arrives as EINVAL
+        # On Windows, a refusal with an unknown error code arrives as EINVAL.
+        if error.errno not in _UNSUPPORTED:
             raise
 
 
@@ -200,10 +201,10 @@ def drop_cached_range(descriptor: int, start: int, stop: int) -> None:
 
 
 def read_from_drive(descriptor: int, offset: int, size: int) -> bytes:
-    """Return up to `size` bytes from an `offset` of a synced file, and not from the system's cache.
+    """Read up to `size` bytes of a synced file from the drive itself, bypassing the page cache.
 
-    Both are multiples of 4096. A file system that keeps very small files among its metadata, as NTFS and Btrfs do,
-    may still answer for these from memory.
+    `offset` and `size` must be multiples of 4096. A file system that keeps very small files in its metadata, as NTFS
+    and Btrfs do, may still read such files from memory.
     """
     if sys.platform == "win32":
         return windows.retry_while_held(lambda: windows.read_unbuffered(descriptor, offset, size))
@@ -233,7 +234,8 @@ def wait_until_free(path: Path) -> None:
 
     SQLite would open a held file read-only, or report it like a failing disk.
     """
-    if sys.platform == "win32":  # elsewhere, closing the file would release the locks that SQLite has on it
+    # On other systems, closing the file would release the locks that SQLite has on it.
+    if sys.platform == "win32":
         try:
             os.close(windows.retry_while_held(lambda: open_file(path, os.O_RDWR)))
         except OSError as error:
@@ -244,7 +246,8 @@ def wait_until_free(path: Path) -> None:
 def replace_file(old: Path, new: Path) -> None:
     """Rename a file atomically, replacing even a read-only file of the new name. `sync_folder` makes that durable.
 
-    Raises EBUSY as `retry_while_held`. On FAT and on network drives, Windows cannot replace an open file at all.
+    On Windows, raises EBUSY if another program keeps holding either file. On FAT and on network drives, Windows cannot
+    replace an open file at all.
     """
     if sys.platform == "win32":
         windows.retry_while_held(lambda: windows.replace(os.fspath(old), os.fspath(new)))
@@ -264,7 +267,7 @@ def replace_file_in(old: str, new: str, *, folder: int, folder_path: Path) -> No
 
 
 def remove_file(path: Path, *, missing_ok: bool = False) -> None:
-    """Remove a file, even a read-only one. Raises EBUSY as `retry_while_held`.
+    """Remove a file, even a read-only one. On Windows, raises EBUSY if another program keeps holding it.
 
     On FAT and on network drives, Windows keeps the name of an open file until the file is closed.
     """
@@ -302,7 +305,8 @@ class UncachedReader:
             buffer = self._take_buffer()
             count = _read_direct(descriptor, buffer[:aligned], offset - before)
         except OSError as error:
-            self._works = error.errno != errno.EINVAL  # as file systems without direct reads answer
+            # EINVAL means that the file system does not support direct reads, so they are not tried again.
+            self._works = error.errno != errno.EINVAL
             return b""
         data = bytes(buffer[before : min(count, before + size)])
         self._spare.append(buffer)
@@ -312,7 +316,7 @@ class UncachedReader:
         try:
             return self._spare.pop()
         except IndexError:
-            # Shared, as by default: direct reads into private memory are not safe beside a fork.
+            # The mapping must be shared (the default): a direct read into private memory is not safe during a fork.
             return memoryview(mmap.mmap(-1, _DIRECT_BUFFER_SIZE))
 
 

@@ -1,4 +1,4 @@
-"""Extended attributes on the disk, of an open file or of a path whose last link is not followed.
+"""Read and write the extended attributes of a file, given by descriptor or path. Symbolic links are not followed.
 
 Names are those of Linux on every system, so that a backup of one system is restored on another. On Windows, no file
 has extended attributes, and none can be set.
@@ -69,7 +69,7 @@ def set_extended(target: Target, name: bytes, value: bytes | None) -> bool:
 
 
 def as_native(attributes: dict[bytes, bytes]) -> dict[bytes, bytes]:
-    """Return stored attributes under the names that the programs of this system use, without those that have none."""
+    """Convert the names of stored extended attributes to this system's names, omitting those that it cannot have."""
     if sys.platform == "darwin":
         from capsa.platform.macos.extended import native_name
 

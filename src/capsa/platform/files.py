@@ -22,7 +22,7 @@ PLAIN_PATH_LENGTH_MAX: Final = 247 if sys.platform == "win32" else 1023
 
 
 def long_path(path: Path) -> Path:
-    """Return a form of a path below which the functions of Python work at any depth. It is not for display."""
+    """Return a form of a path that is exempt from the path length limit of Windows. It is not for display."""
     if sys.platform == "win32":
         return Path(windows.extended_path(os.fspath(path)))
     else:

@@ -1,4 +1,4 @@
-"""Operations on the names in an open folder. None of them follows a link or a junction that has such a name."""
+"""Operations on the entries of an open folder. An entry that is a link or a junction is never followed."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def open_files_max() -> int:
         return os.sysconf("SC_OPEN_MAX")
 
 
-# --- looking
+# --- Inspecting entries
 
 
 def list_folder(folder: int) -> dict[str, Entry]:
@@ -97,7 +97,8 @@ def is_alias(name: str, *, folder: int) -> bool:
     if sys.platform == "win32":
         return windows.listed_name(name, folder) != name
     else:
-        # The folder is only read if both cases lead to a file. Inodes do not tell: FUSE gives each spelling its own.
+        # Listing the folder is expensive, so it is only done if the name also exists with its case swapped. Comparing
+        # inode numbers would not work, because FUSE gives each spelling its own.
         try:
             os.stat(name.swapcase(), dir_fd=folder, follow_symlinks=False)
         except OSError:
@@ -126,11 +127,11 @@ def path_in(name: str, *, folder: int, folder_path: Path) -> str:
     return f"{_DESCRIPTORS}/{folder}/{name}" if is_direct else str(folder_path / name)
 
 
-# --- making, renaming and removing
+# --- Creating, renaming and removing entries
 
 
 def make_folder(name: str, mode: int = 0o777, *, folder: int) -> None:
-    """Make a folder; EEXIST. On Windows, it inherits the permissions of its parent instead of getting `mode`."""
+    """Create a subfolder; raise EEXIST if it exists. On Windows, it inherits permissions, and `mode` is ignored."""
     if sys.platform == "win32":
         windows.make_folder(name, folder)
     else:
@@ -188,7 +189,7 @@ def open_unnamed(mode: int, *, folder: int) -> int:
 
 
 def name_unnamed(descriptor: int, name: str, *, folder: int) -> None:
-    """Give a file from `open_unnamed` its name; EEXIST."""
+    """Link a temporary file from `open_unnamed` into a folder. Raises EEXIST if the name exists."""
     os.link(f"{_DESCRIPTORS}/{descriptor}", name, dst_dir_fd=folder)
 
 
@@ -226,7 +227,7 @@ def remove(name: str, *, folder: int, is_folder: bool = False) -> None:
         (os.rmdir if is_folder else os.unlink)(name, dir_fd=folder)
 
 
-# --- times, modes and owners: of an open file, or of a path whose last link is not followed
+# --- Setting the time, mode and owner of a file, given by descriptor or path. Symbolic links are not followed.
 
 
 def set_time(target: int | str, mtime_ns: int) -> None:
@@ -238,11 +239,12 @@ def set_time(target: int | str, mtime_ns: int) -> None:
 
 
 def set_mode(target: int | str, mode: int) -> None:
-    """Set the permission bits, unless the user may not, or the entry has none: the status tells the result.
+    """Set a file's permission bits. Do nothing if that is not permitted or not supported.
 
     On Windows, a file becomes read-only if its owner may not write, and a folder stays as it is.
     """
-    with suppress(PermissionError, NotImplementedError):  # some file systems have no modes, and no link has one
+    # Some file systems have no permission bits, and those of a symbolic link usually cannot be set.
+    with suppress(PermissionError, NotImplementedError):
         if sys.platform == "win32":
             windows.set_read_only(target, is_read_only=not mode & stat.S_IWUSR)
         elif isinstance(target, int):

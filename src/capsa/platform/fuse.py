@@ -35,7 +35,8 @@ def load_fuse() -> Any:
         from ctypes.util import find_library
 
         if find_library("fuse3"):
-            os.environ.setdefault("FUSE_LIBRARY_NAME", "fuse3")  # it would take libfuse 2, which is unmaintained
+            # Otherwise mfusepy would prefer libfuse 2, which is unmaintained.
+            os.environ.setdefault("FUSE_LIBRARY_NAME", "fuse3")
         fuse = _import_fuse()
         if not os.access(_DEVICE, os.R_OK | os.W_OK):
             remedy = f"'chmod 666 {_DEVICE}', as most systems have it" if _DEVICE.exists() else "'modprobe fuse'"
@@ -53,7 +54,8 @@ def _import_fuse() -> Any:
         return import_module("mfusepy")
     except ImportError:
         raise UsageError("A mount needs a package that is not installed.", how_to_add("fuse")) from None
-    except (OSError, AttributeError):  # the latter for a library that is too old
+    # An `AttributeError` means that the installed libfuse is too old.
+    except (OSError, AttributeError):
         raise UsageError("A mount needs FUSE, which this computer lacks.", _INSTALL) from None
 
 
@@ -76,6 +78,6 @@ def force_unmount(folder: Path) -> None:
 
 
 def ignore_broken_pipes() -> None:
-    """Ignore SIGPIPE again, as Python does at its start: libfuse may leave it deadly."""
+    """Ignore SIGPIPE again, as Python does at startup. libfuse may have restored the default, which kills us."""
     if sys.platform != "win32":
         signal.signal(signal.SIGPIPE, signal.SIG_IGN)

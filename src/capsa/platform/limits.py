@@ -26,7 +26,10 @@ else:
 
 
 def allow_open_files(needed: int, wanted: int) -> None:
-    """Raise a limit of fewer than `needed` open files towards `wanted`. macOS allows 256, and Windows 8,192."""
+    """Raise the limit on open files towards `wanted`, if it is below `needed`.
+
+    The default limit of macOS is only 256. Windows has a fixed limit of 8,192.
+    """
     if sys.platform != "win32":
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
         if 0 <= soft < needed:
@@ -53,7 +56,7 @@ def lower_priority(niceness: int) -> None:
 
 
 def share_one_heap() -> None:
-    """Let all threads use the memory that any has freed. Only glibc gives each thread a heap of its own."""
+    """Limit glibc's malloc to one arena, so that memory which one thread has freed can be reused by all threads."""
     if sys.platform == "linux":
         import ctypes
 
@@ -83,7 +86,8 @@ def confine(memory_max: int) -> None:
         jobs.confine(memory_max)
     else:
         for kind, most in ((resource.RLIMIT_AS, memory_max), (resource.RLIMIT_CORE, 0), (resource.RLIMIT_FSIZE, 0)):
-            with suppress(OSError, ValueError):  # it is lower already, or this is macOS
+            # This fails if the limit is already lower, and macOS may refuse it altogether.
+            with suppress(OSError, ValueError):
                 resource.setrlimit(kind, (most, most))
         if sys.platform == "darwin":
             _crash_when(lambda: peak_memory() > memory_max)
@@ -108,13 +112,14 @@ def limit_cpu(seconds: float) -> Iterator[None]:
 
 
 def has_crashed(returncode: int | None) -> bool:
-    """Whether a process ended by a fault of its own or at one of these limits, rather than being ended by others."""
+    """Whether an exit status means a crash or an exceeded memory or CPU limit, and not a kill by another process."""
     return returncode in _CRASHES
 
 
 def _crash_when(is_exceeded: Callable[[], bool]) -> Callable[[], None]:
     """Watch a limit that the system does not enforce, on a thread; return a function that ends the watching."""
-    import threading  # here, since every command loads this module
+    # Imported lazily, because every command loads this module.
+    import threading
 
     cancelled = threading.Event()
 

@@ -46,11 +46,12 @@ def is_locked(path: Path) -> bool:
 
 @contextmanager
 def folder_locked(folder: Path, *, wait: bool = True) -> Iterator[None]:
-    """Hold an exclusive lock on a folder for the context. Raises as `lock_file`."""
+    """Hold an exclusive lock on a folder. If `wait` is false, a conflicting lock raises `BlockingIOError`."""
     if sys.platform == "win32":
         descriptor = open_file(folder / FOLDER_LOCK_FILE, os.O_RDONLY | os.O_CREAT)
     else:
-        descriptor = open_folder(folder)  # released versions lock the folder itself, and may run at the same time
+        # Earlier releases lock the folder itself, and may run at the same time, so a lock file would not do.
+        descriptor = open_folder(folder)
     try:
         lock_file(descriptor, wait=wait)
         yield

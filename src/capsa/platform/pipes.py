@@ -50,11 +50,15 @@ else:
 
 
 def has_parent_ended(seconds: float) -> bool:
-    """Wait up to `seconds` for the end of stdin, a pipe to which the parent writes no more; return whether it came."""
+    """Wait up to `seconds` for the parent process to exit, and return whether it has.
+
+    The exit is detected by the end of stdin, which must be a pipe to which the parent no longer writes.
+    """
     if sys.platform == "win32":
         return InterruptibleReader(0).is_ready(seconds)
     else:
-        return bool(select.select([0], [], [], seconds)[0])  # not `sys.stdin`, for which the end of Python would wait
+        # This uses the raw descriptor, because a pending read of `sys.stdin` would block Python's shutdown.
+        return bool(select.select([0], [], [], seconds)[0])
 
 
 def is_reader_gone(error: OSError) -> bool:

@@ -84,7 +84,8 @@ def is_private(path: Path) -> bool:
 
 def is_readable_by_others(file: Path, *, trust_group: bool = False) -> bool:
     """Whether other users can read a regular file; false for anything else. Only POSIX files have a group to trust."""
-    if sys.platform == "win32":  # where Python's mode says that everybody can read everything
+    # On Windows, `st_mode` always claims that everybody can read the file.
+    if sys.platform == "win32":
         return file.is_file() and not is_private(file)
     else:
         mode = file.stat().st_mode
@@ -105,7 +106,8 @@ def keeps_permissions(file: Path) -> bool:
     if sys.platform == "win32":
         return windows.keeps_permissions(os.fspath(file))
     else:
-        return not os.access(file, os.X_OK)  # it was made without that permission
+        # The file was created as not executable, so if it is executable, the file system has ignored its mode.
+        return not os.access(file, os.X_OK)
 
 
 def make_private(path: Path) -> None:
@@ -145,7 +147,8 @@ def give_to_folder_owner(created: int | Path, folder: Path) -> None:
             finally:
                 os.close(descriptor)
             return
-        with suppress(OSError):  # some file systems know no owners, and some containers may not change them
+        # Some file systems have no owners, and some containers are not allowed to change them.
+        with suppress(OSError):
             owner = folder.stat()
             if owner.st_uid != 0:
                 os.fchown(created, owner.st_uid, owner.st_gid)

@@ -68,7 +68,8 @@ def kill_group(process: Process) -> None:
     if sys.platform == "win32":
         jobs.terminate(process)
     else:
-        # Not process.kill(): that may take the exit code of one that just ended, and asyncio then logs a warning.
+        # `process.kill()` is avoided, because it may reap a child that has just exited, and asyncio then logs a
+        # warning.
         with suppress(ProcessLookupError, PermissionError):
             os.killpg(process.pid, signal.SIGKILL)
 
@@ -80,7 +81,8 @@ def close_pipes(process: Process) -> None:
     """
     if process.stdin and not process.stdin.is_closing():
         process.stdin.transport.abort()
-    transport: asyncio.SubprocessTransport = vars(process)["_transport"]  # asyncio has no public way to these pipes
+    # asyncio has no public API for these pipes.
+    transport: asyncio.SubprocessTransport = vars(process)["_transport"]
     for pipe in filter(None, map(transport.get_pipe_transport, (1, 2))):
         pipe.close()
 
@@ -198,10 +200,12 @@ def restart(arguments: Sequence[str]) -> NoReturn:
     """
     sys.stdout.flush()
     sys.stderr.flush()
-    if sys.platform == "win32":  # its execv does not quote arguments, and passes on inheritable handles
+    # On Windows, `execv` does not quote arguments, and passes on all inheritable handles.
+    if sys.platform == "win32":
         from capsa.platform.windows import supervisor
 
-        if supervisor.RESTART_VARIABLE in os.environ:  # a successor of our own would not be supervised
+        # The supervisor must start the new process, because it would not supervise one that we start.
+        if supervisor.RESTART_VARIABLE in os.environ:
             os._exit(supervisor.RESTART_EXIT)
         flags = console.creation_flags()
         _successor = subprocess.Popen([sys.executable, *arguments], stdin=0, stdout=1, stderr=2, creationflags=flags)
@@ -211,7 +215,7 @@ def restart(arguments: Sequence[str]) -> NoReturn:
 
 
 def is_suspended(pid: int) -> bool:
-    """Whether a process was stopped, as by Ctrl-Z. Only Linux tells: proc_pid_stat(5)."""
+    """Whether a process is suspended, as by Ctrl-Z. Always false except on Linux (see proc_pid_stat(5))."""
     with suppress(OSError, IndexError):
         if sys.platform == "linux":
             return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] in ("T", "t")

@@ -56,7 +56,7 @@ def ask_to_stop(process: subprocess.Popen[bytes]) -> None:
 
 
 def report_ready() -> None:
-    """Tell systemd that the service has started, as sd_notify(3) says; others who start nodes set no such variable."""
+    """Tell systemd that the service has started (sd_notify(3)). Do nothing if `NOTIFY_SOCKET` is not set."""
     if sys.platform != "win32" and (address := os.environ.get("NOTIFY_SOCKET")):
         with suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
             manager.sendto(b"READY=1", "\0" + address[1:] if address[0] == "@" else address)

@@ -31,7 +31,8 @@ def listen_tcp(
     address: tuple[Any, ...], family: socket.AddressFamily, *, backlog: int | None = None, dual_stack: bool = False
 ) -> socket.socket:
     """Return a listening socket whose port no other program can take over, but that is free again once it is closed."""
-    if sys.platform == "win32":  # where SO_REUSEADDR would let others bind the same port
+    # On Windows, SO_REUSEADDR would let other programs bind the same port.
+    if sys.platform == "win32":
         listening = socket.socket(family)
         try:
             listening.setsockopt(socket.SOL_SOCKET, socket.SO_EXCLUSIVEADDRUSE, 1)
@@ -52,7 +53,8 @@ def set_tcp_options(connection: socket.socket, options: Sequence[tuple[str, int]
     """Set TCP options by their names, such as `TCP_KEEPIDLE`, as far as the system supports them."""
     for name, value in options:
         if (option := getattr(socket, name, None)) is not None:
-            with suppress(OSError):  # Python knows the name but this version of the system does not, or it has ended
+            # This fails if the running system lacks an option that Python knows, or if the connection has closed.
+            with suppress(OSError):
                 connection.setsockopt(socket.IPPROTO_TCP, option, value)
 
 
@@ -74,7 +76,8 @@ def is_harmless(context: Mapping[str, Any]) -> bool:
 async def wait_for_connection(listening: socket.socket) -> None:
     """Wait until a connection can be accepted, without accepting it."""
     loop, there = asyncio.get_running_loop(), asyncio.Event()
-    if sys.platform == "win32":  # whose event loop has no `add_reader`
+    # The event loop of Windows has no `add_reader`, so a thread waits instead.
+    if sys.platform == "win32":
 
         def watch() -> None:
             with suppress(OSError, ValueError):  # the socket is closed, which the caller finds out by itself
@@ -97,7 +100,10 @@ async def wait_for_connection(listening: socket.socket) -> None:
 
 
 class AcceptLoop:
-    """A server for Windows. There, asyncio's own closes its socket for good when a client resets before the accept."""
+    """A replacement for `asyncio.Server` on Windows.
+
+    There, asyncio's server stops listening permanently when a client resets its connection before it is accepted.
+    """
 
     def __init__(self, factory: ProtocolFactory, sockets: Sequence[socket.socket], tls: ssl.SSLContext | None) -> None:
         self.sockets = tuple(sockets)
@@ -138,7 +144,7 @@ class AcceptLoop:
         self.sockets = ()
 
     def is_serving(self) -> bool:
-        """Whether it has not been closed."""
+        """Whether the server still accepts connections."""
         return bool(self.sockets)
 
     async def wait_closed(self) -> None:

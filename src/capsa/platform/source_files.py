@@ -37,7 +37,8 @@ def read_link_target(path: str) -> str:
     if sys.platform == "win32":
         try:
             return portable_target(os.readlink(extended_path(path)))  # noqa: PTH115
-        except ValueError:  # a reparse point of another kind
+        # `readlink` raises `ValueError` for a reparse point that is not a link.
+        except ValueError:
             raise OSError(errno.EINVAL, "It is not a symbolic link", path) from None
     else:
         return os.readlink(path)  # noqa: PTH115 - `Path.readlink` drops a final slash and a leading `./`
@@ -56,6 +57,8 @@ def is_locked(error: OSError, *, was_open: bool = False) -> bool:
 def allow_downloads() -> None:
     """Let this process download cloud files by reading them. macOS denies that to services unless they ask."""
     if sys.platform == "darwin":
-        import ctypes  # here, since few backups need it
+        # Imported lazily, because few backups need it.
+        import ctypes
 
-        ctypes.CDLL(None).setiopolicy_np(*_MATERIALIZE_IN_THIS_PROCESS)  # if it fails, each file reports its error
+        # The result is ignored: if the call fails, reading each cloud file reports its own error.
+        ctypes.CDLL(None).setiopolicy_np(*_MATERIALIZE_IN_THIS_PROCESS)

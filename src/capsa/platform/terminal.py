@@ -17,7 +17,10 @@ _STANDARD: Final = (0, 1, 2)
 
 
 class Dialogue(Protocol):
-    """The terminal of this process, wherever its standard streams lead. Text is UTF-8; failures are `OSError`s."""
+    """Prompts the user at the terminal, even if the standard streams are redirected.
+
+    Text is encoded as UTF-8, and failures raise `OSError`.
+    """
 
     def asking(self, *, hidden: bool, edited: bool) -> AbstractContextManager[None]:
         """Prepare the terminal for a question, and restore it afterwards.
@@ -47,7 +50,8 @@ def open_dialogue() -> Dialogue:
     if sys.platform == "win32":
         return console.ConsoleDialogue()
     else:
-        from capsa.platform.posix.terminal import TtyDialogue  # here, since every command loads this module
+        # Imported lazily, because every command loads this module.
+        from capsa.platform.posix.terminal import TtyDialogue
 
         return TtyDialogue()
 
@@ -87,7 +91,8 @@ def is_terminal(stream: TextIO | None) -> bool:
 
 def is_null_device(stream: TextIO) -> bool:
     """Whether what is written to a stream is discarded. Raises `OSError` or `ValueError` for one that is no file."""
-    if sys.platform == "win32":  # where consoles, pipes and NUL all have the same identity
+    # `samestat` does not work on Windows, where consoles, pipes and NUL all have the same identity.
+    if sys.platform == "win32":
         return os.isatty(stream.fileno()) and not is_terminal(stream)
     else:
         return os.path.samestat(os.fstat(stream.fileno()), Path(os.devnull).stat())

@@ -25,7 +25,7 @@ LIMITS: Final = {
 
 
 class FolderWatches(Protocol):
-    """Watches on single folders."""
+    """A set of watches that each report the changes in one folder, without its subfolders."""
 
     def add(self, path: str) -> int:
         """Watch a folder, and return the number of its watch, which stays the same; raises `OSError`."""
@@ -55,7 +55,8 @@ def open_watches(mounts: Path | None = None) -> FolderWatches:
 def watch_tree(folder: str, ignored: str, tick_s: float) -> Generator[bool, None, None]:
     """Yield False once a tree is watched; then, at least every `tick_s`, whether it changed outside of `ignored`."""
     below, tick_ms = os.path.normcase(os.path.realpath(ignored) + os.sep), int(1000 * tick_s)
-    make_events = import_module("watchfiles._rust_notify").RustNotify  # `watchfiles.watch` does not say when it begins
+    # The private class is used because `watchfiles.watch` does not report when the watching has begun.
+    make_events = import_module("watchfiles._rust_notify").RustNotify
     with make_events([os.path.realpath(folder)], False, False, 0, True, False) as events:
         yield False
         while True:

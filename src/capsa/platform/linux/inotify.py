@@ -1,6 +1,7 @@
 """Watch folders with inotify(7).
 
-Libraries give up at the first folder that cannot be read, follow links, and drop the news of a full queue.
+The available libraries are not used, because they give up at the first unreadable folder, follow links, and do not
+report an overflow of the event queue.
 """
 
 from __future__ import annotations

@@ -16,7 +16,8 @@ def usual_data_folder(name: str) -> Path:
     """Return the system's standard folder for a program's data. May raise `RuntimeError` if `~` is undefined."""
     import platformdirs
 
-    return platformdirs.user_data_path(name, appauthor=False)  # or Windows would get the name twice
+    # Without `appauthor=False`, the path on Windows would contain the name twice.
+    return platformdirs.user_data_path(name, appauthor=False)
 
 
 def lasting_data_folder(name: str, mark: str) -> Path:

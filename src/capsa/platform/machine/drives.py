@@ -19,8 +19,11 @@ _EXTERNAL: Final = (b"/media/", b"/run/media/", b"/mnt/", b"/Volumes/")
 _HIDDEN_VOLUMES: Final = (b"/Volumes/.", b"/Volumes/com.apple.")
 """The beginnings of the paths at which macOS mounts volumes for itself, such as Time Machine's snapshots."""
 _DRIVE_MISSING: Final = frozenset({21, 53, 55, 64, 67, 433, 1167, 1231, 1232})
-"""ERROR_NOT_READY, BAD_NETPATH, DEV_NOT_EXIST, NETNAME_DELETED, BAD_NET_NAME, NO_SUCH_DEVICE, DEVICE_NOT_CONNECTED,
-NETWORK_UNREACHABLE and HOST_UNREACHABLE."""
+"""The error codes with which Windows reports a missing drive or share.
+
+They are ERROR_NOT_READY, BAD_NETPATH, DEV_NOT_EXIST, NETNAME_DELETED, BAD_NET_NAME, NO_SUCH_DEVICE,
+DEVICE_NOT_CONNECTED, NETWORK_UNREACHABLE and HOST_UNREACHABLE.
+"""
 _WINDOWS_MEDIA_ERRORS: Final = frozenset({23, 27, 30, 483, 1117, 1392})
 """ERROR_CRC, SECTOR_NOT_FOUND, READ_FAULT, DEVICE_HARDWARE_ERROR, IO_DEVICE and FILE_CORRUPT."""
 _MEDIA_ERRORS: Final = frozenset({"EIO", "ENODATA", "EILSEQ", "EBADMSG", "EUCLEAN", "EBADE"})
@@ -56,12 +59,14 @@ def mount_points() -> list[bytes]:
     if sys.platform == "win32":
         return [os.fsencode(root) for root in windows.drives(windows.LOCAL | windows.REMOTE)]
     elif sys.platform == "darwin":
-        with os.scandir(b"/Volumes") as entries:  # the system's volume appears there as a link to the root
+        # Links are skipped, because the system volume appears in /Volumes as a link to the root.
+        with os.scandir(b"/Volumes") as entries:
             return [b"/", *(entry.path for entry in entries if not entry.is_symlink())]
     else:
         with suppress(OSError):
             rows = [line.split() for line in Path("/proc/self/mounts").read_bytes().splitlines()]
-            escaped = dict.fromkeys(row[1] for row in rows if row[2] != b"autofs")  # looking into these mounts them
+            # Automount points are skipped, because accessing one would trigger its mount.
+            escaped = dict.fromkeys(row[1] for row in rows if row[2] != b"autofs")
             return [re.sub(rb"\\([0-7]{3})", lambda match: bytes([int(match[1], 8)]), mount) for mount in escaped]
         return [b"/"]
 

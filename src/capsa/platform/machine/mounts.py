@@ -51,7 +51,8 @@ def read_mounts() -> list[Mount]:
         if sys.platform == "win32":
             return []
         elif sys.platform == "darwin":
-            import psutil  # here, since few commands need it
+            # Imported lazily, because few commands need it.
+            import psutil
 
             return [
                 Mount(None, "/", point, OWN_KIND if source in _OWN_SOURCES else kind, source)
@@ -64,9 +65,10 @@ def read_mounts() -> list[Mount]:
 
 
 def devices_of(kinds: Container[str], folders: Sequence[str]) -> frozenset[int]:
-    """Return the device numbers of the mounts of these kinds: at least of those that are mounted in the folders.
+    """Return the device numbers of the mounts whose file system type is in `kinds`.
 
-    On macOS, those mounts are asked for their status, as a walk through the folders would do anyway.
+    The mount table of macOS has no device numbers, so each mount needs a `stat` call there. Only the mounts inside
+    `folders` are then included, which a walk through these folders would access anyway.
     """
     devices = set[int]()
     for mount in read_mounts():
@@ -75,7 +77,8 @@ def devices_of(kinds: Container[str], folders: Sequence[str]) -> frozenset[int]:
         if mount.device is not None:
             devices.add(mount.device)
         elif _normalized(mount.point).startswith(tuple(_normalized(real_path(folder)) for folder in folders)):
-            with suppress(OSError):  # its process has ended, so it cannot be entered either
+            # This fails if the process behind the mount has ended. A scan then cannot enter the mount either.
+            with suppress(OSError):
                 devices.add(Path(mount.point).stat().st_dev)
     return frozenset(devices)
 
@@ -97,7 +100,7 @@ def _normalized(path: str) -> str:
 
 
 def real_path(folder: str) -> str:
-    """Return a path without links, spelled as in the table: on macOS, a path in another case leads there too."""
+    """Resolve the links in a folder's path. On macOS, also correct its case to match the mount table."""
     if sys.platform == "darwin":
         import fcntl
 
@@ -111,7 +114,10 @@ def real_path(folder: str) -> str:
 
 
 def name_file_systems() -> dict[str, str]:
-    """Return the names of all mounted file systems by their mount points; nothing where the system does not tell."""
+    """Return a text that identifies each mounted file system (type, UUID or source, and root), by mount point.
+
+    The result is empty on a system without a mount table.
+    """
     volumes = _volumes()
     return {one.point: f"{one.kind} {volumes.get(_device(one.source), one.source)} {one.root}" for one in read_mounts()}
 
@@ -128,7 +134,8 @@ def _volumes() -> dict[int, str]:
     """Return the UUID of each volume by its device number. The UUID tells apart disks that use the same device."""
     try:
         return {read_status(link).st_rdev: link.name for link in _VOLUMES.iterdir()}
-    except OSError:  # as in a container, and on other systems than Linux
+    # The folder does not exist in a container, or on systems other than Linux.
+    except OSError:
         return {}
 
 

@@ -29,7 +29,7 @@ _UNUSABLE: Final = 0x08 | 0x20 | 0x40  # IFA_F_DADFAILED, IFA_F_DEPRECATED, IFA_
 
 
 class LinuxTables:
-    """The routes, neighbours and addresses in `/proc/net`. What is not there is empty."""
+    """Reads routes, neighbours and addresses from `/proc/net`. A missing table counts as empty."""
 
     def __init__(self, folder: Path = Path("/proc/net")) -> None:
         self._folder = folder
@@ -45,7 +45,10 @@ class LinuxTables:
         return next((row[3] for row in rows if int(row[2], 16) & _COMPLETE), "")
 
     def ipv6(self, interface: str) -> tuple[str, str] | None:
-        """Return a global address and its router; a temporary one, which lasts a day, only if there is no other."""
+        """Return an interface's global IPv6 address and its router.
+
+        A stable address is preferred to a temporary one.
+        """
         routes = [row for row in self._rows("ipv6_route") if (row[1], row[-1]) == ("00", interface) and int(row[4], 16)]
         own = [(int(row[4], 16), row[0]) for row in self._rows("if_inet6") if row[-1] == interface]
         usable = [(flags & _TEMPORARY, host) for flags, host in own if host[0] in "23" and not flags & _UNUSABLE]

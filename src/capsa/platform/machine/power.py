@@ -71,7 +71,7 @@ def stay_awake(reason: str) -> Iterator[None]:
 
 
 class LinuxSensors:
-    """Reads the kernel's `sysfs`, and asks NetworkManager at the address of a D-Bus."""
+    """Reads the battery level from sysfs, and asks NetworkManager over D-Bus whether the connection is metered."""
 
     def __init__(self, sysfs: Path, bus: str, *, answer_seconds: float = _ANSWER_SECONDS) -> None:
         self._supplies = sysfs / "class" / "power_supply"
@@ -80,7 +80,8 @@ class LinuxSensors:
 
     async def battery_percent(self) -> float | None:
         with suppress(OSError):  # which includes the timeout
-            if any(self._supplies.iterdir()):  # most servers have none, and then need no thread
+            # Most servers list no power supply, so no thread is started for them.
+            if any(self._supplies.iterdir()):
                 return await asyncio.wait_for(asyncio.to_thread(self._read_level), self._answer_seconds)
         return None
 
@@ -146,7 +147,8 @@ def _battery_level(supplies: Sequence[Mapping[str, str]]) -> float | None:
     has_charger = any(one.get("type") != "Battery" and _number(one, "online") for one in supplies)
     if has_charger or "Charging" in states or "Discharging" not in states:
         return None
-    for unit in ("energy", "charge"):  # weighted by size: a small empty battery beside a large full one is no reason
+    # Batteries are weighted by capacity, so that a small empty one beside a large full one does not count as low.
+    for unit in ("energy", "charge"):
         pairs = [(_number(one, f"{unit}_now"), _number(one, f"{unit}_full")) for one in batteries]
         known = [(now, full) for now, full in pairs if now is not None and full]
         if len(known) == len(batteries):

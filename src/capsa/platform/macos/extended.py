@@ -60,12 +60,14 @@ def write(target: int | str, name: bytes, value: bytes | None) -> None:
     native, attributes = native_name(name), _attributes(target)
     if native is None or native.startswith(_MANAGED):
         raise OSError(errno.ENOTSUP, os.strerror(errno.ENOTSUP))
-    if native == _QUARANTINE:  # Gatekeeper's mark is restored, but one that macOS has set is never replaced or removed
+    # Gatekeeper's quarantine mark is restored, but a mark that macOS has set is never replaced or removed.
+    if native == _QUARANTINE:
         if value is not None and os.fsdecode(native) not in attributes.list():
             attributes.set(native, value)
         return
     if value is None or (native == _FORK and os.fsdecode(native) in attributes.list()):
-        attributes.remove(native)  # a resource fork is written like a file, so the end of a longer one would stay
+        # A resource fork is overwritten in place, so the end of a longer one would remain unless it is removed first.
+        attributes.remove(native)
     if value is not None:
         attributes.set(native, value)
 
@@ -88,7 +90,8 @@ def has_acl(target: int | str) -> bool:
 
 
 def _attributes(target: int | str) -> Any:
-    return xattr.xattr(target, 0 if isinstance(target, int) else xattr.XATTR_NOFOLLOW)  # EINVAL with a descriptor
+    # XATTR_NOFOLLOW is only valid for a path. With a descriptor, it causes EINVAL.
+    return xattr.xattr(target, 0 if isinstance(target, int) else xattr.XATTR_NOFOLLOW)
 
 
 @cache

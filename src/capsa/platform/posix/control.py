@@ -125,11 +125,13 @@ def _open(path: Path) -> tuple[socket.socket, Path]:
 def _bind(path: Path) -> socket.socket:
     listening = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     try:
-        with contextlib.suppress(OSError):  # Linux makes the file with this mode; on macOS a socket has none
+        # Linux creates the socket file with this mode. On macOS the call fails, because a socket has no mode.
+        with contextlib.suppress(OSError):
             os.fchmod(listening.fileno(), _PRIVATE)
         with _short_socket_path(path) as name:
             listening.bind(name)
-        _make_private(path)  # before anybody can connect: nothing listens yet
+        # There is no race here, because nobody can connect until the socket listens.
+        _make_private(path)
         listening.setblocking(False)
     except BaseException:
         listening.close()
@@ -144,7 +146,8 @@ def _make_private(path: Path) -> None:
         if error.errno not in _NO_MODES:
             raise
     folder = path.parent.stat()
-    if os.geteuid() == 0 and folder.st_uid != 0:  # root made it in a user's folder: that user's commands must reach it
+    # If root runs the node in a user's folder, that user's commands must still be able to connect.
+    if os.geteuid() == 0 and folder.st_uid != 0:
         with contextlib.suppress(OSError):
             os.chown(path, folder.st_uid, folder.st_gid, follow_symlinks=False)
 
@@ -157,13 +160,15 @@ def _remove_stale(path: Path) -> None:
         return
     real = socket_of(path)
     if real == path and not stat.S_ISSOCK(there.st_mode):
-        if stat.S_ISREG(there.st_mode) and not there.st_size:  # exFAT leaves such a file when binding a socket fails
+        # On exFAT, a failed attempt to bind a socket leaves an empty file.
+        if stat.S_ISREG(there.st_mode) and not there.st_size:
             path.unlink()
         return
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
         probe.setblocking(False)
         try:
-            with _short_socket_path(real) as name:  # raises if the folder of a long path is gone
+            # Shortening a long path also raises `FileNotFoundError` if the socket's folder is gone.
+            with _short_socket_path(real) as name:
                 probe.connect(name)
         except (ConnectionRefusedError, FileNotFoundError):
             remove_stand_in(path, real)
@@ -181,7 +186,8 @@ async def listen(path: Path, factory: ProtocolFactory) -> Callable[[], Awaitable
     """See `capsa.platform.control.listen_control`."""
     listening, real = _open(path)
     made = real.lstat().st_ino
-    # Not create_unix_server: from Python 3.13 on it removes the file by the name that the socket was bound to.
+    # `create_unix_server` is avoided: since Python 3.13, it removes the file by the name that the socket was bound to,
+    # which may be a temporary short name.
     server = await serve_socket(factory, listening, backlog=_BACKLOG)
 
     async def stop() -> None:
@@ -190,7 +196,8 @@ async def listen(path: Path, factory: ProtocolFactory) -> Callable[[], Awaitable
         try:
             await stop_serving(server)
         finally:
-            with contextlib.suppress(OSError):  # such as a read-only disk; the next node replaces a stale socket
+            # Removal can fail, for example on a read-only disk. The next node then replaces the stale socket.
+            with contextlib.suppress(OSError):
                 if real.lstat().st_ino == made:
                     real.unlink()
                     remove_stand_in(path, real)

@@ -18,7 +18,7 @@ from typing import Final
 _TOKEN: Final = re.compile(r"""(?:'[^']*'|"(?:\\.|[^"\\])*+"|\\.|[^\s;&|()'"\\])++|[;&|()\n]""", re.DOTALL)
 """A word of a shell command with its quotation marks, or a character that ends a simple command."""
 _PREFIX: Final = re.compile(r"(?:.*/)?(?:env|exec|nice|ionice|nohup|time|timeout)|\w+=.*|-.*|[\d.]+[smhd]?", re.DOTALL)
-"""The words before a program that leave it running on this computer and as this user."""
+"""Matches wrappers such as `env` and `nice`, and their arguments, which run a program locally as the same user."""
 _SCRIPT_OPTION: Final = re.compile(r"-[a-zA-Z]*c[a-zA-Z]*")
 """A group of shell options that includes `-c`, such as `-ec`. It makes the first operand a script."""
 _OPTION_WITH_VALUE: Final = re.compile(r"[-+][a-zA-Z]*[oO]|--rcfile|--init-file")
@@ -98,7 +98,8 @@ def _find_replacements(words: Sequence[str]) -> dict[int, list[str]]:
     replaced = {option: ["-o", "pipefail", words[option]]}
     is_plain = _name_of(os.path.realpath(shutil.which(words[shell]) or words[shell])) in _PLAIN_SHELLS
     if is_plain and (bash := shutil.which("bash")):
-        replaced[shell] = [bash, "-O", "xpg_echo"]  # so that `echo` still expands backslashes
+        # With `xpg_echo`, bash's `echo` expands backslashes like that of the shell which it replaces.
+        replaced[shell] = [bash, "-O", "xpg_echo"]
     return replaced
 
 

@@ -42,11 +42,12 @@ class TtyDialogue(InterruptibleReader):
                 during[_KEYS] = [*before[_KEYS]]
                 during[_KEYS][termios.VMIN], during[_KEYS][termios.VTIME] = 1, 0
             try:
-                # What was typed before a question is no answer to it: it is thrown away, unless it was pasted.
+                # Input that was typed before the question is discarded, unless the answer is expected to be pasted.
                 termios.tcsetattr(self._descriptor, termios.TCSAFLUSH if edited else termios.TCSADRAIN, during)
                 yield
             finally:
-                # Of a secret that was pasted, no further line may reach the shell, which would show and keep it.
+                # Unread lines of a pasted secret are discarded, because the shell would echo them and save them in its
+                # history.
                 termios.tcsetattr(self._descriptor, termios.TCSAFLUSH if hidden else termios.TCSADRAIN, before)
         except termios.error as error:
             raise OSError(*error.args) from None

@@ -100,7 +100,7 @@ def manager_of(service: Service) -> Manager:
 
 
 def check_may_change(*, system: bool) -> None:
-    """Raise `RefusedError` unless this user may install services of that kind."""
+    """Raise `RefusedError` if a system-wide service is to be changed on Windows, or by a user other than root."""
     if not system:
         return
     if sys.platform == "win32":
@@ -121,7 +121,7 @@ def service_user(root: Path) -> str:
 
 
 class Systemd:
-    """A unit of systemd: of the user's, or of the system's."""
+    """Manages a node as a systemd unit, either of the current user or of the whole system."""
 
     controls_node = True
 
@@ -139,7 +139,8 @@ class Systemd:
     def install(self) -> str:
         _check_ours(self.file)
         self.check_runs()
-        self.text()  # which may be refused, before anything is changed
+        # Rendering the unit raises an error for an invalid path. That must happen before anything is changed.
+        self.text()
         lingering, remark = (False, "") if self._service.user else self._linger()
         _write(self.file, systemd_unit(self._service, lingering=lingering))
         self._systemctl("daemon-reload")
@@ -185,7 +186,7 @@ class Systemd:
             raise RefusedError(f"systemd does not run here{whose}. {error.message}", _PRINT) from None
 
     def _renew(self) -> None:
-        """Correct the file that an earlier capsa wrote; one that cannot be changed still starts the node."""
+        """Upgrade a unit file that an earlier release wrote. Failures are ignored, since the old file still works."""
         with suppress(OSError, UnicodeError, RefusedError):
             text = self.file.read_text("utf-8")
             if upgraded_unit(text) != text:
@@ -199,7 +200,8 @@ class Systemd:
             if _run("loginctl", "show-user", user, "--property=Linger").strip() == "Linger=yes":
                 return self.file.exists() and LINGERING in self.file.read_text("utf-8"), ""
         except CapsaError:
-            pass  # it knows only users who are logged in, or linger
+            # `show-user` fails for a user who is neither logged in nor lingering.
+            pass
         try:
             _run("loginctl", "enable-linger")
         except CapsaError:
@@ -211,7 +213,7 @@ class Systemd:
 
 
 class Launchd:
-    """An agent of the user, or a daemon of the system, on macOS."""
+    """Manages a node through launchd on macOS, as a user agent or as a system daemon."""
 
     controls_node = True
 
@@ -254,7 +256,8 @@ class Launchd:
             try:
                 _run("launchctl", "bootout", self._target)
             except RefusedError as error:
-                if "in progress" not in error.message:  # which only means that the node takes a while
+                # "In progress" is no failure: it only means that the node takes a while to stop.
+                if "in progress" not in error.message:
                     raise
             # `bootout` returns before the job is gone, and a start within that time would be lost with the job.
             _wait_until(lambda: not self._is_loaded(), "launchd has not stopped the service.")
@@ -368,7 +371,8 @@ def _config_folder() -> Path:
 def _user_folder() -> Path:
     try:
         return Path.home()
-    except RuntimeError:  # a user of a container may have none
+    # A user in a container may have no home directory.
+    except RuntimeError:
         return Path("/")
 
 
@@ -380,7 +384,8 @@ def _check_ours(file: Path) -> None:
 
 def _write(file: Path, text: str) -> None:
     file.parent.mkdir(parents=True, exist_ok=True)
-    draft = file.with_name(f".{file.name}.new")  # a full disk must not cut short a file that works
+    # The file is replaced atomically, so that a full disk cannot truncate a working service file.
+    draft = file.with_name(f".{file.name}.new")
     try:
         draft.write_text(text, "utf-8")
         draft.replace(file)

@@ -42,10 +42,10 @@ class Service(Struct, frozen=True):
 def systemd_unit(service: Service, *, lingering: bool = False) -> str:
     """Return the unit file; `lingering` notes that lingering was enabled for it. Raises `UsageError`."""
     program, *arguments = service.command
-    # Variables are not replaced in the path of the program, so that a $ in it stays single.
+    # systemd expands no variables in the program's path, so `$` is escaped only in the arguments.
     words = [_quoted(program), *(_quoted(word).replace("$", "$$") for word in arguments)]
     system = (
-        # Not network-online.target: a node connects when it can, and without a network that takes minutes to give up.
+        # Waiting for network-online.target would take minutes without a network, and a node connects later anyway.
         "After=network.target",
         f"RequiresMountsFor={_quoted(str(service.home))}",
     )
@@ -54,7 +54,8 @@ def systemd_unit(service: Service, *, lingering: bool = False) -> str:
         *([LINGERING] if lingering else []),
         "[Unit]",
         "Description=capsa node",
-        # The unit outlasts the package. Other programs may lie on a disk that comes later: they are tried again.
+        # The unit remains after the Debian package is removed, and must then not be retried forever. Other
+        # installations may be on a disk that is mounted later, so they are retried.
         *([f"ConditionFileIsExecutable={program}"] if program == DEBIAN_PROGRAM else []),
         *(system if service.user else ()),
         "",
@@ -93,7 +94,8 @@ def launchd_plist(service: Service, log: Path) -> str:
         "RunAtLoad": True,
         "KeepAlive": {"SuccessfulExit": False},
         "ThrottleInterval": _RETRY_SECONDS,
-        "ProcessType": "Interactive",  # commands wait for the node; all other types get less of processor and disk
+        # All other process types have their CPU and disk use throttled, and the user's commands wait for the node.
+        "ProcessType": "Interactive",
         "StandardOutPath": str(log),
         "StandardErrorPath": str(log),
         **({"UserName": service.user} if service.user else {}),

@@ -55,7 +55,9 @@ def parse_listing(data: bytes, *, has_ids: bool = True) -> Iterator[Record]:
         step, written, changed, size, attributes, name_size, extra, *file_id = layout.unpack_from(data, start)
         name = data[start + layout.size : start + layout.size + name_size].decode("utf-16-le", "surrogatepass")
         tag = extra if attributes & stat.FILE_ATTRIBUTE_REPARSE_POINT else 0
-        if extra and not tag:  # then it is the size of the extended attributes
+        # Without a reparse point, `extra` is the size of the extended attributes, and this bit only marks their
+        # presence.
+        if extra and not tag:
             attributes &= ~RECALL_ON_OPEN
         if name not in (".", ".."):
             yield Record(name, attributes, tag, size, written, changed, *file_id)

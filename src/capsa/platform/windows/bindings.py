@@ -88,7 +88,8 @@ def check(succeeded: object, path: str | None = None) -> None:
 
 def check_status(status: int, path: str | None = None) -> None:
     """Raise the error that a negative NTSTATUS stands for."""
-    if status == STATUS_DELETE_PENDING:  # which Windows would translate to "access is denied"
+    # Windows would translate this status to the misleading "access is denied".
+    if status == STATUS_DELETE_PENDING:
         raise error_of(ERROR_DELETE_PENDING, path)
     if status < 0:
         raise error_of(_RtlNtStatusToDosError(status), path)

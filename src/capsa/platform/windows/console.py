@@ -163,7 +163,8 @@ def watch_keys(pressed: Callable[[bytes], None]) -> Iterator[None]:
             pressed(b"")
 
     check(_GetConsoleMode(handle, before))
-    _SetConsoleMode(handle, before.value & ~_ENABLE_PROCESSED_INPUT)  # Ctrl-C becomes a key
+    # Without processed input, Ctrl-C arrives as a key press instead of a signal.
+    _SetConsoleMode(handle, before.value & ~_ENABLE_PROCESSED_INPUT)
     try:
         with closing(_Poller(look)):
             yield
@@ -188,7 +189,8 @@ class _Poller:
     """Lets the event loop call a function regularly, until it is closed."""
 
     def __init__(self, look: Callable[[], None]) -> None:
-        import asyncio  # here, since every command loads this module
+        # Imported lazily, because every command loads this module.
+        import asyncio
 
         self._look, self._loop = look, asyncio.get_running_loop()
         self._timer = self._loop.call_later(_POLL_SECONDS, self._repeat)

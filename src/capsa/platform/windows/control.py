@@ -96,16 +96,19 @@ async def listen(path: Path, factory: Callable[[], asyncio.BaseProtocol]) -> Cal
 
     async def next_instance() -> PipeHandle:
         while True:
-            with suppress(OSError):  # memory is short
+            # Creating an instance fails while memory is short, so it is retried.
+            with suppress(OSError):
                 return _create_instance(name)
             await asyncio.sleep(_RETRY_SECONDS)
 
     async def accept() -> None:
         nonlocal waiting
         while True:
-            with suppress(OSError):  # the client has left already, which the first read finds too
+            # This fails if the client has already disconnected. The first read then notices that, too.
+            with suppress(OSError):
                 await loop._proactor.accept_pipe(waiting)
-            connected, waiting = waiting, await next_instance()  # there is always an instance, so the name stays ours
+            # The next instance is created before this one can close, so that no other user can take the pipe's name.
+            connected, waiting = waiting, await next_instance()
             loop._make_duplex_pipe_transport(connected, factory())
             await asyncio.sleep(0)
 

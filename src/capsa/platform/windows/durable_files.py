@@ -78,7 +78,8 @@ def read_unbuffered(descriptor: int, offset: int, size: int) -> bytes:
         raise last_error()
     unbuffered = descriptor_for(handle)
     try:
-        buffer = memoryview(mmap.mmap(-1, size))  # such a read needs memory that is aligned to sectors
+        # An unbuffered read needs memory that is aligned to sectors, which a mapping is.
+        buffer = memoryview(mmap.mmap(-1, size))
         return bytes(buffer[: read_into(unbuffered, offset, buffer)])
     finally:
         os.close(unbuffered)
@@ -89,7 +90,8 @@ def read_into(descriptor: int, offset: int, buffer: bytearray | memoryview) -> i
     count, size = DWORD(), min(len(buffer), _TRANSFER_SIZE_MAX)
     target = (ctypes.c_char * size).from_buffer(buffer)
     is_read = _ReadFile(handle_of(descriptor), target, size, count, Overlapped(Offset=offset))
-    del target  # a traceback would keep it, and with it the buffer from being resized or closed
+    # A traceback would keep this view alive, and the buffer could then be neither resized nor closed.
+    del target
     check(is_read or ctypes.get_last_error() == _ERROR_HANDLE_EOF)
     return count.value
 

@@ -60,7 +60,8 @@ def listed_name(name: str, folder: int) -> str:
     """Return the name under which an entry is listed, given its name in any case, or its short name."""
     encoded, found = name.encode("utf-16-le", "surrogatepass"), ctypes.create_string_buffer(1024)
     pattern = handles.UnicodeString(len(encoded), len(encoded), encoded)
-    with _opened(".", folder, handles.FILE_GENERIC_READ) as handle:  # a handle keeps its first pattern
+    # The folder is opened again, because a handle keeps the search pattern of its first query.
+    with _opened(".", folder, handles.FILE_GENERIC_READ) as handle:
         block = handles.IoStatusBlock()
         check_status(_NtQueryDirectoryFile(handle, None, None, None, block, found, 1024, _NAMES, 1, pattern, 1), name)
     (size,) = struct.unpack_from("<8xI", found)
@@ -72,7 +73,8 @@ def listed_last_name(path: str) -> str:
     parent, name = os.path.split(path)
     folder = handles.open_folder(parent or ".", follow=True, folder=None)
     try:
-        with _opened(name, folder, 0):  # this refuses a wildcard, for which the listing would give any match
+        # Opening the entry rejects a name with a wildcard, for which the listing would return any match.
+        with _opened(name, folder, 0):
             return listed_name(name, folder)
     finally:
         os.close(folder)
@@ -93,7 +95,8 @@ def make_link(name: str, target: str, folder: int, *, replace: bool) -> None:
     """See `capsa.platform.folders.make_link`. CreateSymbolicLinkW deals with the privilege and with Developer Mode."""
     first_name = _SPARE_LINK.format(os.getpid()) if replace else name
     path, target = handles.path_of(first_name, folder), target.replace("/", "\\")
-    # A link to a folder is of another kind than one to a file. Asking a server for that would log the user in there.
+    # Windows must be told whether the link leads to a folder. A target on a share is not checked, because that would
+    # send the user's credentials to its server.
     leads_to = os.path.normpath(os.path.join(path, "..", target))  # noqa: PTH118
     is_folder = target.endswith("\\") or (not target.startswith("\\\\") and os.path.isdir(leads_to))  # noqa: PTH112
     try:
@@ -102,7 +105,8 @@ def make_link(name: str, target: str, folder: int, *, replace: bool) -> None:
         if error.winerror not in (1, 50, 1314):  # INVALID_FUNCTION, NOT_SUPPORTED, PRIVILEGE_NOT_HELD
             raise
         raise OSError(errno.ENOTSUP, _NO_LINKS, name) from error
-    if not has_name(first_name, folder):  # Wine reports success without making one
+    # Wine reports success without creating a link.
+    if not has_name(first_name, folder):
         raise OSError(errno.ENOTSUP, _NO_LINKS, name)
     if replace:
         try:
@@ -115,7 +119,8 @@ def make_link(name: str, target: str, folder: int, *, replace: bool) -> None:
 
 def make_hard_link(name: str, first_name: str, folder: int, first_folder: int) -> None:
     """See `capsa.platform.folders.make_hard_link`."""
-    with _opened(first_name, first_folder, handles.FILE_WRITE_ATTRIBUTES) as handle:  # as CreateHardLinkW does
+    # CreateHardLinkW requests the same access right.
+    with _opened(first_name, first_folder, handles.FILE_WRITE_ATTRIBUTES) as handle:
         durable_files.set_name(handle, _LINK, name, folder)
 
 
@@ -142,7 +147,8 @@ def remove(name: str, folder: int, *, is_folder: bool) -> None:
 
 def set_time(target: int | str, mtime_ns: int) -> None:
     """See `capsa.platform.folders.set_time`."""
-    ticks = max(1, mtime_ns // 100 + UNIX_EPOCH_TICKS)  # 0 and negative numbers are commands
+    # Zero and negative times have special meanings for Windows, such as "leave unchanged".
+    ticks = max(1, mtime_ns // 100 + UNIX_EPOCH_TICKS)
     _set_basic(target, struct.pack("<8xqq16x", ticks, ticks))
 
 

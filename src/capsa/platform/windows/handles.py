@@ -198,7 +198,8 @@ def open_handle(
     )
     if status == _STATUS_FILE_IS_A_DIRECTORY:
         raise IsADirectoryError(errno.EISDIR, os.strerror(errno.EISDIR), path)
-    if status == STATUS_DELETE_PENDING and disposition != FILE_OPEN:  # the name is free once that file is closed
+    # A deleted file keeps its name until it is closed. Reporting the file as held lets the caller retry.
+    if status == STATUS_DELETE_PENDING and disposition != FILE_OPEN:
         raise error_of(ERROR_SHARING_VIOLATION, path)
     check_status(status, path)
     assert handle.value is not None
@@ -272,7 +273,8 @@ def open_file(path: str, flags: int, *, follow: bool, folder: int | None) -> int
     try:
         if access != FILE_GENERIC_READ and read_attributes(handle_of(descriptor))[0] & stat.FILE_ATTRIBUTE_DIRECTORY:
             raise IsADirectoryError(errno.EISDIR, os.strerror(errno.EISDIR), path)
-        if flags & os.O_TRUNC:  # not by the disposition, which would also empty a link that is then refused
+        # The file is truncated only now. Truncating it while opening would also empty a link that is then refused.
+        if flags & os.O_TRUNC:
             os.ftruncate(descriptor, 0)
     except BaseException:
         os.close(descriptor)

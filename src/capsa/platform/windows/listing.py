@@ -44,7 +44,8 @@ class WindowsEntry:
         if not is_placeholder(self._record.attributes):
             try:
                 return read_status(self.name, follow=False, folder=self._folder)
-            except PermissionError:  # as for the page file; if it is to be stored, reading it reports the cause
+            # Some files, such as the page file, cannot be opened at all. A backup reports that when it reads the file.
+            except PermissionError:
                 pass
         return status_of_listed(self._record, os.fstat(self._folder).st_dev)
 
@@ -63,7 +64,8 @@ def _list(folder: int, *, has_ids: bool) -> dict[str, WindowsEntry]:
     entries: dict[str, WindowsEntry] = {}
     information_class = _FILE_ID_BOTH_DIRECTORY_INFO if has_ids else _FILE_FULL_DIRECTORY_INFO
     buffer, own = ctypes.create_string_buffer(_BUFFER_SIZE), open_folder(".", follow=True, folder=folder)
-    try:  # a handle has one position in its listing, which other threads must not move
+    # The listing uses its own handle, because a handle has one position, which other threads must not move.
+    try:
         while GetFileInformationByHandleEx(handle_of(own), information_class, buffer, _BUFFER_SIZE):
             entries.update((one.name, WindowsEntry(folder, one)) for one in parse_listing(buffer.raw, has_ids=has_ids))
         if (error := last_error()).winerror not in _END_OF_LISTING:

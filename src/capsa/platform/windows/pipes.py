@@ -70,7 +70,8 @@ class InterruptibleReader:
     def wake(self) -> None:
         """End a read that waits, and every later one, as if the input had ended."""
         self._woken.set()
-        for _ in range(_CANCELLATIONS_MAX):  # a cancellation misses a read that is just about to begin
+        # The cancellation is repeated, because it misses a read that is just about to begin.
+        for _ in range(_CANCELLATIONS_MAX):
             if self._reading.locked():
                 _CancelIoEx(self._handle, None)
             if self._reading.acquire(timeout=_PAUSE_SECONDS):
@@ -80,7 +81,8 @@ class InterruptibleReader:
     def _is_empty_pipe(self) -> bool:
         try:
             return not _winapi.PeekNamedPipe(self._handle)[0]
-        except OSError:  # it has ended, or is a file
+        # The pipe is closed, or the descriptor is a file. In both cases, a read does not block.
+        except OSError:
             return False
 
 

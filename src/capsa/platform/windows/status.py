@@ -58,7 +58,8 @@ def read_status(target: int | str, *, follow: bool, folder: int | None) -> Windo
 def _status_of_open(descriptor: int) -> WindowsStatus:
     found, times, attributes, tag = os.fstat(descriptor), handles.FileBasicInfo(), 0, 0
     mode = found.st_mode
-    if stat.S_IFMT(mode) in (stat.S_IFREG, stat.S_IFDIR, stat.S_IFLNK):  # pipes and consoles have neither of these
+    # Pipes and consoles have neither times nor attributes.
+    if stat.S_IFMT(mode) in (stat.S_IFREG, stat.S_IFDIR, stat.S_IFLNK):
         times, tag = handles.read_basic_info(handle_of(descriptor))
         attributes = times.FileAttributes & ~RECALL_ON_OPEN
         mode = _mode_of(attributes, tag)

@@ -1,4 +1,4 @@
-"""Hear of requests to stop, through the console's control handler and through a hidden window.
+"""Receive requests to stop on Windows, through the console's control handler and through a hidden window.
 
 A process that has no console, or has loaded user32.dll, learns of logoff and shutdown only through a top-level window
 (see the remarks on SetConsoleCtrlHandler). `taskkill` without /F closes that window, too.
@@ -76,7 +76,8 @@ def _on_console_event(event: int) -> bool:
 def _on_message(window: int, message: int, first: int, second: int) -> int:
     if message == _WM_CLOSE:
         _dispatch("WM_CLOSE", is_final=False)
-    elif message == _WM_ENDSESSION and first:  # otherwise the logoff was called off
+    # The first parameter is zero if the logoff was cancelled.
+    elif message == _WM_ENDSESSION and first:
         _dispatch("WM_ENDSESSION", is_final=True)
     else:
         return int(_DefWindowProcW(window, message, first, second))

@@ -81,7 +81,8 @@ def unregister_program(folder: Path) -> None:
     for name, line, _ in entries:
         if isinstance(line, str) and os.path.normcase(os.path.expandvars(line)).lstrip('" ').startswith(inside):
             unregister(name)
-            if _MODULE in line:  # with its file, the service would still count as installed
+            # The service would still count as installed while its file exists.
+            if _MODULE in line:
                 with suppress(OSError):
                     file_of(name).unlink()
 
@@ -108,11 +109,13 @@ def start(name: str) -> None:
             env=_environment(),
             creationflags=flags,
         )
-        process.returncode = 0  # nobody waits for it, and Windows has no zombies
+        # This keeps `Popen` from warning that the process still runs. Windows has no zombies to reap.
+        process.returncode = 0
 
     try:
         spawn(subprocess.CREATE_BREAKAWAY_FROM_JOB)
-    except PermissionError:  # the job of this process lets nothing leave
+    # This process may be in a job object that does not allow children to break away.
+    except PermissionError:
         spawn(0)
 
 
@@ -162,7 +165,8 @@ def _supervise(name: str) -> None:
         with _open_log(file.with_suffix(".log")) as log:
             if not (failure := _run_node(facts["command"], log, stopping)):
                 return
-            with suppress(OSError):  # a full disk
+            # A full disk must not prevent the restart.
+            with suppress(OSError):
                 log.write(f"{time.strftime('%Y-%m-%d %H:%M:%S')} {failure} It will be started again.\n".encode())
         pause_ms = 0 if failure == _RESTARTING else 1000 * facts["retry_seconds"]
         if _WaitForSingleObject(stopping, pause_ms) == _WAIT_OBJECT_0:
@@ -172,7 +176,7 @@ def _supervise(name: str) -> None:
 def _run_node(command: list[str], log: BinaryIO, stopping: int) -> str:
     """Run the node until it exits or the supervisor is `stopping`. Return why it failed, if it is to start again."""
     try:
-        # With a hidden console, which the node's hooks inherit: without any, each of them would open a window.
+        # The node gets a hidden console for its hooks to inherit. Otherwise each hook would open a window.
         node = subprocess.Popen(
             [_python(command[0], "python.exe"), *command[1:]],
             stdin=subprocess.DEVNULL,

@@ -62,7 +62,8 @@ def disk_number(drive: str) -> int | None:
     """Return the number of the physical disk of a drive such as `D:`; None for a share or a spanned volume."""
     if not drive.endswith(":"):
         return None
-    with suppress(OSError):  # without any access right, this needs no administrator
+    # The volume is opened without any access right, so that this works without administrator privileges.
+    with suppress(OSError):
         volume = _winapi.CreateFile(f"\\\\.\\{drive}", 0, _SHARE_READ_WRITE, 0, _winapi.OPEN_EXISTING, 0, 0)
         try:
             found, size = (wintypes.DWORD * 3)(), ctypes.byref(wintypes.DWORD())  # STORAGE_DEVICE_NUMBER

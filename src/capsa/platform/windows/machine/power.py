@@ -40,7 +40,8 @@ _PowerCreateRequest = declare(kernel32, "PowerCreateRequest", wintypes.HANDLE, c
 _PowerSetRequest = declare(kernel32, "PowerSetRequest", wintypes.BOOL, wintypes.HANDLE, ctypes.c_int)
 _PowerClearRequest = declare(kernel32, "PowerClearRequest", wintypes.BOOL, wintypes.HANDLE, ctypes.c_int)
 _GetNetworkConnectivityHint = None
-with suppress(AttributeError):  # before Windows 10 version 2004
+# This function is missing before Windows 10 version 2004.
+with suppress(AttributeError):
     _GetNetworkConnectivityHint = declare(_iphlpapi, "GetNetworkConnectivityHint", wintypes.DWORD, wintypes.LPVOID)
 
 
