@@ -139,6 +139,7 @@ class StoredFile(Struct, frozen=True):
     growing: bool = False
     """Whether the file grew while it was read. It is stored up to its initial size."""
     metadata_changed: bool = False
+    """Whether the content is the same as before, but the modification time or the permissions differ."""
     version: str = ""
     """The permanent id of the stored version."""
 

@@ -58,7 +58,8 @@ def watch_folder(
     while True:
         began = time.monotonic()
         try:
-            while (before := _identity(folder)) is None:  # a run says why it cannot be read
+            # An unreadable folder is not reported here, because the backup itself reports the reason.
+            while (before := _identity(folder)) is None:
                 yield ALIVE, ""
                 time.sleep(tick_s)
             with closing(source(job, root, tick_s)) as reports:
@@ -121,7 +122,8 @@ class _WatchedTree:
         try:
             self.watches.add(self._system.add(path))
             self.devices.add(read_status(path, follow=False).st_dev)
-        except OSError as error:  # a run names what it cannot read, and nothing of that is to be stored
+        except OSError as error:
+            # An unreadable subfolder needs no watch: the backup reports it, and cannot store its files anyway.
             if error.errno in LIMITS or not self.watches:
                 raise
 
@@ -146,7 +148,8 @@ def inotify_reports(
                 is_stale, rest_until = False, began + (1 + _REST_FACTOR) * (time.monotonic() - began)
                 remote = system.find_remote(tree.devices)
                 slower = remote and f"{remote} does not report changes that other computers make"
-                if tree.watches != before:  # files may have come into a new folder before its watch
+                # A new folder counts as a change, because files may have been created in it before it was watched.
+                if tree.watches != before:
                     yield CHANGED if before else BEGAN, slower
             wait_s = min(tick_s, max(0.0, rest_until - time.monotonic())) if is_stale else tick_s
             has_changed, have_folders_changed = system.wait(wait_s, tree.decisive)
@@ -154,7 +157,8 @@ def inotify_reports(
             is_stale |= have_folders_changed or stamps != former
             yield CHANGED if has_changed else ALIVE, slower
             if has_changed or have_folders_changed:
-                time.sleep(tick_s / 10)  # the kernel merges the events of a file that is being written
+                # During this pause, the kernel merges the many events of a file that is being written.
+                time.sleep(tick_s / 10)
 
 
 def _exclude_file_stamps(job: BackupSettings) -> list[tuple[int, int] | None]:
@@ -174,15 +178,18 @@ def library_reports(job: BackupSettings, root: Path, tick_s: float) -> Generator
 
 def _write_reports(place: int, job: BackupSettings, root: Path) -> None:
     told, last = 0.0, None
-    with suppress(OSError):  # the pipe is closed
+    # A write fails once the parent has closed the pipe, which ends this thread.
+    with suppress(OSError):
         for what, slower in watch_folder(inotify_reports if HAS_FOLDER_WATCHES else library_reports, job, root):
             if what != ALIVE or slower != last or time.monotonic() - told >= ALIVE_S:
                 told, last = time.monotonic(), slower
-                os.write(1, f"{json.dumps([place, what, slower[:_REASON_MAX]])}\n".encode())  # several threads write
+                # Each line is written in a single call, so that the lines of several threads cannot interleave.
+                os.write(1, f"{json.dumps([place, what, slower[:_REASON_MAX]])}\n".encode())
 
 
 def _write_heartbeats() -> None:
-    with suppress(OSError):  # the pipe is closed
+    # A write fails once the parent has closed the pipe, which ends this thread.
+    with suppress(OSError):
         while True:
             time.sleep(ALIVE_S)
             os.write(1, b"\n")

@@ -47,9 +47,11 @@ class FindArguments(TypedDict, total=False):
     newer: str | datetime
     """Only files that were modified at or after this: a day, a time, or an age such as `7d`."""
     older: str | datetime
+    """Only files that were modified before this: a day, a time, or an age such as `7d`."""
     larger: str | int
     """Only files that have more bytes than this, such as `10MB`."""
     smaller: str | int
+    """Only files that have fewer bytes than this, such as `10MB`."""
     prefix: str
     """Only files whose stored path begins with this text."""
     after: str
@@ -68,6 +70,7 @@ class FoundFile(Struct, frozen=True):
     key: str
     """The stored path. It ends with `/` for a folder that contains files."""
     kind: str
+    """The type of the entry: `file`, `link` or `folder`."""
     size: int
     media_type: str
     mtime: datetime | None
@@ -116,7 +119,8 @@ async def _find(
     prefix = await contents.spelling(prefix_spellings(options.get("prefix", "")), prefix=True)
     query = _query(prefix, options, connection.clock.now())
     is_published, shown = await means_published(connection, prefix), contents
-    if (at := options.get("at")) and not is_published:  # 'now' is the newest snapshot here
+    # In a search, `at` always selects a snapshot, so `now` means the newest snapshot.
+    if (at := options.get("at")) and not is_published:
         shown = await (await catalog_at(connection, "latest" if means_now(at) else at, (prefix,))).shown()
         prefix = await shown.spelling(prefix_spellings(options.get("prefix", "")), prefix=True)
         query = _query(prefix, options, connection.clock.now())

@@ -38,6 +38,7 @@ class UsedFolder(Struct, frozen=True):
     """The storage use of a stored folder and its subfolders. Identical files are counted separately."""
 
     key: str
+    """The folder's stored path."""
     files: int
     versions: int
     size: int
@@ -60,6 +61,7 @@ class DiskUsage(Struct, frozen=True):
     """
 
     total: UsedFolder
+    """The storage use of all files under the prefix together."""
     folders: tuple[UsedFolder, ...]
     """The storage use of each subfolder, the largest first."""
     here: int
@@ -73,6 +75,7 @@ class DiskUsage(Struct, frozen=True):
     kept_by: int | None = None
     """The bytes that other members store for this owner; None if that is unknown, as it is for a prefix."""
     estimated: bool = True
+    """Whether the space taken is an estimate, as it is for a prefix, or if a holder has not reported its figure."""
     removed: int = 0
     """The bytes in this computer's bin that belong to this owner."""
     removed_until: datetime | None = None
@@ -129,7 +132,8 @@ async def measure(connection: CommandContext, prefix: str = "", depth: int = 1) 
     if selection.path or (balance := await ask_balance(connection)).here is None:
         return found
     elsewhere, estimated = balance.kept_by + balance.own_computers, any(one.estimated for one in balance.owners)
-    if estimated and not elsewhere:  # no holder tells, and only other computers have its receipts
+    # No holder has reported its usage, and only other computers have the receipts, so keep the estimate.
+    if estimated and not elsewhere:
         return replace(found, here=balance.here)
     return replace(found, here=balance.here, elsewhere=elsewhere, kept_by=balance.kept_by, estimated=estimated)
 

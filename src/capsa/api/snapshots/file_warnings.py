@@ -137,7 +137,8 @@ def _read_own(root: Path, path: str) -> FileWarnings:
 
 
 def _update(root: Path, name: str, change: Callable[[FileWarnings | None], FileWarnings | None]) -> None:
-    with suppress(CapsaError):  # if the data directory is full, the run and its snapshot still name the files
+    # If the record cannot be written, the backup's summary and its snapshot still name the files.
+    with suppress(CapsaError):
         FILE_WARNINGS.update(root, change, name)
 
 

@@ -93,7 +93,8 @@ async def forget_snapshots(
     def computer(snapshot: StoredSnapshot) -> bytes:
         return roster.successor_of(snapshot.maker)
 
-    unreadable = await find_unreadable(connection) if choice.ids or choice.names else []  # no rule can judge these
+    # Keep rules cannot be applied to unreadable snapshots, so these can only be selected explicitly.
+    unreadable = await find_unreadable(connection) if choice.ids or choice.names else []
     own = [one for one in (*found, *unreadable) if not choice.own or computer(one) == connection.home.node]
     chosen = _choose(choice, own, now)
     judged: Sequence[KeptSnapshot[StoredSnapshot]] = [KeptSnapshot(one, ()) for one in chosen]
@@ -101,12 +102,14 @@ async def forget_snapshots(
         judged = await _find_keep_reasons(connection, keep, chosen, found, computer)
     if (ids := choice.forgettable) is not None:
         judged = [one for one in judged if one.snapshot.id in ids]
-    kept = {one.snapshot.id for one in judged if one.reasons}  # two computers may have rewritten one snapshot
+    # If two computers have rewritten a snapshot, it has two entries. Both stay if either is kept.
+    kept = {one.snapshot.id for one in judged if one.reasons}
     going = [one.snapshot for one in judged if one.snapshot.id not in kept]
     freed = await _size_to_free(connection, going, [one for one in found if one not in going]) if measure else 0
     if going and not preview:
         await _forget(connection, {one.id for one in going}, by_rules=keep is not None, with_versions=with_versions)
-        await find_late_backups(connection, [one for one in found if one not in going])  # a forgotten one is not named
+        # Update the saved list of late backups, so that the status does not warn of a forgotten snapshot.
+        await find_late_backups(connection, [one for one in found if one not in going])
     return ForgetResult([(Snapshot.of(one.snapshot), one.reasons) for one in judged], freed)
 
 
@@ -125,7 +128,8 @@ async def predict_forgotten(
         return []
     last = max(counted, key=lambda one: one.number)
     record = SnapshotRecord(VERSION, last.record.state, here, last.number + 1, int(now), "", path, bytes(BATCH_SIZE))
-    coming = StoredSnapshot(last.entry, record.made_by(here, run))  # the rules do not look at the entry
+    # The future snapshot can borrow another snapshot's catalog entry, because the keep rules do not read it.
+    coming = StoredSnapshot(last.entry, record.made_by(here, run))
     *judged, _ = _bind_rules(keep, [*counted, coming], now, lambda one: here)()
     return [one.snapshot for one in judged if not one.reasons]
 
@@ -155,7 +159,8 @@ async def _find_keep_reasons(
     `found` lists all existing snapshots.
     """
     late = {one.id for one in await find_all_late_backups(connection, found)}
-    counted = [one for one in chosen if one.id not in late]  # a late backup must not displace the folder's own ones
+    # Late backups do not count towards the keep rules, so that they cannot displace the folder's own backups.
+    counted = [one for one in chosen if one.id not in late]
     judge = _bind_rules(keep, counted, connection.clock.now(), computer)
     judged: Sequence[KeptSnapshot[StoredSnapshot]] = judge()
     if not all(one.reasons for one in judged):
@@ -225,7 +230,8 @@ async def _can_list_newest(link: ControlClient, kept: Sequence[StoredSnapshot]) 
 
 
 def _choose(choice: SnapshotChoice, found: list[StoredSnapshot], now: float) -> list[StoredSnapshot]:
-    if choice.folder:  # two folders may differ only in their normal form: the first spelling with snapshots is meant
+    # Two folders may differ only in their Unicode normal form. The first spelling that has snapshots is used.
+    if choice.folder:
         found = next((some for path in choice.folder if (some := [one for one in found if one.prefix == path])), [])
     by_id = {one.id: one for one in found}
     if unknown := [one for one in choice.ids if one not in by_id]:

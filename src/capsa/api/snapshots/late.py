@@ -109,10 +109,12 @@ async def find_late_backups(
             elif found:
                 folders[name] = replace(_note_of(vector, found), is_in_use=False)
     try:
-        if folders != stored:  # what another command has noted meanwhile, such as an acknowledgement, must stay
+        # Changes that another command has recorded meanwhile, such as an acknowledgement, take precedence.
+        if folders != stored:
             LINEAGE.update(root, lambda latest: folders | latest if latest and latest != stored else folders)
     except CapsaError:
-        if must_note:  # otherwise a full disk must not keep the rules from freeing space
+        # By default the error is ignored, because a full disk must not prevent the keep rules from freeing space.
+        if must_note:
             raise
     return late
 

@@ -32,6 +32,7 @@ class Snapshot(Struct, frozen=True):
     """The description of a snapshot, which preserves a stored folder as it was at one time."""
 
     name: str
+    """The snapshot's name; empty if it has none. Keep rules never forget a named snapshot."""
     created: datetime
     prefix: str
     """The stored path of the folder; empty for a snapshot of all files."""
@@ -240,7 +241,8 @@ async def is_on_enough_targets(connection: CommandContext, made: Snapshot | None
         return coverage.has_enough
     stored = [one for one in await _read_all(connection) if one.id == made.id]
     records = await ask_replication(connection.link, [one.entry.claim for one in stored])
-    if any(one.has_enough_targets is False for one in records.values()):  # then its files need not be looked at
+    # If too few targets have even the snapshot's own record, its files need not be checked.
+    if any(one.has_enough_targets is False for one in records.values()):
         return False
     grading = await grade_snapshots(connection.link, await connection.contents(), stored, with_targets=True)
     return grading.copies().get(made.id) == COMPLETE

@@ -111,7 +111,8 @@ async def named_lock(root: Path, name: str = "lock", *, shared: bool = False, wa
                     raise
                 await asyncio.sleep(RETRY_SECONDS)
         with suppress(OSError):
-            if os.fstat(lock).st_size:  # the note of an earlier command
+            # Clear the progress line that the lock's previous holder has left in the file.
+            if os.fstat(lock).st_size:
                 os.ftruncate(lock, 0)
         yield
     finally:

@@ -49,9 +49,12 @@ class Change(Struct, frozen=True):
     """A file that was added, removed or changed between two times. A moved file appears as removed and added."""
 
     key: str
+    """The file's stored path."""
     what: _What
     before: FileThen | None
+    """The file at the first of the two times; None if it was added."""
     after: FileThen | None
+    """The file at the second of the two times; None if it was removed."""
     metadata_only: bool = False
     """Whether only the file's time, owner, permissions or attributes changed, and not its content."""
 
@@ -85,7 +88,8 @@ async def catalog_at(
 async def advise_on_imports(connection: CommandContext, path: str) -> Advice:
     """Say how to read a path from the newest imported snapshot that has it; return empty advice if none does."""
     stored_path = path.removesuffix("/")
-    with suppress(CapsaError):  # the caller is reporting another error
+    # This advice is added to another error, which a failure here must not replace.
+    with suppress(CapsaError):
         imports = [one for one in await find_snapshots(connection) if one.imported]
         for snapshot in sorted(imports, key=lambda one: one.created, reverse=True):
             if stored_path and not overlap(stored_path, snapshot.prefix):
@@ -102,7 +106,8 @@ async def advise_on_imports(connection: CommandContext, path: str) -> Advice:
 
 async def _check_readable(connection: CommandContext, text: str) -> None:
     """Raise if a text is the id of a snapshot that is listed, but whose record cannot be read."""
-    beginning = text.strip()[:ID_SHOWN]  # the rest of its id is in the record
+    # Only the start of an unreadable snapshot's id is known, because the rest is in its record.
+    beginning = text.strip()[:ID_SHOWN]
     unreadable = [Snapshot.of(one) for one in with_id(beginning, await find_unreadable(connection))]
     for snapshot in await allow_for_targets(connection, unreadable):
         name = f"Snapshot {snapshot.id[:ID_SHOWN]}"

@@ -84,7 +84,8 @@ def read_created_folders(root: Path, restore: UnfinishedRestore) -> set[str]:
 def _has_begun(path: Path) -> bool:
     """Whether there is a trace of a restore to this path: a part file, a private folder, or a folder with content."""
     with suppress(OSError):
-        is_private = stat.S_IMODE(path.lstat().st_mode) == stat.S_IRWXU  # never on Windows
+        # A restore keeps its folders private until it ends. On Windows, no folder has this mode.
+        is_private = stat.S_IMODE(path.lstat().st_mode) == stat.S_IRWXU
         return is_private or not path.is_dir() or any(path.iterdir())
     return os.path.lexists(path.with_name(f".{path.name}{PART_SUFFIX}"))
 
@@ -100,7 +101,8 @@ def note_begun(root: Path, restore: UnfinishedRestore) -> None:
 
 def note_finished(root: Path, restore: UnfinishedRestore) -> None:
     """Delete the record of a finished restore, and the records of unfinished restores whose files it included."""
-    with suppress(CapsaError):  # the files are restored, and the health status names a record that is left
+    # The restore has succeeded even if this fails, and the health status reports a leftover record.
+    with suppress(CapsaError):
         RESTORES.put(root, None, _name_of(restore))
         for one in () if restore.patterns else read_unfinished(root):
             if is_under(one.key, restore.key) and one.path.is_relative_to(restore.path):

@@ -111,7 +111,8 @@ async def reclaim(connection: CommandContext, plan: Reclamation) -> int:
 
     Raises `ChangedError`, with nothing removed, if the plan is out of date.
     """
-    async with named_lock(connection.home.root, lock_of(plan.path)):  # no backup of the folder runs meanwhile
+    # The folder's lock keeps its backups from running meanwhile.
+    async with named_lock(connection.home.root, lock_of(plan.path)):
         await _check_safe_to_delete(connection)
         survey, folder = await _survey(connection, plan.path)
         if await _plan(survey, folder, plan.use, forgets=plan.forgets) != plan:
@@ -127,7 +128,8 @@ async def reclaim(connection: CommandContext, plan: Reclamation) -> int:
 async def _remove_from_snapshots(connection: CommandContext, plan: Reclamation) -> None:
     if not plan.snapshots:
         return
-    if plan.forgets:  # by a keep rule, which spares a snapshot as long as the newer ones have fewer intact copies
+    # A keep rule is used, because it spares a snapshot as long as the newer ones have fewer intact copies.
+    if plan.forgets:
         choice = SnapshotChoice(folder=(plan.path,), own=True, forgettable=frozenset(plan.snapshots))
         await forget_snapshots(connection, choice, KeepRules(last=1))
         return

@@ -98,7 +98,8 @@ def _enclosing_location(location: str) -> str:
     The result may end with a slash.
     """
     outer, found, inner = f"{location}/".rpartition(f"{FOLDER}/")
-    is_folder = bool(found) and outer.endswith(("/", ":")) and not outer.endswith("//")  # else it may be the host
+    # After `//`, the name `capsa-target` would be a host name instead of a folder.
+    is_folder = bool(found) and outer.endswith(("/", ":")) and not outer.endswith("//")
     return outer if is_folder and (not inner or is_target_id(inner.partition("/")[0])) else location
 
 
@@ -168,7 +169,9 @@ async def is_on_same_disk(address: TargetAddress, path: Path, target_id: str = "
     """
 
     def compare(place: Path) -> bool:
-        if not address.kind.is_path:  # rclone creates missing folders, and those of another account may be hidden
+        # Use the nearest existing parent, because rclone may not have created the folder yet, and the folders of
+        # another account may be inaccessible.
+        if not address.kind.is_path:
             place = next(filter(os.path.exists, (place, *place.parents)), place)
         return disk_of(place / FOLDER if os.path.lexists(place / FOLDER) else place) == disk_of(path)
 

@@ -34,7 +34,8 @@ async def check_parity_choice(connection: CommandContext, address: TargetAddress
         raise UsageError("Only a target in a folder can have parity.", at_terminal("Leave out --parity."))
     try:
         await connection.link.ask(AcknowledgeCorrections(), Done)
-    except UnknownKindError:  # such a node would ignore the choice
+    except UnknownKindError:
+        # A node that does not know this request has no parity, and would silently ignore the choice.
         raise RefusedError(
             "The running node is an earlier version of capsa, which cannot switch parity on or off.",
             advise("Run `capsa restart`, and try again."),
@@ -45,7 +46,8 @@ async def warn_of_file_system(line: TargetLine, stored: int) -> tuple[str, ...]:
     """Warn if a target's file system keeps capsa from using the whole disk; `stored` bytes are to be copied there."""
 
     def examine() -> tuple[str, ...]:
-        folder = Path(os.fsdecode(line.address.location), FOLDER)  # it may be a link to another disk
+        # The folder `capsa-target` itself is examined, because it may be a link to another disk.
+        folder = Path(os.fsdecode(line.address.location), FOLDER)
         return warn_of_fat32(line.name, disk_size=disk_space(folder).size, stored=stored) if is_on_fat(folder) else ()
 
     if line.address.kind.is_path:

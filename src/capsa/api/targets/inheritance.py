@@ -24,10 +24,12 @@ async def count_inherited(connection: CommandContext) -> bool:
     link = connection.link
     if connection.opened is None or not (await connection.roster()).revoked_devices(connection.home.owner):
         return False
-    with suppress(TimeoutError):  # the update then says what it waits for
+    # After a timeout, the update of the target reports what is still missing.
+    with suppress(TimeoutError):
         async with asyncio.timeout(_SEARCH_SECONDS):
             await wait_for_inheritance(link)
-    with suppress(CapsaError):  # then the last count decides
+    # If counting fails, the node uses its last count.
+    with suppress(CapsaError):
         # This comes before the summary, because reading the catalog can fetch lost pages from a target.
         await disregard_unnamed(link, await connection.contents())
         summary = await ask_summary(link)
@@ -44,7 +46,8 @@ async def count_catalogs_from_targets(connection: CommandContext) -> None:
     """
     link = connection.link
     if connection.opened is not None and connection.facts.members < 2:
-        with suppress(CapsaError):  # then the status asks for a count
+        # If counting fails, the health status tells the user that the files must be counted.
+        with suppress(CapsaError):
             if (await cached_summary(link)).unchecked:
                 summary = await ask_summary(link)
                 await count_files(link, await connection.contents(), summary, connection.clock.now())

@@ -48,14 +48,17 @@ class Target(Struct, frozen=True):
     busy: bool
     """Whether the target is being written to, and must not be unplugged."""
     overdue: bool
+    """Whether the target has gone without a needed update for longer than the setting `target_days` allows."""
     same_disk: bool
     """Whether the target is on the same disk as the files that it protects."""
     size: int
     """The bytes that this computer stores on the target."""
     only_there: int
-    """The bytes that are neither in this computer's store nor on another target."""
+    """The bytes on this target that are neither in this computer's store nor on another target."""
     bin_days: int
+    """For how many days the target keeps removed files."""
     failure: str
+    """Why the last update of the target failed; empty if it did not."""
     sentence: str
     """A summary of the target's state, for display."""
     lacks: tuple[str, ...] | None = None
@@ -79,7 +82,7 @@ class Target(Struct, frozen=True):
 
     @classmethod
     def of_other(cls, other: OtherTarget) -> Target:
-        """Return another computer's target as one on which this computer has nothing."""
+        """Convert another computer's target to a `Target` on which this computer has stored nothing."""
         return cls(
             other.id,
             other.name,
@@ -140,7 +143,8 @@ async def describe_targets(
     places = find_places(lines, summary or await cached_summary(connection.link)) if lines else ()
     snapshots: Sequence[StoredSnapshot] | None = None
     if connection.opened is not None and not all(line.is_current for line in lines):
-        from capsa.client.listings.snapshots import read_snapshots  # here, since most homes have no target
+        # This import is deferred because most computers have no target.
+        from capsa.client.listings.snapshots import read_snapshots
 
         with suppress(CapsaError):
             snapshots = await read_snapshots(connection.link, await connection.contents())
@@ -234,7 +238,8 @@ def named_target(lines: Sequence[TargetLine], word: str) -> TargetLine:
     there = [line for line in lines if line.address.location == location]
     if (found := find_target(lines, word) or (there[0] if len(there) == 1 else None)) is None:
         known = f"This computer has: {', '.join(line.name for line in lines)}." if lines else "This computer has none."
-        if looks_remote(word):  # it may contain a password
+        # The message does not repeat a remote location, because that may contain a password.
+        if looks_remote(word):
             raise NotFoundError("No target has this name or location.", known)
         raise NotFoundError(f"No target is called {word!r}.", known)
     return found

@@ -75,7 +75,8 @@ async def _count_missing_roots(connection: CommandContext) -> int:
         missing += len(batch) - len((await connection.link.ask(LocateBlocks(tuple(batch)), BlockLocations)).here)
         batch.clear()
 
-    with suppress(CapsaError):  # the recovery names a list of files that cannot be read
+    # An unreadable catalog is ignored here, because the recovery reports it separately.
+    with suppress(CapsaError):
         async for need in (await NeededData.open(connection.link, await connection.contents())).everything():
             batch.add(need.block)
             if len(batch) == LIST_MAX:

@@ -121,7 +121,8 @@ async def _read_card(places: Places, address: TargetAddress, keys: OwnerKeys, la
             raise
         descriptor = None
     if descriptor is None:
-        if is_target_id(last_name) and not place.endswith(last_name):  # else it is not inside a target
+        # `parse_address` cuts the id off a path inside a target. If the id is still there, the path is not in one.
+        if is_target_id(last_name) and not place.endswith(last_name):
             try:
                 card = await _read_newest_card(places, address, keys, f"{FOLDER}/{last_name}")
             except IntegrityError as error:

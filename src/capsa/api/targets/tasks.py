@@ -92,8 +92,11 @@ class TargetUpdate(Struct, frozen=True):
     freed: int = 0
     """The number of bytes freed on the target."""
     failure: str = ""
+    """Why the target was not updated; empty if the update succeeded."""
     advice: str = ""
+    """What to do about the failure; empty if there is no advice."""
     same_disk: bool = False
+    """Whether the target is on the same disk as the files that it protects."""
     is_disk: bool = True
     """Whether the target is a folder on a disk or a mounted share."""
     elsewhere: int = 0
@@ -263,7 +266,8 @@ async def update_targets(
         await count_catalogs_from_targets(connection)
     if not has_inherited and len(chosen) < 2:
         return updates
-    # A target may have brought files that this computer did not know. That count and the earlier targets lack them.
+    # A target may have supplied files that this computer did not know. So count again, and repeat the update of the
+    # targets that now lack files.
     await count_inherited(connection)
     behind = {line.id: line for line in await ask_targets(connection) if not (line.is_current or line.failure)}
     for place, first in enumerate(updates):
@@ -297,7 +301,8 @@ async def _update(
                     web="Nothing is deleted while a mass change or an incomplete catalog is reported.",
                 )
                 raise
-            with suppress(NotFoundError, IntegrityError, UnreachableError):  # what is in its bin may go all the same
+            # Even if this fails, the data that is already in the target's bin can be deleted.
+            with suppress(NotFoundError, IntegrityError, UnreachableError):
                 await offer_releases(connection, line.id, drop_removed=drop_removed)
             collection = await choose_collection(connection, line.id, drop_removed=drop_removed)
             done = await run_task(connection, collection, line.id, progress=progress)
@@ -399,7 +404,7 @@ async def _run_update(connection: CommandContext, task: Task, target: str, progr
     if first.lacking <= first.elsewhere or not await count_inherited(connection):
         return first
     again = await run_task(connection, Task.UPDATE, target, progress=progress)
-    # A collection may follow only an update that found the target as this computer had left it.
+    # Garbage collection may follow only an update that found the target as this computer had left it.
     return replace(
         again, copied=first.copied + again.copied, repaired=first.repaired + again.repaired, is_collection_due=False
     )

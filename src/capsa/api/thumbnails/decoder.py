@@ -48,9 +48,11 @@ def _render(photo: bytes, *, large: bool) -> bytes:
         source.draft(None, (max(1, round(source.width * scale)), max(1, round(source.height * scale))))
         if source.width * source.height > _DECODED_PIXELS_MAX:
             return b""
-        source.load()  # TIFF and HEIF are upright after this, and have no orientation left
+        # Loading rotates TIFF and HEIF images and removes their orientation tag, so they are not rotated twice.
+        source.load()
         picture = _as_srgb(_shrunk(_with_8_bits(source), large=large), source.info.get("icc_profile"))
-        with suppress(Exception):  # none is given, or the Exif data are damaged
+        # The image is not rotated if it has no orientation tag, or if its Exif data are damaged.
+        with suppress(Exception):
             picture = picture.transpose(_EXIF_ORIENTATIONS[source.getexif()[ExifTags.Base.Orientation]])
     for quality in _QUALITIES:
         picture.save(out := io.BytesIO(), "WEBP", quality=quality, method=2)
@@ -72,7 +74,8 @@ def _shrunk(image: Image.Image, *, large: bool) -> Image.Image:
 
 
 def _with_8_bits(image: Image.Image) -> Image.Image:
-    if image.mode.startswith(("I", "F")):  # a plain conversion clips all above 255 to white
+    # Scale the values first, because a plain conversion would clip all values above 255 to white.
+    if image.mode.startswith(("I", "F")):
         values = image.convert("F")
         white = 65535.0 if image.mode.startswith("I;16") else max(1.0, cast("float", values.getextrema()[1]))
         return values.point(lambda value: value * (255 / white)).convert("L")
@@ -94,13 +97,17 @@ def _as_srgb(image: Image.Image, profile: bytes | None) -> Image.Image:
 
 def _prepare() -> None:
     Image.init()
-    Image.MAX_IMAGE_PIXELS = _PIXELS_MAX // 2  # Pillow refuses twice as many
-    ImageFile.LOAD_TRUNCATED_IMAGES = True  # as browsers do; some phones write such files
-    with suppress(ImportError):  # each thread takes address space, which is limited below
+    # Pillow refuses an image only if it has more than twice this number of pixels.
+    Image.MAX_IMAGE_PIXELS = _PIXELS_MAX // 2
+    # Accept truncated images, as browsers do, because some phones write such files.
+    ImageFile.LOAD_TRUNCATED_IMAGES = True
+    # The decoders use one thread, because each thread takes address space, which is limited below.
+    with suppress(ImportError):
         from PIL import AvifImagePlugin
 
         AvifImagePlugin.DEFAULT_MAX_THREADS = 1
-    with suppress(ImportError):  # the extra `heic`
+    # This module exists only if the optional extra `heic` is installed.
+    with suppress(ImportError):
         import pillow_heif
 
         pillow_heif.register_heif_opener(decode_threads=1, depth_images=False, aux_images=False)

@@ -66,7 +66,8 @@ class Renderer:
                 picture = await process.stdout.readexactly(length)
         except (ConnectionError, EOFError, TimeoutError):
             await self.close()
-            if has_crashed(process.returncode):  # the photo is to blame
+            # A crash is taken to be caused by the photo, so another attempt would not help.
+            if has_crashed(process.returncode):
                 return b""
             raise BusyError("The process that creates thumbnails has stopped.", "Try again.") from None
         except BaseException:

@@ -134,7 +134,8 @@ def new_access_key(
 
 
 def _folder_path(typed: str) -> str:
-    if not typed.strip("./"):  # a script's variable may have been empty
+    # An empty name may come from an unset variable in a script, and must not grant access to all folders.
+    if not typed.strip("./"):
         raise UsageError("No folder is named.", at_terminal("Name one with --folder, or give --all-folders."))
     if is_reserved(path := typed_new_path(typed, folder=True)):
         raise UsageError(f"No program may reach {path}.", "Choose a name that begins with neither '.capsa-' nor '@'.")

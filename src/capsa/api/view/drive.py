@@ -231,7 +231,8 @@ class DriveView:
         renews = version if is_own and self._is_fresh(version) else None
         stored = labels.filing.stored if renews and labels.filing else None
         name_form = name_form_for(item, None)
-        self._labelled(version, labels, properties, name_form)  # refuse too many before anything is claimed
+        # This raises an error if the properties are too large, before any claim is signed for the new version.
+        self._labelled(version, labels, properties, name_form)
         arrival = await view.sight.files.mover.duplicate(version, item.path, self._unique_mtime(before, mtime_ns), 0)
         arrival.entry = self._labelled(arrival.entry, labels, properties, name_form, stored)
 
@@ -351,13 +352,15 @@ class DriveView:
             name_form=name_form,
         )
         kept = [one.copies async for one in carried if one.unchanged]
-        if kept and not is_folder:  # the target has these bytes, and nothing was recorded
+        # The destination already had the same content, so nothing was committed. Do the remaining steps here.
+        if kept and not is_folder:
             if lacks_remote_copy(kept[0].wanted - 1, kept[0].durable):
                 await update_target(sight.connection.link, target)
             if there is not None and source.version is not None:
                 await self.describe(there, source.version.mtime_ns, properties_of(source))
             if steps_aside:
-                with suppress(SurpriseError):  # it got a new version meanwhile, as if right after the move
+                # If the source got a new version meanwhile, it stays visible, as if it had been written after the move.
+                with suppress(SurpriseError):
                     await hide(sight, source.path, expect_unchanged(source), recursive=False)
         if there is not None and there.version is not None and self._is_placeholder(there.version):
             await self._drop_placeholder(there.version)
@@ -393,14 +396,16 @@ class DriveView:
         is_only_version = len((await self._view.sight.contents.look_up(item.path)).versions) == 1
         if writer == self.guard.key.id:
             return is_draft(item.path) or (is_only_version and self._is_fresh(item.version))
-        return writer is None and is_draft(item.path) and is_only_version  # the node may have restarted meanwhile
+        # The writer is unknown if the node has restarted since the upload.
+        return writer is None and is_draft(item.path) and is_only_version
 
     async def _restore_history(self, draft: Item, stored_path: str) -> None:
         """Restore a file's version history after a program saved it by deleting it and renaming a temporary file."""
         sight, dots = self._view.sight, self._saves.take_deleted(stored_path, self.began)
         if not dots or draft.version is None or draft.kind is not Kind.FILE or not self._is_fresh(draft.version):
             return
-        with suppress(CapsaError):  # what fails stays in the bin
+        # Versions that cannot be restored stay in the bin.
+        with suppress(CapsaError):
             removed = [
                 one.version for one in removed_versions_of(await sight.contents.look_up(stored_path), sight.contents)
             ]
@@ -491,7 +496,8 @@ class DriveView:
     async def _preserve_parent(self, stored_path: str) -> None:
         """After an item is moved or deleted, keep its parent folder in existence even if that is empty now."""
         self._saves.note_gone(stored_path)
-        with suppress(CapsaError):  # what was asked for is done
+        # The requested change has succeeded, so a failure here is not reported.
+        with suppress(CapsaError):
             await self._view.refresh()
             if await self.find(folder := stored_path.rpartition(SEPARATOR)[0]) is None:
                 await self._add_folder(folder, None, {})

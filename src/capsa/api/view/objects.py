@@ -120,10 +120,12 @@ class ObjectView:
         """Return an object's versions and delete markers, newest first, if the access key has the given right."""
         try:
             path = path_of_name(name)
-        except UsageError:  # so it was never stored
+        except UsageError:
+            # An object with an invalid name cannot have been stored.
             return []
         if self.guard.key.leads_to_folder(path + SEPARATOR) and not self.guard.key.reaches(stored_form(name)):
-            return []  # programs ask whether their folder is a file
+            # S3 clients check whether their own folder is a file. They must get "not found" instead of "denied".
+            return []
         self.guard.key.need(right)
         self.guard.key.check_reach(path, as_folder=_is_folder(name))
         layers = _layers(await self.sight.contents.look_up(path), _is_folder(name))
@@ -161,7 +163,8 @@ class ObjectView:
             if end >= 0:
                 found += [ListingEntry(common)] if (common := name[: end + len(delimiter)]) >= low else []
                 cursor.skip_to(PathRange.under(common).high or "")
-            elif SEPARATOR in view.path:  # else it is the top-level folder itself
+            elif SEPARATOR in view.path:
+                # A path without a slash is the bucket's own entry, which is not listed as an object.
                 found.append(
                     ListingEntry(name, tuple(_layers(view, _is_folder(name))) if history else view.versions[:1])
                 )
@@ -260,10 +263,12 @@ class ObjectView:
         self.guard.key.check_lock(until, self.now)
         labels = labels_of(version)
         before = await self.sight.contents.look_up(version.key)
-        histories.lamport_for_renewal(before, version, 0)  # refuse before anything is retained
+        # This raises an error if the version cannot be renewed, before any data is locked.
+        histories.lamport_for_renewal(before, version, 0)
         mover, formers = self.sight.files.mover, former_roots(before, version)
         arrival = await mover.duplicate(version, version.key, version.mtime_ns, until, formers)
-        if labels is not NO_LABELS or not attributes_of(version):  # the attributes of a file matter more than its id
+        # Labels preserve the version's id, but would replace its file attributes, which are more important.
+        if labels is not NO_LABELS or not attributes_of(version):
             renewal = arrival.claim.id, stable_version_id(version, labels)
             arrival.entry = with_labels(arrival.entry, replace(labels, renewal=renewal))
 
@@ -304,7 +309,8 @@ class ObjectView:
         rules, keeping, is_folder = await self.rules(name), await self._keeping(name), _is_folder(name)
         try:
             path = path_of_name(name)
-        except UsageError:  # so it was never stored
+        except UsageError:
+            # An object with an invalid name cannot have been stored.
             return Edit()
         right = self.guard.removal_right() if version is None else Right.DELETE
         await self.guard.check_change(self.sight, path, right, as_folder=is_folder)

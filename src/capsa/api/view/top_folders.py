@@ -115,7 +115,8 @@ async def keeping_top_folder(view: ObjectView, name: str) -> AsyncIterator[None]
     is_implied = not view.guard.key.folder and (await view.sight.contents.look_up(path)).current is None
     yield
     if is_implied:
-        with suppress(CapsaError):  # the deletion is done
+        # The deletion has succeeded, so a failure here is not reported.
+        with suppress(CapsaError):
             await view.refresh()
             if await is_unused(view, name):
                 await _write_rules(view, path, None, FolderRules())
@@ -128,7 +129,8 @@ async def _write_rules(view: ObjectView, path: str, before: VersionEntry | None,
     arrival.entry = with_labels(arrival.entry, Labels(rules=rules))
 
     def decide(now: PathView) -> Edit:
-        is_same = now.current is not None and labels_of(now.current).rules == rules  # two programs made it at once
+        # It is no conflict if another program has concurrently written the same settings.
+        is_same = now.current is not None and labels_of(now.current).rules == rules
         if now.current != before and not is_same:
             raise ChangedError(f"{path} was changed meanwhile.", "Try again.")
         return Edit((now.current,) if now.current and now.current.retain_until <= view.now else ())

@@ -94,7 +94,8 @@ class Tree:
             if items and items[-1].path == view.path[:end]:
                 continue
             own = yield from look_up(self._contents.roots.values(), view.path[:end])
-            if own.current is None:  # else it was listed by its own key
+            # A folder that has its own catalog entry has been listed through that entry already.
+            if own.current is None:
                 items.append(item_of(own))
         return Children(items)
 

@@ -195,8 +195,9 @@ class Uploads:
         record, connection = upload.record, view.sight.connection
         progress = self._progress.setdefault(upload.id, _RunningHash())
         async with progress.turn:
-            await self.find(view, record.name, upload.id)  # it may have ended meanwhile
-            # A claim of its own for each try: an earlier one may have been released.
+            # The upload may have been completed or aborted while this request waited for the lock.
+            await self.find(view, record.name, upload.id)
+            # Each attempt uses a new claim, because the claim of an earlier attempt may have been released.
             new = await view.destination(record.name, 0, condition)
             to = Destination(new.path, new.claim, record.copies, record.secret, record.retain_until)
             to = await view.with_default_retention(record.name, to)
@@ -259,7 +260,8 @@ class Uploads:
 
         try:
             await connection.workers.run(Lane.DISK, write)
-        except FileNotFoundError:  # it ended while the part came
+        except FileNotFoundError:
+            # The upload was completed or aborted while this part was arriving.
             raise NoUploadError from None
         except OSError as error:
             raise from_os_error(error, "The record of an upload cannot be written") from None
@@ -284,9 +286,8 @@ async def _content(connection: CommandContext, progress: _RunningHash, parts: Se
         inline = bytearray()
         await _read_back(connection, chunks, inline.extend)
         return Content(bytes(inline))
-    if progress.hashed != [
-        _part_fingerprint(part) for part in parts[: len(progress.hashed)]
-    ]:  # one was sent again, or left out
+    # If a part that was already hashed has been replaced or left out, hashing starts again.
+    if progress.hashed != [_part_fingerprint(part) for part in parts[: len(progress.hashed)]]:
         progress.hasher, progress.hashed, progress.head = blake3(), [], b""
     for part in parts[len(progress.hashed) :]:
         await _hash(connection, progress, part)
@@ -294,7 +295,8 @@ async def _content(connection: CommandContext, progress: _RunningHash, parts: Se
 
 
 async def _hash(connection: CommandContext, progress: _RunningHash, part: PartRecord) -> None:
-    hasher = progress.hasher.copy()  # a part counts whole, or not at all
+    # Work on a copy, so that a failure in the middle of a part does not corrupt the running hash.
+    hasher = progress.hasher.copy()
 
     def take(plain: Buffer) -> None:
         hasher.update(plain)
@@ -316,7 +318,8 @@ async def _read_back(connection: CommandContext, chunks: Sequence[BlockRef], tak
     for some in batched(chunks, BATCH_MAX):
         try:
             blocks = await in_parallel(lambda chunk: connection.link.fetch(chunk.id, chunk.length), some)
-        except NotFoundError:  # the bin was emptied
+        except NotFoundError:
+            # Emptying the bin also deletes the blocks of unfinished uploads.
             raise NoUploadError from None
         await connection.workers.run(Lane.CARE, open_all, some, blocks)
 

@@ -52,10 +52,12 @@ _FINGERPRINT_SIZE: Final = 8
 
 
 class OwnCertificate(Struct, frozen=True):
-    """The file with certificate and key, and how the certificate's SHA-256 fingerprint begins."""
+    """The TLS certificate that the node has created for its own HTTPS servers."""
 
     path: Path
+    """The PEM file with the certificate and its private key."""
     fingerprint: str
+    """The first bytes of the certificate's SHA-256 fingerprint in hexadecimal, for people to compare."""
 
 
 def own_certificate(root: Path, clock: Clock) -> OwnCertificate:

@@ -89,7 +89,9 @@ def save_address(root: Path, url: str, frontend: str = "http") -> None:
         return
     try:
         write_file(root / f"{frontend}.address", url.encode())
-    except OSError:  # the disk is full: commands would show the token to whatever answers at the old address
+    except OSError:
+        # If the new URL cannot be saved, remove the old one. Commands would otherwise send the secret token to whatever
+        # program answers at the old address.
         with suppress(OSError):
             (root / f"{frontend}.address").unlink()
 
@@ -150,7 +152,8 @@ def ask_login(url: str, token: str, tls: ssl.SSLContext | None, local_secret: st
 
     `tls` is the context that verifies the node's certificate at an `https` URL.
     """
-    from http.client import HTTPException  # here, since each start of a node would load these
+    # These imports are deferred so that a starting node does not load them.
+    from http.client import HTTPException
     from urllib.request import HTTPSHandler, ProxyHandler, Request, build_opener
 
     request = Request(f"{url}/api/v1/logins", b"", {"Authorization": f"Bearer {token}", LOCAL_HEADER: local_secret})
