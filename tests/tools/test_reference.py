@@ -14,7 +14,11 @@ from markdown_it import MarkdownIt
 
 import capsa.api
 import capsa.net
+from capsa.api.results import Copies
 from capsa.frontends.cli.commands import SUMMARIES
+from capsa.frontends.http.app import OPERATIONS
+from capsa.frontends.http.openapi import describe_api
+from tools.manual import http_api
 from tools.manual.definitions import fields, signature
 from tools.manual.links import ROOT
 from tools.manual.markup import fence, from_docstring, from_help, paragraph, table
@@ -60,6 +64,43 @@ def test_every_command_documents_its_json(command):
 def test_every_exported_name_has_a_section():
     for package, text in ((capsa.api, read("python.md") + read("python-types.md")), (capsa.net, read("peer.md"))):
         assert set(package.__all__) <= set(re.findall(r"^#+ (\w+)$", text, re.MULTILINE))
+
+
+def split_sections(text, marker):
+    return [part.split("\n", 1) for part in f"\n{text}".split(f"\n{marker} ")[1:]]
+
+
+def schemas_named_in(description):
+    return set(re.findall(r"#/components/schemas/(\w+)", str(description)))
+
+
+def test_each_http_request_links_to_its_response_object():
+    for operation, (_, text) in zip(OPERATIONS, split_sections(http_api.requests(), "##"), strict=True):
+        if operation.returns and operation.method != "HEAD":
+            name = operation.returns.__name__
+            assert f"[{name}](#{name.lower()})" in text.partition("**Response.**")[2]
+
+
+def test_each_http_response_object_is_documented_once_with_all_its_fields():
+    api = describe_api(OPERATIONS)
+    schemas = api["components"]["schemas"]
+    objects = {name for name, schema in schemas.items() if "properties" in schema}
+    needed = schemas_named_in([request["responses"] for path in api["paths"].values() for request in path.values()])
+    sections = split_sections(http_api.response_objects(), "###")
+    for name, text in sections:
+        assert re.findall(r"^\| `(\w+)`", text, re.MULTILINE) == list(schemas[name]["properties"])
+        nested = schemas_named_in(schemas[name]) & objects
+        assert nested <= set(re.findall(r"\[(\w+)\]\(#", text))
+        needed |= nested
+    assert sorted(name for name, _ in sections) == sorted(needed)
+
+
+def test_a_field_of_an_http_response_is_explained_by_its_docstring():
+    docstring = " ".join(next(field for field in fields(Copies) if field.name == "durable").description.split())
+    assert docstring
+    assert (
+        f"| `durable` | integer | {docstring} |" in dict(split_sections(http_api.response_objects(), "###"))["Copies"]
+    )
 
 
 def test_usage_shows_optional_operands_and_each_action_but_no_hidden_option():
