@@ -102,7 +102,8 @@ async def check_overlaps(connection: CommandContext, patience: float | None) -> 
         remedy = advise(
             "Remove that key with `capsa access remove NAME`, and give its program a folder outside the backup."
         )
-        with suppress(CapsaError, TimeoutError):  # other findings report a catalog that cannot be read
+        # An unreadable catalog is ignored here, because other health checks report it.
+        with suppress(CapsaError, TimeoutError):
             async with asyncio.timeout(patience):
                 overlaps = _pair(keys, await find_backed_up(connection))
             return [Finding("access", Level.WARNING, one.message, remedy) for one in overlaps if one.shuts_out]

@@ -92,7 +92,8 @@ def _preview(survey: Survey) -> Compaction:
 async def estimate_compactable(connection: CommandContext) -> int:
     """Return the bytes that `compact` would free. This may read from other nodes, so it is cached for up to an hour."""
     notes, heads = StateFiles(connection.home.root), (await connection.contents()).newest.values()
-    hour = int(connection.clock.now() // 3600)  # the figure also depends on copies, retentions and publications
+    # The cache expires hourly, because the estimate also depends on copies, retention times and publications.
+    hour = int(connection.clock.now() // 3600)
     state = blake3(b"%d" % hour + b"".join(sorted(head.digest for head in heads))).digest()
     if (noted := notes.read(_ESTIMATE_NOTE)).startswith(state):
         return int.from_bytes(noted.removeprefix(state), "big")

@@ -54,7 +54,8 @@ async def try_and_record(connection: CommandContext, order: DrillOptions) -> Dri
     has_lost_files = done.outcome is Outcome.LOST
     if done.outcome in (Outcome.PASSED, Outcome.EMPTY) and (lost := await _find_lost_catalogs(connection)):
         done = msgspec.structs.replace(done, outcome=Outcome.LOST, lost_catalogs=lost)
-        with suppress(CapsaError):  # the result names the loss in any case
+        # The drill's result names the lost catalogs even if they cannot be recorded.
+        with suppress(CapsaError):
             await record_lost_catalogs(connection)
     now = connection.clock.now()
 

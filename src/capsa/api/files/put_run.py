@@ -357,7 +357,8 @@ class ClashResolver:
                 if self._before is not None and not self._dry_run:
                     await self._before(place if above else path)
                 self._tried[place] = await (self._remove_file(place) if above else self._remove_folder(path))
-            except IncompleteError as refusal:  # other files can be stored all the same
+            except IncompleteError as refusal:
+                # The refusal applies only to this path, so the put continues with the other files.
                 self._tried[place] = refusal
         if self._tried[place] is None:
             self._files.add(path)

@@ -361,7 +361,8 @@ class RunSnapshot:
         placeholders = self._findings.placeholders
         if not placeholders.may_be_renamed(version):
             return False
-        if placeholders.has_other_spelling(version.key):  # Windows and macOS still find it under its old name
+        # The disk is not checked, because Windows and macOS would also find the file under its old spelling.
+        if placeholders.has_other_spelling(version.key):
             return True
         within = full_path(version).removeprefix(self.stored_path + SEPARATOR)
         return status_of(Path(self._path, name_of(within)), follow=False) is None

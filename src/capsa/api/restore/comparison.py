@@ -177,7 +177,8 @@ class DiskComparison:
         done.extra = tuple(job.local_path for job in self.extra if not job.folder_metadata)
 
     def _note_wanted(self, version: VersionEntry) -> None:
-        with suppress(CapsaError):  # the restore reports a name that it cannot write
+        # An invalid name is skipped here, because the restore reports it when it tries to write the file.
+        with suppress(CapsaError):
             path = str(self._tree.path_of(self._order.place(version)))
             self._wanted.add((path, version.kind is Kind.FOLDER))
             if path.rpartition(os.sep)[2] in self._tag_names:
@@ -189,7 +190,8 @@ class DiskComparison:
         """Yield the versions that are compared with the disk, and note the enclosing folders on the way."""
         async for version in self._order.versions(self._contents):
             if version.kind is Kind.FOLDER and self._only_encloses(version):
-                with suppress(CapsaError):  # the restore reports a name that it cannot write
+                # An invalid name is skipped here, because the restore reports it when it tries to write the file.
+                with suppress(CapsaError):
                     path = str(self._tree.path_of(self._order.place(version)))
                     self._enclosing.append(EnclosingFolder(full_path(version), path, read_attributes(version)))
             yield version

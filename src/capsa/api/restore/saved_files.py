@@ -64,7 +64,8 @@ class SavedFiles:
     def is_edited(self, path: Path) -> bool:
         """Whether a saved file has changed since, or has left its path. This reads its status from the disk."""
         before, now = self._statuses[path], status_of(path, follow=False)
-        if now is not None and stat.S_ISDIR(now.st_mode):  # a folder is removed only once it is empty
+        # A folder never counts as edited, because it is removed only if it is empty.
+        if now is not None and stat.S_ISDIR(now.st_mode):
             return False
         if before is None or now is None:  # a path that is too long for the system never has a status
             return before is not now

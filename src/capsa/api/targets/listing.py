@@ -48,7 +48,7 @@ class Target(Struct, frozen=True):
     busy: bool
     """Whether the target is being written to, and must not be unplugged."""
     overdue: bool
-    """Whether the target has gone without a needed update for longer than the setting `target_days` allows."""
+    """Whether the target's last complete update, or else its addition, is older than the setting `target_days`."""
     same_disk: bool
     """Whether the target is on the same disk as the files that it protects."""
     size: int
@@ -58,7 +58,7 @@ class Target(Struct, frozen=True):
     bin_days: int
     """For how many days the target keeps removed files."""
     failure: str
-    """Why the last update of the target failed; empty if it did not."""
+    """Why the last update of the target did not finish; empty if it did, or if the target was merely absent."""
     sentence: str
     """A summary of the target's state, for display."""
     lacks: tuple[str, ...] | None = None

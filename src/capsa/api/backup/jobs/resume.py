@@ -553,7 +553,8 @@ async def _check_restored(
         stored_paths = await connection.workers.run(Lane.SEAL, lacking, some)
         count, first = count + len(stored_paths), first or next(iter(stored_paths), "")
     if not count and any(one.path == real for one in read_unfinished(connection.home.root)):
-        count, first = 1, stored_path  # the folders do not have their permissions yet
+        # An unfinished restore counts as incomplete, because its folders do not have their permissions yet.
+        count, first = 1, stored_path
     if count:
         hint = advise(
             "Restore the missing files with `capsa resume {path} --restore --folder={folder}`, or do without them: "
