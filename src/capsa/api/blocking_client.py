@@ -327,7 +327,7 @@ class _ClientThread:
     def _work(self, opened: Future[None]) -> None:
         try:
             asyncio.run(self._serve(opened))
-        except BaseException as error:  # noqa: BLE001 (it is raised where the client is used)
+        except BaseException as error:  # noqa: BLE001 - the error is raised again in the client's caller
             self._error = error
             if not opened.done():
                 opened.set_exception(error)

@@ -31,7 +31,7 @@ async def repeat(seconds: float, job: Callable[[], Awaitable[None]], what: str, 
             await job()
         except (CapsaError, OSError) as error:
             _log.log(level, "%s: %r", what, error)
-        except Exception:  # noqa: BLE001 - the files of others matter more
+        except Exception:  # noqa: BLE001 - a bug here must not stop the node, which stores others' files
             _log.exception("%s", what)
 
 
@@ -53,9 +53,8 @@ async def reconcile_unattended(root: Path, clock: Clock, backing_up: Callable[[]
     """
     if not is_reconciliation_due(root, clock.now()) or backing_up():
         return
-    from capsa.api.home.connection import (
-        connect_running_node,  # here, as those below, since an idle node is to be small
-    )
+    # These imports are deferred to keep the memory use of an idle node low.
+    from capsa.api.home.connection import connect_running_node
     from capsa.api.keystore.unattended import open_unattended
     from capsa.client.catalog.current import ask_heads
 

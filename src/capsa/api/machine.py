@@ -17,8 +17,9 @@ def system_probe() -> MachineProbe:
 
 def has_network_mounts() -> bool:
     """Whether a network share is mounted, or has a drive letter. No share is contacted for this."""
+    # These imports are deferred to keep the memory use of an idle node low.
     from capsa.core.health.diagnosis.machine import NETWORK_FILE_SYSTEMS
-    from capsa.platform.machine.mounts import read_mounts  # here, since an idle node is to be small
+    from capsa.platform.machine.mounts import read_mounts
 
     return bool(network_drives()) or any(mount.kind in NETWORK_FILE_SYSTEMS for mount in read_mounts())
 

@@ -101,7 +101,7 @@ class _LaneThreads:
         except StopIteration:
             # An asyncio future does not accept `StopIteration` as its exception.
             self._ended.append((done, None, RuntimeError("A job ended in StopIteration.")))
-        except BaseException as error:  # noqa: BLE001 (it belongs to the caller)
+        except BaseException as error:  # noqa: BLE001 - the error is raised again in the job's caller
             self._ended.append((done, None, error))
         finally:
             # Break the reference cycle from the error through this frame and the future back to the error. It would

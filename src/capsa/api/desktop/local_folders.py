@@ -39,7 +39,7 @@ class LocalFolder(Struct, frozen=True):
 
 def typed_folder(text: str) -> Path:
     """Parse a folder path that the user typed or pasted. Quotes, `~` and `file://` URLs are accepted."""
-    if not os.path.isdir(text):  # noqa: PTH112 - it never raises
+    if not os.path.isdir(text):  # noqa: PTH112 - pathlib may raise
         text = text.strip().strip("'\"“”")
     text = unquote(text.removeprefix("file://")) if text.startswith("file:///") else text
     if "\0" in text or not is_full_path(text):

@@ -29,7 +29,7 @@ from capsa.client.catalog.versions import Expected
 from capsa.client.commit.changes import CONDITION_UNKNOWN
 from capsa.client.commit.holders import NoHolderError, lacks_remote_copy
 from capsa.client.scan.jobs import Job, Progress, ignore_progress
-from capsa.client.scan.jobs import PutOptions as PutOptions  # noqa: PLC0414 - a value that the faces pass in
+from capsa.client.scan.jobs import PutOptions as PutOptions  # noqa: PLC0414 - re-exported for the frontends
 from capsa.client.scan.sources import StreamSource
 from capsa.client.scan.walk import only_in_cloud
 from capsa.core.control.commands import Greet, Greeted

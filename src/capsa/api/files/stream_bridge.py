@@ -39,7 +39,7 @@ async def _feed(stream: StreamBridge, pieces: AsyncIterable[bytes]) -> None:
         await stream.wanted.wait()
         async for piece in pieces:
             await stream.add(piece)
-    except Exception as error:  # noqa: BLE001 - it belongs to the reader
+    except Exception as error:  # noqa: BLE001 - the error is raised again in the reading thread
         stream.end(error)
     else:
         stream.end()

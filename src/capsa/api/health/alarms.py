@@ -63,7 +63,7 @@ class Alarms:
                 before = now
             except CapsaError as error:
                 _log.info("the node did not report its status: %s", error.message)
-            except Exception:  # noqa: BLE001 - the files of others matter more
+            except Exception:  # noqa: BLE001 - a bug here must not stop the node, which stores others' files
                 _log.exception("alerts could not be sent")
             await asyncio.sleep(LOOK_S)
 

@@ -90,7 +90,7 @@ async def _log_events(look: _Observe, show: _Show | None) -> None:
         await asyncio.sleep(LOOK_SECONDS)
         try:
             seen = await look()
-        except Exception:  # noqa: BLE001 - such as a disk that cannot be asked: it may answer later
+        except Exception:  # noqa: BLE001 - the cause, such as a failing disk, may be gone at the next poll
             _log.debug("could not read the node's status", exc_info=True)
             continue
         for entry in [] if seen is None else events.read(seen, asyncio.get_running_loop().time()):

@@ -185,8 +185,8 @@ _OPTIONS: Final = tuple(name for name in ABOUT if name not in {"keep", "forget"}
 class HomeSettings(Struct, frozen=True):
     """The parsed contents of `capsa.toml`. A field is None if the setting is absent.
 
-    Sizes in bytes, `care_rate` and the `limit_`s in bytes a second, `scrub` and `repair_after` in seconds,
-    `repair_share` and `pause_on_battery` in percent. `log_file` is an absolute path, or empty for none.
+    Sizes are in bytes, rates in bytes per second, `scrub` and `repair_after` in seconds, and `repair_share` and
+    `pause_on_battery` in percent. `log_file` is an absolute path, or empty for none.
     `owner_limit` is a number of bytes, or a text as `parse_limit` returns it.
 
     The fields' docstrings describe the values as users write them. `make reference` copies them to
@@ -513,7 +513,8 @@ def add_folder(
     The keep rules in `forget` are written only if the file has neither rules nor backups yet, so that other folders
     cannot lose snapshots. Raises `UsageError`, and writes nothing, if the file would be invalid.
     """
-    import tomlkit  # takes 12 ms
+    # This import is deferred because it takes 12 ms.
+    import tomlkit
 
     path = root / SETTINGS_FILE
     text = _read(path) or _template()
@@ -537,7 +538,8 @@ def change_folder(root: Path, stored_path: str, changes: Mapping[str, object]) -
 
     Raises `UsageError`, and writes nothing, if the file would be invalid.
     """
-    import tomlkit  # takes 12 ms
+    # This import is deferred because it takes 12 ms.
+    import tomlkit
 
     path = root / SETTINGS_FILE
     text = _read(path) or ""

@@ -94,6 +94,6 @@ class HeldKeys:
 
 def _stamp_of(file: str) -> object:
     with suppress(OSError):
-        found = os.stat(file)  # noqa: PTH116 - for each request
+        found = os.stat(file)  # noqa: PTH116 - this runs for each request, and is faster than pathlib
         return found.st_ino, found.st_mtime_ns, found.st_size
     return None

@@ -37,7 +37,7 @@ def system_keychain() -> Keychain:
         keychain: Keychain = open_keychain()
     except ImportError:
         raise RefusedError("The keychain needs the package keyring.", how_to_add("keychain")) from None
-    except Exception as error:  # noqa: BLE001 - three libraries, each with errors of its own
+    except Exception as error:  # noqa: BLE001 - each keychain library raises its own exception types
         raise RefusedError(
             f"This session has no keychain: {error}.",
             at_terminal("Log in at the desktop, or unlock without --keychain."),
@@ -78,5 +78,5 @@ def _as_refusal() -> Iterator[None]:
         yield
     except CapsaError:
         raise
-    except Exception as error:  # noqa: BLE001 - as above
+    except Exception as error:  # noqa: BLE001 - each keychain library raises its own exception types
         raise RefusedError(f"The keychain refused: {type(error).__name__}.", "Unlock it, then try again.") from None

@@ -147,7 +147,7 @@ class SpanCache:
                 await self._reader.read(file.root, cutter, start=spans.start * SPAN_SIZE, stop=spans.stop * SPAN_SIZE)
         except CapsaError as error:
             return error.with_traceback(None)
-        except Exception as error:  # noqa: BLE001 - the other files can still be read
+        except Exception as error:  # noqa: BLE001 - one file's failure must not end the whole mount
             return CapsaError(f"Something went wrong inside capsa: {error!r}.")
         for index, span in zip(spans, found := cutter.finish(), strict=True):
             self._size += len(span)

@@ -129,7 +129,7 @@ class Scheduler:
                     async with self._one_at_a_time():
                         if not self._has_to_wait(stored_path):
                             await self._run_backup(job, history)
-            except Exception:  # noqa: BLE001 - it is told, and tried again
+            except Exception:  # noqa: BLE001 - any failure is logged, and the backup is retried
                 _log.exception("%s is not backed up", job.folder)
                 self._paces[stored_path] = self._paces[stored_path].failed(loop.time())
                 await self._remember(
@@ -238,7 +238,7 @@ class Scheduler:
             try:
                 self._adopt_later_runs()
                 await self._workers.run(Lane.DISK, write_records, self._root, self._records)
-            except Exception:  # noqa: BLE001 - folders are kept without records, too
+            except Exception:  # noqa: BLE001 - backups must go on even if their results cannot be saved
                 _log.exception("the results of scheduled backups cannot be recorded")
 
     async def _notice(self, jobs: Sequence[BackupSettings]) -> None:

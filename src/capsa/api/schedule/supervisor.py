@@ -124,7 +124,7 @@ class Supervisor:
                 if loop.time() < pace.rest_until and not (last.locked and await are_keys_unlocked(root)):
                     continue
                 last = await store_settings_in_child(root)
-            except Exception as error:  # noqa: BLE001 - it must not end the node
+            except Exception as error:  # noqa: BLE001 - a failure here must not stop the node
                 last = Run(problem=str(error))
             # Back off even after a success, because the local record of that success may not have been written.
             pace = pace.failed(loop.time())

@@ -68,7 +68,7 @@ def watch_folder(
                     if _identity(folder) != before:
                         break
             yield CHANGED, ""
-        except Exception as error:  # noqa: BLE001 - whatever it is, the folder is watched anew
+        except Exception as error:  # noqa: BLE001 - after any failure, the watch is started again
             reason = LIMITS.get(getattr(error, "errno", 0)) or f"watching it failed ({error})"
             pause_s = tick_s if time.monotonic() - began > RETRY_S_MAX else pause_s
             until = time.monotonic() + pause_s

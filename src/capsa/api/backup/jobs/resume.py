@@ -447,7 +447,7 @@ def refuse_place(backup: Backup, root: Path) -> RefusedError | None:
 def _place(backup: FoundBackup, folder: str | os.PathLike[str] | None, root: Path) -> Path:
     if folder is None and (refusal := refuse_place(backup.shown, root)):
         raise refusal
-    place = Path(os.path.abspath(backup.shown.target if folder is None else folder))  # noqa: PTH100 - links stay
+    place = Path(os.path.abspath(backup.shown.target if folder is None else folder))  # noqa: PTH100 - keeps links
     if folder == "" or not place.name:
         raise UsageError(f"{backup.shown.key} needs a folder of its own.", at_terminal("Name one with --folder."))
     return place

@@ -121,7 +121,7 @@ class _Findings:
     def checking(self, name: str) -> Iterator[None]:
         try:
             yield
-        except Exception as error:  # noqa: BLE001 - whatever it is, it is a finding, and the other checks go on
+        except Exception as error:  # noqa: BLE001 - any error becomes a finding, so that the other checks still run
             explained = self._explain(error)
             self.add(Finding(name, Level.ERROR, explained.message, explained.advice))
 

@@ -50,7 +50,7 @@ def run_self_test() -> Iterator[Finding]:
             with tempfile.TemporaryDirectory(prefix="capsa-test-", dir=long_path(temporary)) as place:
                 note = run_check(check, temporary / Path(place).name)
             level = Level.NOTE if note else Level.OK
-        except Exception as error:  # noqa: BLE001 - reporting it is the purpose
+        except Exception as error:  # noqa: BLE001 - the self-test exists to report any failure
             level, note = Level.ERROR, _describe(error, check)
         yield Finding(subject_of(check), level, check.__name__.removeprefix("check_").replace("_", " "), note or "")
 
