@@ -84,7 +84,7 @@ def read_created_folders(root: Path, restore: UnfinishedRestore) -> set[str]:
 def _has_begun(path: Path) -> bool:
     """Whether there is a trace of a restore to this path: a part file, a private folder, or a folder with content."""
     with suppress(OSError):
-        # A restore keeps its folders private until it ends. On Windows, no folder has this mode.
+        # No folder has this mode on Windows, so only the other two traces apply there.
         is_private = stat.S_IMODE(path.lstat().st_mode) == stat.S_IRWXU
         return is_private or not path.is_dir() or any(path.iterdir())
     return os.path.lexists(path.with_name(f".{path.name}{PART_SUFFIX}"))
