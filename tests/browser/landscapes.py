@@ -22,7 +22,7 @@ _MOODS = (  # the sky above and below, and the nearest hills
 def landscape(seed):
     rng, (above, below, near) = random.Random(seed), _MOODS[seed * 3 % 7 % len(_MOODS)]
     image = ImageOps.colorize(Image.linear_gradient("L").resize(_SIZE), above, below, whitepoint=140)
-    ImageDraw.Draw(image).grid((rng.uniform(250, 950), rng.uniform(150, 380)), 60, "#fff8e7")
+    ImageDraw.Draw(image).circle((rng.uniform(250, 950), rng.uniform(150, 380)), 60, "#fff8e7")
     for layer in range(1, 5):
         waves = [(rng.uniform(30, 90) / n**1.3, n / 230, rng.uniform(0, 7)) for n in (1, 2, 4, 9, 17)]
         ridge = [(x, 330 + 110 * layer + sum(a * math.sin(b * x + c) for a, b, c in waves)) for x in range(1201)]

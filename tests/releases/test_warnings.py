@@ -21,7 +21,7 @@ from pathlib import Path
 from capsa.api.backup import mass_changes as changes
 from capsa.api.drill import record as drills
 from capsa.api.health import alerts
-from capsa.api.backup.jobs import status
+from capsa.api.schedule import status
 from capsa.api.snapshots import file_warnings, late, restores
 
 root = Path(sys.argv[1])

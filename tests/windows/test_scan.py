@@ -32,7 +32,7 @@ def top(tmp_path, monkeypatch):
 
 
 def files(top, *rules):
-    return {job.local_path: job for job in walk(top, "", *rules) if not job.is_folder}
+    return {job.path: job for job in walk(top, "", *rules) if not job.is_folder}
 
 
 def test_files_are_read_as_they_are_with_private_modes_and_no_owner(top):
@@ -64,7 +64,7 @@ def test_a_further_walk_reaches_a_folder_that_changed_deep_down(top):
     list(walk(top, "docs", listed=(listed := ListedFolders())))
     Path(top, "Sub/deep/new").touch()
     assert listed.find_changes()
-    assert "docs/Sub/deep/new" in {job.local_path for job in walk(top, "docs", listed=listed)}
+    assert "docs/Sub/deep/new" in {job.path for job in walk(top, "docs", listed=listed)}
 
 
 @pytest.mark.parametrize("name", [b"10:30.txt", b"nul", b"dot.", b"a\\b", b"caf\xe9"])
