@@ -49,7 +49,8 @@ def _run(words: Sequence[str], screen: Screen) -> int:
 
         screen.note(introduction())
         return Exit.USAGE
-    except SystemExit as ended:  # after --help
+    # argparse raises `SystemExit` after it has printed the help.
+    except SystemExit as ended:
         return Exit.DONE if ended.code in (0, None) else Exit.USAGE
     screen.json, screen.quiet = options.json, options.quiet
     check_stdin(options)
@@ -69,7 +70,8 @@ def _show_version(screen: Screen) -> None:
 
     build = this_build()
     screen.result(f"capsa {build.version}")
-    if not screen.json:  # scripts compare the line on stdout as a whole
+    # The origin goes to stderr, because scripts compare the whole line on stdout.
+    if not screen.json:
         screen.note(build.origin)
     screen.document(
         {

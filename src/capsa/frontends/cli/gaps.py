@@ -26,8 +26,8 @@ _OVERRIDDEN_STATUSES: Final = (Exit.DONE, Exit.NOT_FOUND, Exit.FEWER_COPIES)
 async def run_reporting_gaps(work: Coroutine[None, None, int | None], options: Namespace, screen: Screen) -> int:
     """Run a command, and then report any parts of the owner's catalogs that it could not read.
 
-    Raises `IncompleteError` if the command depends on the complete catalog and has no worse failure. `at_home` puts the
-    record of the unreadable parts into the options.
+    Raises `IncompleteError` if the command depends on the complete catalog and has no worse failure. `connect_command`
+    puts the record of the unreadable parts into the options.
     """
     try:
         code = await work or Exit.DONE

@@ -31,7 +31,8 @@ def home_root(options: Namespace) -> Path:
         root = default_home()
         if root.is_absolute():
             return root
-    except RuntimeError:  # older versions leave the `~` instead
+    # Without a home directory, the lookup either raises this error or, in older versions, leaves `~` unexpanded.
+    except RuntimeError:
         pass
     raise UsageError("This user has no home directory.", "Choose a folder for capsa with --home.")
 

@@ -91,7 +91,8 @@ def run_in_foreground(
     """
     remembered = merge_settings(given, root)
     if remembered.store:
-        share_one_heap()  # with a heap for each thread, a bucket's buffers take 90 MB more
+        # With a heap for each thread, the buffers for a bucket would take 90 MB more.
+        share_one_heap()
     start_logging(remembered)
     try:
         with ShutdownWatchdog(partial(_end_at_once, again)) as deadline, ExitStack() as listening:
@@ -167,7 +168,8 @@ def _warn_of_unlikely_settings(options: HomeSettings, root: Path, screen: Screen
             f"A capacity of {show_size(options.capacity)} is more than the whole disk, which has {show_size(total)}: "
             "this node stores only what fits."
         )
-    with suppress(OSError):  # the node says what is wrong with it
+    # If the credentials file cannot be read, the node itself reports that.
+    with suppress(OSError):
         if options.store_credentials and is_readable_by_others(Path(options.store_credentials), trust_group=True):
             advice = how_to_make_private(Path(options.store_credentials))
             screen.note(f"All users of this computer can read the bucket's credentials file: {advice}.")

@@ -52,7 +52,8 @@ def is_stdout(path: str) -> bool:
         there, ours = Path(path).stat(), os.fstat(STDOUT)
     except OSError:
         return False
-    return os.path.samestat(there, ours) and not stat.S_ISCHR(there.st_mode)  # a terminal, or /dev/null
+    # A character device, such as a terminal or /dev/null, does not count: messages cannot corrupt a file there.
+    return os.path.samestat(there, ours) and not stat.S_ISCHR(there.st_mode)
 
 
 def check_binary_pipe(descriptor: int, alternative: str) -> None:

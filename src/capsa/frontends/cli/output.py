@@ -134,7 +134,7 @@ def about(stored_path: str, error: CapsaError) -> str:
 
 def printable(text: str) -> str:
     """Escape control characters, bidirectional overrides and undecodable bytes for the terminal. Line breaks stay."""
-    # No unsafe character counts as printable.
+    # This fast path is safe, because `isprintable` is false for every character that needs escaping.
     if text.isprintable():
         return text
     return "".join(character if _is_safe(character) else _escaped(character) for character in text)
@@ -187,7 +187,8 @@ def _escaped(character: str) -> str:
     if (spelt := show_escaped_byte(character)) is not None:
         return spelt
     number = ord(character)
-    if 0xDC80 <= number <= 0xDCFF:  # a byte of a file's name that is not UTF-8 (PEP 383)
+    # These surrogates stand for the bytes of a file name that is not valid UTF-8 (PEP 383).
+    if 0xDC80 <= number <= 0xDCFF:
         number -= 0xDC00
     return f"\\x{number:02x}" if number <= 0xFF else f"\\u{number:04x}"
 

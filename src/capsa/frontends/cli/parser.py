@@ -32,10 +32,12 @@ class Parser(argparse.ArgumentParser):
     """An argument parser that raises `UsageError` instead of ending the process."""
 
     def error(self, message: str) -> NoReturn:
-        if unknown := _UNKNOWN_COMMAND.match(message):  # argparse knows no command but the one that was typed
+        # argparse's own message would list no choices, because only the selected command is ever registered.
+        if unknown := _UNKNOWN_COMMAND.match(message):
             hint = f"{suggest_command(unknown[1][1:-1])}See '{self.prog} --help'."
             raise UsageError(f"There is no command {unknown[1]}.", hint)
-        message = _EXPLICIT.sub("takes no value", message)  # which may be a secret
+        # argparse's message quotes the unexpected value, which may be a secret.
+        message = _EXPLICIT.sub("takes no value", message)
         raise UsageError(f"{message[:1].upper()}{message[1:]}.", f"See '{self.prog} --help'.")
 
 
@@ -97,7 +99,7 @@ def parse(argv: Sequence[str]) -> argparse.Namespace:
     if rest:
         if rest[0].startswith("-") and rest[0] in argv[argv.index("--") if "--" in argv else len(argv) :]:
             raise UsageError(f"{rest[0]!r} comes after '--', where every word is a name.", "Put options before '--'.")
-        # The value of an unknown option is left over, too, and comes first.
+        # Reordering puts the value of an unknown option before the option, but the error should name the option.
         unknown = options.command and not rest[0].startswith("-") and _unknown_option(options.command, argv)
         raise _not_understood(unknown if unknown in rest else rest[0], options.command)
     if options.command is None:
@@ -195,7 +197,7 @@ def make_parser(name: str | None = None) -> Parser:
         child = children.add_parser(name, prog=f"capsa {command}", allow_abbrev=False)
         child.set_defaults(command=command)
         load(command).add_options(child)
-        # Without defaults, what was given before the command stays.
+        # The subcommand gets no defaults, because they would overwrite options that were given before its name.
         add_common(child, home=argparse.SUPPRESS, json=argparse.SUPPRESS, quiet=argparse.SUPPRESS)
     return parser
 

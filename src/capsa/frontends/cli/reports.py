@@ -174,7 +174,8 @@ class PutReport(Report):
         self._size += 0 if stored.unchanged else stored.size
         self._other_metadata += stored.unchanged and stored.metadata_changed
         self._short = self._short or not copies.complete
-        copies = remote_copies(copies, local=stored.local or not self._outlook.others)  # a target counts as local
+        # If there are no other nodes, a copy on a target takes the place of the local copy.
+        copies = remote_copies(copies, local=stored.local or not self._outlook.others)
         worst = self._copies or copies
         self._copies = Copies(
             min(worst.durable, copies.durable), max(worst.wanted, copies.wanted), max(worst.offline, copies.offline)

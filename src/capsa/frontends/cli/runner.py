@@ -29,7 +29,8 @@ def run(work: Coroutine[None, None, T]) -> T:
     """
     # A command prints its own messages, so the log of a node that runs inside it is discarded.
     logging.getLogger("capsa").addHandler(logging.NullHandler())
-    gc.freeze()  # what was imported stays: the collector need not look through it again and again
+    # Imported objects live until the exit, so the garbage collector need not scan them repeatedly.
+    gc.freeze()
     return asyncio.run(_interruptible(work))
 
 

@@ -45,7 +45,8 @@ async def connect_command(
             from capsa.core.health.diagnosis.network import RESCUE, SHUT_OUT  # here, since it is rarely needed
 
             remark(f"capsa: {SHUT_OUT} {RESCUE}")
-        options.gaps = context.link.gaps  # for the exit code
+        # `run_reporting_gaps` uses the record of unreadable catalogs to choose the exit status.
+        options.gaps = context.link.gaps
         async with renewing(context):
             yield context
 

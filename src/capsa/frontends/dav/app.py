@@ -42,7 +42,8 @@ _HEADERS_BY_STATUS: Final = {
 _STATUSES: Final[tuple[tuple[type[CapsaError], int], ...]] = (
     (DeniedError, 403),
     (RetainedError, 403),
-    (errors.LockedError, 403),  # programs would repeat a 503, and ask for the password after a 401
+    # Clients would retry after a 503, and would ask for the password again after a 401.
+    (errors.LockedError, 403),
     (errors.SurpriseError, 412),
     (errors.UsageError, 400),
     (errors.RefusedError, 409),
@@ -95,11 +96,13 @@ class DavApp:
             response.headers["connection"] = "close"
         try:
             await response(scope, receive, send)
-        except CapsaError as error:  # the status was sent: only a closed connection shows it
+        # The status has already been sent, so only the closed connection tells the client about the error.
+        except CapsaError as error:
             _log.warning("an answer was cut off: %s", error.message)
 
     async def _answer(self, request: Request) -> Response:
-        if request.method == "OPTIONS":  # Windows and Office ask before they log in
+        # OPTIONS needs no login, because Windows and Office send it before they authenticate.
+        if request.method == "OPTIONS":
             return Response(headers=_OPTIONS)
         scheme, _, login = request.headers.get("authorization", "").partition(" ")
         key = find_key(self._share.gateway, "basic", login.strip()) if scheme.lower() == "basic" else None

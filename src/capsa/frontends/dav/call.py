@@ -142,7 +142,8 @@ class Call:
     async def _any_list_holds(self, only_about: str | None = None) -> bool:
         for one in self._lists:
             stored_path, facts = await self._subject_of(one)
-            # A lock on a folder alone also protects the names in it, and clients send its token without a URL.
+            # Even a lock of depth 0 protects a folder's list of entries, and clients send its token without the
+            # folder's URL. So the parent's locks count, too.
             locks = {lock.token for place in (stored_path, _folder_of(stored_path)) for lock in self.own_locks(place)}
             if only_about in (None, stored_path) and one.holds(locks, None if facts is None else facts.etag):
                 if any(condition.etag for condition in one.conditions):

@@ -104,7 +104,8 @@ class Locks:
         With `inside`, the locks on all its descendants are checked too.
         """
         for one in {path, *(lock.path for lock in (self._inside(path) if inside else ()))}:
-            locks = self.covering(one)  # several can only be shared ones, of which any will do
+            # If there are several locks, they are shared locks, and the token of any one is enough.
+            locks = self.covering(one)
             if locks and not any(lock.token in tokens and lock.principal == principal for lock in locks):
                 raise DavError(423, "This is locked by another program.", condition="lock-token-submitted")
 

@@ -87,7 +87,8 @@ async def find_properties(call: Call) -> Response:
             ).encode()
             if children.rest is None:
                 break
-            await asyncio.sleep(0)  # the node has other things to do
+            # Yield to the event loop, so that a long listing does not block the node.
+            await asyncio.sleep(0)
             children = await call.drive.children(call.stored_path, children.rest)
         yield END
 
@@ -109,7 +110,8 @@ async def patch_properties(call: Call) -> Response:
 async def put(call: Call) -> Response:
     request, promise, mtime_ns = call.request, UploadVerifier(call.request), mtime_of(call.request)
     await call.drive.check_write(call.stored_path)
-    if "content-range" in request.headers:  # RFC 9110, 14.5: else the part would be taken for the whole
+    # If the header were ignored, the part would be stored as the whole file (RFC 9110, 14.5).
+    if "content-range" in request.headers:
         raise DavError(400, "A file cannot be stored in parts.")
     if request.headers.get("content-encoding", "identity").lower() != "identity":
         raise DavError(415, "The node does not unpack this Content-Encoding.")
@@ -228,7 +230,8 @@ async def lock(call: Call) -> Response:
     locks.acquire(new, lock_timeout_of(call.request))
     if call.facts is None and is_scratch(call.stored_path):
         call.share.scratch.keep(call.stored_path, b"")
-    elif call.facts is None:  # RFC 4918, 7.3: the name is reserved by an empty file
+    # Locking a path that does not exist creates an empty file there (RFC 4918, 7.3).
+    elif call.facts is None:
         try:
             with suppress(SurpriseError):
                 await call.drive.write(

@@ -41,7 +41,8 @@ def path_of(raw: bytes) -> bytes:
     parts = [unquote_to_bytes(part) for part in raw.split(b"/") if part]
     if any(part in (b".", b"..") or b"/" in part or b"\0" in part for part in parts):
         raise DavError(400, "This path has a part that no file can be called.")
-    if len(path := b"/".join(parts)) > 4 * PATH_SIZE_MAX:  # its normal form may be shorter
+    # This limit is generous, because Unicode normalisation may still shorten the path.
+    if len(path := b"/".join(parts)) > 4 * PATH_SIZE_MAX:
         raise DavError(414, f"A path can have {PATH_SIZE_MAX:,} bytes.")
     return path
 

@@ -161,7 +161,8 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
             first = next(self._home.ls(path + SEPARATOR, at=self.at), None)
         if first is None:
             raise FileNotFoundError(f"Nothing is stored under {path}.")
-        return _folder([*folders_of(first.key)][path.count(SEPARATOR)])  # as it is spelt there
+        # The folder's name is taken from a stored path, which may have another Unicode form than the request.
+        return _folder([*folders_of(first.key)][path.count(SEPARATOR)])
 
     def exists(self, path: str, **_: Any) -> bool:
         try:
@@ -212,7 +213,8 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         """Look up a stored file in the catalog, or return None. Unlike `Client.info`, this does not ask other nodes."""
         forms = spellings(path)
         with _as_os_errors():
-            first = next(self._home.ls(path, at=self.at), None)  # a key comes before all longer ones that begin with it
+            # The first result is enough, because a path sorts before all longer paths that begin with it.
+            first = next(self._home.ls(path, at=self.at), None)
         return first if first is not None and first.key in forms else None
 
     def _below(self, path: str, maxdepth: int | None) -> dict[str, Info]:
@@ -232,7 +234,8 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
     def _known(self, prefix: str) -> Iterator[File]:
         try:
             yield from self._home.ls(prefix, at=self.at)
-        except IncompleteError as error:  # one computer's unreadable list must not hide all others
+        # One computer's unreadable catalog must not hide the files of all other computers.
+        except IncompleteError as error:
             warn(error)
 
     # --- reading and writing
@@ -343,7 +346,8 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         maxdepth: int | None = None,
         **options: Any,
     ) -> None:
-        if not all(map(os.fspath, paths.listed(lpath))):  # to fsspec it would be the current folder
+        # fsspec would treat an empty path as the current folder.
+        if not all(map(os.fspath, paths.listed(lpath))):
             raise UsageError("A path is empty.", "Write . for the current folder.")
         pairs = paths.pair_up(LocalFileSystem(), lpath, self, rpath, recursive=recursive, maxdepth=maxdepth)
         super().put([one.source for one in pairs], [one.target for one in pairs], callback=callback, **options)
@@ -355,7 +359,8 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         path, exclusive = self._strip_protocol(rpath), _is_exclusive(mode)
         if os.path.isdir(lpath):  # noqa: PTH112 - fsspec gives a text, or what is like a path
             return
-        if self._intrans:  # the file may be gone at the commit
+        # In a transaction, the content is copied now, because the local file may be gone by the commit.
+        if self._intrans:
             with Path(lpath).open("rb") as source, self.open(path, "xb" if exclusive else "wb", **options) as target:
                 shutil.copyfileobj(source, target, self.blocksize)
             return
@@ -590,11 +595,13 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
                 if self.info(path)["type"] == "directory" and not recursive:
                     self._check_no_folder(path)
             elif "[" in path and any(f"{one.key}/".startswith(f"{path}/") for one in self._home.trash(path)):
-                raise FileNotFoundError(f"{path} was removed already.")  # a repeat must not take it for a pattern
+                # If the removal of `a[1]` is repeated, the name must not become a pattern that removes `a1`.
+                raise FileNotFoundError(f"{path} was removed already.")
         return named
 
     def _check_no_folder(self, path: str) -> None:
-        if self._file(path) is None:  # an empty folder is stored, and goes, like a file
+        # An empty folder has its own catalog entry, and so can be removed like a file.
+        if self._file(path) is None:
             raise FileNotFoundError(f"{path} is a folder, not a file. Give recursive=True.")
 
 

@@ -61,7 +61,8 @@ class StoredFile(AbstractBufferedFile):  # type: ignore[misc] # fsspec has no ty
         return self._reader
 
     def _fetch_range(self, start: int, end: int) -> bytes:
-        with self._lock:  # some caches fetch in a thread of their own
+        # The lock is needed because some of fsspec's caches fetch in a background thread.
+        with self._lock:
             return self._reader_at(start).read(max(0, min(end, self.size) - start))
 
     def readline(self, size: int | None = -1) -> bytes:
@@ -136,7 +137,8 @@ class NewFile(io.BufferedIOBase):
     def commit(self) -> None:
         """Store the buffered content, unless it has been discarded. Errors from storing are raised."""
         with self._content:
-            if not self._content.closed:  # else it was discarded
+            # A closed buffer means that the content was discarded.
+            if not self._content.closed:
                 self._content.seek(0)
                 self._store(cast(BinaryIO, self._content))
 
@@ -170,7 +172,7 @@ class NewFile(io.BufferedIOBase):
         self.close()
 
     def __del__(self) -> None:
-        # Storing waits for the client's thread, and garbage may be collected in that one.
+        # Storing here could deadlock: it waits for the client's thread, in which the garbage collector may be running.
         if not self.closed:
             self.discard()
             warnings.warn(f"{self.path} was not closed, and is not stored", ResourceWarning, stacklevel=2)
@@ -187,5 +189,6 @@ class NewTextFile(io.TextIOWrapper):
         self.close()
 
     def __del__(self) -> None:
-        with suppress(ValueError):  # its encoding was refused: it has no buffer
+        # If the constructor rejected the encoding, there is no buffer, and accessing it raises `ValueError`.
+        with suppress(ValueError):
             cast(NewFile, self.buffer).__del__()

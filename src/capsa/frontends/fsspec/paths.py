@@ -49,7 +49,7 @@ def glob(fs: AbstractFileSystem, pattern: str, maxdepth: int | None, **options: 
     path = fs._strip_protocol(pattern)
     if not is_pattern(fs, path):
         return {path: fs.info(path)} if fs.exists(path) else {}
-    # fsspec would take such a folder for a pattern, or miss it in another normal form.
+    # fsspec would treat a folder with brackets as a pattern, and would miss a folder in another Unicode form.
     special = [one for one in folders_of(path) if has_magic(one) or not one.isascii()]
     folder = next((one for one in reversed(special) if fs.isdir(one)), None)
     if folder is None:
@@ -132,7 +132,7 @@ def _targets(here: AbstractFileSystem, source: Any, names: list[str], there: Abs
         return [_joined(goal, named(last_part(name))) for name in names]
     top = here._strip_protocol(source)
     if is_pattern(here, top):
-        # fsspec cuts at the last slash that all names share, and a key has none at its beginning.
+        # fsspec cuts the names at their last common slash. Stored paths have no leading slash, so one is added.
         rests = other_paths([SEPARATOR + name for name in names], "", exists=len(names) == 1)
         return [_joined(goal, named(rest.lstrip(SEPARATOR))) for rest in rests]
     if here.isdir(top):

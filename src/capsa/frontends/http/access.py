@@ -93,7 +93,8 @@ class Access:
         if scheme.lower() == "bearer" and self._logins.is_token(token.strip()):
             return True
         if scheme.lower() in ("bearer", "basic"):
-            # A web server in front may ask browsers for a password of its own, and pass that on.
+            # Unknown Basic credentials fall through to the cookie, because a reverse proxy may ask browsers for its own
+            # password, and pass that on.
             if self.gateway is not None and (key := find_key(self.gateway, scheme.lower(), token.strip())) is not None:
                 scope[PROGRAM] = self.gateway, self.gateway.files(key)
                 return True

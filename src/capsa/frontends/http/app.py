@@ -136,7 +136,8 @@ def make_site(
     app.state.logins, app.state.cookie, app.state.hosts = logins, cookie, hosts
     app.state.clock = SystemClock()
     app.state.disk_meter = DiskMeter()
-    app.state.backed_up = None  # the first steps have no data directory yet
+    # This stays None during the first-time setup, when there is no data directory yet.
+    app.state.backed_up = None
     return Access(app, logins, cookie, app.state.clock, hosts)
 
 

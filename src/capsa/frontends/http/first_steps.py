@@ -223,7 +223,8 @@ class FirstSteps:
                 await asyncio.to_thread(set_up, self._root, answers.capacity, map_port=answers.map_port)
             self.passphrase = answers.passphrase
             self.made.set()
-            await self.left.wait()  # what the browser asks next is for the node
+            # The response waits until this server stops accepting, so that the browser's next request reaches the node.
+            await self.left.wait()
         return self._logged_in(call, as_json(made, 201))
 
     def _logged_in(self, call: Call, response: Response) -> Response:

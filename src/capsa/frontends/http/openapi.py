@@ -1,4 +1,4 @@
-"""The API described for programs: OpenAPI 3.1, made from the operations themselves."""
+"""Generation of the HTTP API's OpenAPI 3.1 description from its registered operations."""
 
 from __future__ import annotations
 

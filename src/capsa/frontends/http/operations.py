@@ -197,7 +197,8 @@ async def _answer(operation: Operation, client: AsyncClient, request: Request) -
     mark, reads = client.gaps.mark, client.gaps.reads
     result = await operation.handler(call, **arguments)
     if request.method == "HEAD" and isinstance(result, StreamingResponse):
-        result.body_iterator = _empty_body()  # the connection takes no other request until the stream has ended
+        # A HEAD response has no body, but the connection would still be blocked until the stream has ended.
+        result.body_iterator = _empty_body()
     response = result if isinstance(result, Response) else as_json(result, operation.status)
     if gaps := client.gaps.since(mark):
         response.headers["capsa-incomplete"] = ", ".join(format_id(gap.device) for gap in gaps)

@@ -81,7 +81,8 @@ class Phones:
         async with self._opening:
             if self._endpoint is None:
                 if self._serving is not None:
-                    await asyncio.wait([self._serving])  # what the last phone did may take a moment to end
+                    # The previous listener may still be finishing its requests.
+                    await asyncio.wait([self._serving])
                 self._endpoint = await asyncio.to_thread(open_endpoint, self._root)
                 self._serving = self._tasks.create_task(self._serve(self._endpoint))
                 # Let the task start, so that it closes the socket even if it is cancelled immediately.

@@ -53,7 +53,8 @@ class BoundedProtocol(HttpToolsProtocol):
             line.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             line.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
             set_tcp_options(line, _PROBES)
-        if self._connections_max and len(self.connections) > self._connections_max:  # the node needs descriptors, too
+        # Connections are limited, so that they cannot use up the node's file descriptors.
+        if self._connections_max and len(self.connections) > self._connections_max:
             self._refuse(503, "Too many connections are open.", "Try again in a moment.")
         else:
             self._start_header_timeout()
@@ -69,7 +70,8 @@ class BoundedProtocol(HttpToolsProtocol):
         self._unset_keepalive_if_required()
         try:
             self._parse(memoryview(data))
-        except (httptools.HttpParserError, httptools.HttpParserUpgrade):  # the latter of CONNECT
+        # Only a CONNECT request lets `HttpParserUpgrade` get this far.
+        except (httptools.HttpParserError, httptools.HttpParserUpgrade):
             self._refuse(400, "This is not a valid HTTP request.", "See the HTTP API reference in the manual.")
         if self.transport.is_closing():
             return
@@ -87,7 +89,8 @@ class BoundedProtocol(HttpToolsProtocol):
 
     def on_headers_complete(self) -> None:
         """Cancel the header timeout, and pass the request to the application. A URL with `#` is rejected."""
-        if b"#" in self.url:  # the parser would drop it with all behind it, and `DELETE /a#b` would mean `/a`
+        # The parser would drop the fragment, so that `DELETE /a#b` would delete `/a`.
+        if b"#" in self.url:
             raise httptools.HttpParserError
         if not self.parser.should_upgrade():
             self._in_head = False
@@ -114,7 +117,8 @@ class BoundedProtocol(HttpToolsProtocol):
             first = b"%b %b HTTP/%b" % (self.parser.get_method(), self.url, self.parser.get_http_version().encode())
             lines = [b"%b: %b" % (name, value) for name, value in self.headers if name != b"upgrade"]
             self.parser = httptools.HttpRequestParser(self)
-            self.parser.set_dangerous_leniencies(lenient_data_after_close=True)  # as uvicorn's own
+            # uvicorn configures its own parser in the same way.
+            self.parser.set_dangerous_leniencies(lenient_data_after_close=True)
             self.parser.feed_data(b"\r\n".join([first, *lines, b"", b""]))
 
     def _is_idle(self) -> bool:

@@ -77,7 +77,8 @@ class HttpServer:
                 await wait_for_connection(self._listener)
                 await self._serve()
             finally:
-                self.close()  # else connections would wait for an answer for ever
+                # If the socket stayed open, clients would wait forever for a response.
+                self.close()
         except Exception:  # noqa: BLE001 - the files of others matter more than a page
             save_address(self._root, "", self.name)
             _log.exception("the node no longer answers %s", self._title)

@@ -66,7 +66,8 @@ async def answer(
     )
     server = _Server(config)
     try:
-        await server._serve([listener])  # `serve` would take the signals
+        # The public `serve` would replace the node's signal handlers.
+        await server._serve([listener])
     finally:
         if server.started:
             for one in server.servers:

@@ -63,7 +63,8 @@ def conditions_of(request: Request) -> Conditions:
         # An empty header probably comes from a script whose ETag variable is unset.
         if tags is not None and not tags:
             raise UsageError(f"The header {name} names no version.", "Give an ETag, or leave the header out.")
-    if changes and not all(map(_TAG.fullmatch, conditions.none_match or ())):  # it would always hold
+    # A malformed ETag matches nothing, so the precondition would always hold, and protect nothing.
+    if changes and not all(map(_TAG.fullmatch, conditions.none_match or ())):
         raise UsageError("The header if-none-match has no ETag.", 'Write "ID" with its quotes, or *.')
     if changes and "if-unmodified-since" in headers and parse_date(headers["if-unmodified-since"]) is None:
         raise UsageError("The header if-unmodified-since has no date.", "Write it like Last-Modified.")

@@ -14,7 +14,8 @@ def make_context(certificate: str, key: str | None) -> ssl.SSLContext:
     """Return a server's TLS context for a certificate file and a key file; raise `UsageError` if they are unusable."""
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     try:
-        context.load_cert_chain(certificate, key, password="")  # else OpenSSL asks for one at the terminal
+        # Without the empty password, OpenSSL would prompt at the terminal if the key is encrypted.
+        context.load_cert_chain(certificate, key, password="")
     except (OSError, ValueError) as error:
         raise UsageError(f"The certificate {certificate} cannot be used: {error}.", "See tls_certificate.") from None
     return context

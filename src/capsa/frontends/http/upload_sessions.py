@@ -159,7 +159,8 @@ class Upload:
 
     def _settle(self, outcome: StoredFile | CapsaError) -> None:
         self.outcome = self.outcome or outcome
-        while not self._pieces.empty():  # a request may wait for room
+        # Emptying the queue wakes a request that is waiting to add its data.
+        while not self._pieces.empty():
             self._pieces.get_nowait()
 
     async def wait(self) -> None:

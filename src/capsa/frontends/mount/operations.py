@@ -90,7 +90,8 @@ class Operations:
     # --- the mount
 
     def init_with_config(self, connection: Any, config: object) -> None:
-        if config is not None:  # libfuse 3
+        # Only libfuse 3 passes a configuration, and has these flags.
+        if config is not None:
             connection.want &= ~_READDIRPLUS
         self._loop.call_soon_threadsafe(self.ready.set)
 
@@ -110,7 +111,8 @@ class Operations:
         return {
             "st_ino": found.inode,
             "st_mode": access.mode,
-            "st_nlink": 2 if access.is_linked else 1,  # of a folder, 1 tells programs that nothing was counted
+            # For a folder, a link count of 1 tells programs such as find(1) that its subfolders were not counted.
+            "st_nlink": 2 if access.is_linked else 1,
             "st_uid": access.user,
             "st_gid": access.group,
             "st_rdev": access.device,
@@ -135,7 +137,8 @@ class Operations:
         return self._run_on_loop(path, self._volume.extended(path)) if self._status(path).access.is_extended else {}
 
     def _status(self, path: str) -> Stat:
-        if (opened := self._versions.opened(path)) is not None:  # fstat(2) asks by the path, too
+        # An open file must keep the status of its pinned version, and fstat(2) also arrives here with only a path.
+        if (opened := self._versions.opened(path)) is not None:
             return opened[1]
         return self._volume.known(path) or _require(self._run_on_loop(path, self._volume.stat(path)))
 
@@ -156,7 +159,8 @@ class Operations:
         while offset >= (end := folder.first + len(folder.entries)) and folder.rest is not None:
             listing = _require(self._run_on_loop(path, self._volume.listing(path, folder.rest)))
             folder = self._folders[handle] = _Folder(end, listing.entries, listing.rest)
-        is_whole = not offset and folder.rest is None  # without offsets, libfuse keeps it, and asks no more
+        # If a whole listing is returned without offsets, libfuse caches it, and makes no further calls.
+        is_whole = not offset and folder.rest is None
         for place in range(offset - folder.first, len(folder.entries)):
             name, found = folder.entries[place]
             yield (
@@ -173,7 +177,7 @@ class Operations:
     def open(self, path: str, handle: Any) -> None:
         found = self._versions.opened(path) or _require(self._run_on_loop(path, self._volume.open(path)))
         _check_handle_limit(self._files)
-        # After ESTALE, the kernel asks for the status again, and then opens it.
+        # If the kernel has cached another version's status, ESTALE makes it refresh that and open the file again.
         self._files[number := next(self._numbers)] = _File(
             path, _require(self._versions.hold(path, *found), errno.ESTALE)
         )
@@ -190,7 +194,7 @@ class Operations:
         if opened.file.window:
             self._loop.call_soon_threadsafe(self._volume.spans.leave, opened.file)
 
-    # --- the way to the event loop
+    # --- calling the event loop
 
     def _keep_thread(self) -> None:
         """Keep this libfuse thread's Python thread state, which each call would recreate with an `mmap`."""
@@ -220,10 +224,12 @@ class Operations:
         try:
             async with self._volume.watchdog.watching():
                 found = await work
-            if (gaps := self._volume.incompleteness()) is not None:  # what was found may be out of date
+            # The result may be outdated if a catalog could not be read.
+            if (gaps := self._volume.incompleteness()) is not None:
                 self._complain(f"/{NOW}", gaps)
             answer.set_result(found)
-        except IncompleteError as error:  # it is the same for all paths, and is printed once
+        # This error is the same for all paths. Reporting it under one path means that it is printed only once.
+        except IncompleteError as error:
             self._complain(f"/{NOW}", error)
         except CapsaError as error:
             self._complain(path, error)

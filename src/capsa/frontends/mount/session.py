@@ -50,7 +50,8 @@ def _run(fuse: Any, operations: Operations, folder: Path) -> None:
     times = dict.fromkeys(("attr_timeout", "entry_timeout"), CACHED_SECONDS)
     options = {"ro": True, "nosuid": True, "nodev": True, "use_ino": True, "fsname": "capsa", **SYSTEM_OPTIONS, **times}
     if fuse.fuse_version_major == 3:
-        options["max_idle_threads"] = _THREADS  # libfuse 3.14 complains of its own default
+        # libfuse 3.14 prints a warning about its own default for this option.
+        options["max_idle_threads"] = _THREADS
     try:
         fuse.FUSE(operations, str(folder), raw_fi=True, foreground=True, **options)
     except RuntimeError:

@@ -40,7 +40,8 @@ async def list_buckets(call: Call) -> Response:
 async def create_bucket(call: Call) -> Response:
     """Create a bucket. As in AWS's region us-east-1, an existing bucket is no error: clients do this before uploads."""
     request, view = call.request, call.view
-    if b"<Tag" in await Body(request, call.signer).read():  # else it names a region
+    # Apart from tags, the body only names a region, which is ignored.
+    if b"<Tag" in await Body(request, call.signer).read():
         raise not_implemented("tags")
     lockable = request.headers.get("x-amz-bucket-object-lock-enabled", "").lower() == "true"
     if await is_unused(view, request.bucket):

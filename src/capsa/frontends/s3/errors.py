@@ -39,7 +39,8 @@ _CODES: Final[tuple[tuple[type[CapsaError], str], ...]] = (
     (TakenError, "BucketAlreadyExists"),
     (DeniedError, "AccessDenied"),
     (RetainedError, "AccessDenied"),
-    (errors.LockedError, "AccessDenied"),  # clients would repeat a 503, and not show its reason
+    # Clients would retry after a 503, without showing its message.
+    (errors.LockedError, "AccessDenied"),
     (errors.UsageError, "InvalidArgument"),
     (errors.RefusedError, "InvalidRequest"),
     (errors.BusyError, "SlowDown"),

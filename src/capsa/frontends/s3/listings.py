@@ -138,7 +138,8 @@ def _lines(found: Iterable[ListingEntry], name: str, version: str) -> Iterator[t
     """
     for one in found:
         ids = [id_of(layer) for layer in one.layers] if one.name == name else []
-        listed_before = len(ids) - ids[::-1].index(version) if version in ids else 0  # several may be "null"
+        # The search starts from the end, because several versions may have the id "null".
+        listed_before = len(ids) - ids[::-1].index(version) if version in ids else 0
         yield from ((one, layer) for layer in one.layers[listed_before:]) if one.layers else [(one, None)]
 
 

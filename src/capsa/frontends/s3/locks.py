@@ -64,7 +64,8 @@ async def put_configuration(call: Call) -> Response:
 @operations.add("GET", Level.OBJECT, "retention", "versionId")
 async def get_retention(call: Call) -> Response:
     version = await find_version(call, call.request.name, call.request.query.get("versionId"))
-    if not version.retain_until:  # else `capsa put --retain` may have set it, in any folder
+    # An existing retention is reported even without Object Lock, because `capsa put --retain` works in any folder.
+    if not version.retain_until:
         await _check_lockable(call)
         raise S3Error("NoSuchObjectLockConfiguration", "This object is not retained.")
     return xml_response("Retention", fields(Mode=MODE, RetainUntilDate=show_time(version.retain_until)))

@@ -132,7 +132,8 @@ async def _complete(call: Call, named: Sequence[_ListedPart]) -> Response:
         upload = await _find(call)
         parts = await call.uploads.parts(view, upload, [one.number for one in named])
         if len(parts) < len(named):
-            await _find(call)  # a repeat of this request may have ended it
+            # A concurrent retry may have completed the upload. The lookup then raises `NoUploadError`.
+            await _find(call)
         labels = _labels_of(request, upload, _checked(named, parts))
         version = await call.uploads.complete(view, upload, parts, labels, write_condition(request.headers))
     except NoUploadError:

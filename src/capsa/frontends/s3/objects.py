@@ -96,7 +96,8 @@ async def put_object(call: Call) -> Response:
     request, view = call.request, call.view
     if "x-amz-copy-source" in request.headers:
         return await _copy_object(call)
-    if "content-range" in request.headers:  # else the part would be taken for the whole
+    # If the header were ignored, the part would be stored as the whole object.
+    if "content-range" in request.headers:
         raise not_implemented("Content-Range in a PUT")
     body, kept = call.body(), metadata.headers_to_keep(request)
     version = await view.write(

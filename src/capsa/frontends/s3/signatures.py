@@ -163,7 +163,8 @@ class Signatures:
         must = (name for name in request.headers if name.startswith("x-amz-") and name != "x-amz-content-sha256")
         if unsigned := next((name for name in ("host", *must) if name not in signed), None):
             raise S3Error("AccessDenied", f"The header {unsigned} is not signed.")
-        headers = {"expect": "100-continue", **request.headers}  # proxies answer that themselves, and leave it out
+        # A client may have signed the `Expect` header, which proxies answer themselves and remove.
+        headers = {"expect": "100-continue", **request.headers}
         lines = "".join([f"{name}:{_BLANKS.sub(' ', headers.get(name, ''))}\n" for name in signed])
         pairs = sorted([(quote(name, safe=""), quote(value, safe="")) for name, value in query.items()])
         rest = f"{'&'.join([f'{name}={value}' for name, value in pairs])}\n{lines}\n{given['SignedHeaders']}\n{payload}"

@@ -171,7 +171,8 @@ def add_options(parser: ArgumentParser) -> None:
     add("--one-file-system", action="store_true", help="do not descend into other file systems")
     add("--caches", action="store_true", help="include folders that contain a CACHEDIR.TAG")
     add("--download-cloud-files", action="store_true", help="download and back up files that are only in the cloud")
-    add("--use-fs-snapshot", action="store_true", help=SUPPRESS)  # restic's option, to explain its absence
+    # This option of restic is accepted only so that an error can explain why capsa lacks it.
+    add("--use-fs-snapshot", action="store_true", help=SUPPRESS)
     add("--copies", metavar="N", help="number of copies on other nodes (default: see 'capsa copies')")
     add("--retain", metavar="TIME", help="prevent removal of the backed-up files for this long")
     add(
@@ -181,7 +182,8 @@ def add_options(parser: ArgumentParser) -> None:
     )
     add("--dry-run", action="store_true", help="show what would be stored, without storing anything")
     add("--acknowledge", action="store_true", help="allow an empty folder or a mass change")
-    add("--meant", action="store_true", dest="acknowledge", help=SUPPRESS)  # its name in earlier releases
+    # Earlier releases had this name for --acknowledge.
+    add("--meant", action="store_true", dest="acknowledge", help=SUPPRESS)
     add("--adopt", action="store_true", help="continue the existing backup of this name from this folder")
     add("--daily", metavar="HH:MM", help="schedule the backup every day at this time")
     add("--every", metavar="TIME", help="schedule the backup at this interval, such as 12h")
@@ -199,7 +201,8 @@ def add_options(parser: ArgumentParser) -> None:
 
 async def main(options: Namespace, screen: Screen) -> Exit | None:
     """Back up folders, or list, stop or resume their schedules."""
-    share_one_heap()  # blocks are made on one thread and freed on another
+    # Blocks are allocated on one thread and freed on another, so a heap for each thread would waste memory.
+    share_one_heap()
     how = _arguments(options)
     async with scheduling(options, screen) as dialogue:
         connection = dialogue.connection
@@ -214,7 +217,8 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
         if not (folders := folders or [(job.folder, job.key) for job in jobs if not job.stopped]):
             raise UsageError("No folder was given, and none has a schedule.", "Run 'capsa backup FOLDER'.")
         if (options.daily or options.every or options.watch) and not options.dry_run:
-            await dialogue.require_keys()  # once for all folders
+            # This is checked first, so that a refusal is not repeated for each folder.
+            await dialogue.require_keys()
         return await _back_up_all(dialogue, folders, how, screen)
 
 
@@ -330,7 +334,8 @@ async def _back_up(
             shown_warnings.add(preview.warning)
             with progress.hidden():
                 may_forget = await dialogue.prepare(preview)
-            began = time.monotonic()  # the time that the user took to answer is not the backup's
+            # The time that the user took to answer does not count towards the backup's duration.
+            began = time.monotonic()
             return may_forget
 
         wanted = how.get("copies", connection.facts.copies) + 1

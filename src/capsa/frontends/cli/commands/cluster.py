@@ -132,7 +132,8 @@ async def _start(cluster: Cluster, options: Namespace, screen: Screen) -> None:
     nodes = await cluster.nodes()
     screen.document({"dir": str(cluster.folder), "created": created, "nodes": nodes})
     screen.say(_summary(cluster, nodes))
-    if not options.subjects and nodes[0].name == "1":  # the demo's nodes have different owners, and need other commands
+    # The suggested commands do not suit a cluster from `capsa demo`, whose named nodes have different owners.
+    if not options.subjects and nodes[0].name == "1":
         screen.say(_next_steps(options, nodes))
 
 

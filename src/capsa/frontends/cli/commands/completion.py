@@ -46,10 +46,12 @@ def add_options(parser: ArgumentParser) -> None:
 def main(options: Namespace, screen: Screen) -> None:
     """Print the completion script for a shell, or with `--keys` the completions of a partly typed stored path."""
     if options.keys is not None:
-        with suppress(CapsaError, OSError, TimeoutError):  # a shell that completes wants no complaints
+        # An error message would garble the command line that the user is typing.
+        with suppress(CapsaError, OSError, TimeoutError):
             run(_stored_paths(options, screen))
         return
-    from capsa.frontends.cli.manual.shells import bash, fish, zsh  # here, since a shell that completes needs none
+    # Imported lazily, because completing a path must be fast, and does not need the scripts.
+    from capsa.frontends.cli.manual.shells import bash, fish, zsh
 
     script = {"bash": bash, "fish": fish, "zsh": zsh}[options.shell].script()
     screen.document({"shell": options.shell, "script": script})
@@ -59,10 +61,11 @@ def main(options: Namespace, screen: Screen) -> None:
 async def _stored_paths(options: Namespace, screen: Screen) -> None:
     """Print the stored files and folders that begin with the typed prefix, one per line. The node must be running."""
     prefix = check_prefix(options.keys)
-    # No passphrase is asked for in the middle of a line.
+    # Completion must never prompt for a passphrase, because the user is in the middle of typing a command.
     unlock = CommandUnlocker(Namespace(**{**vars(options), "passphrase_file": None, "no_passphrase": True}))
     async with asyncio.timeout(_TIMEOUT_SECONDS):
         async for name in complete_path(home_root(options), prefix, unlock, _PATHS_MAX):
-            if not name.startswith("-"):  # it would be taken for an option
+            # A name that begins with a dash would be parsed as an option.
+            if not name.startswith("-"):
                 screen.document({"key": name})
                 screen.result(name)

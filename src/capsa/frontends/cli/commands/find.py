@@ -91,7 +91,8 @@ def _as_text(found: FoundFile, *, in_snapshot: bool) -> str:
     size = show_size(found.size) if found.kind == "file" else found.kind
     modified = "" if found.mtime is None else show_moment(found.mtime.timestamp())
     state = _STATES[found.state]
-    if found.snapshot is not None and in_snapshot:  # an imported file was never removed
+    # With --at, the file is not called removed: if its snapshot was imported, it was never a current file.
+    if found.snapshot is not None and in_snapshot:
         state = f"  (in snapshot {found.snapshot!r})"
     elif found.snapshot is not None:
         state = f"  (removed, in snapshot {found.snapshot!r})"

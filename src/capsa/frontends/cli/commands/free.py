@@ -74,7 +74,8 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
         if use is Use.LOCAL_COPY:
             return await _free_local_copy(connection, options.prefix, options, screen)
         if options.target is not None:
-            named_target(await ask_targets(connection), options.target)  # a mistyped name must not cost any files
+            # The target's name is checked first, so that a typo is reported before any file is removed.
+            named_target(await ask_targets(connection), options.target)
         plan = await plan_reclamation(connection, use, options.prefix)
         return await _free_files(connection, plan, options, screen)
 
@@ -121,7 +122,8 @@ async def _reclaim_disk_space(connection: CommandContext, options: Namespace, sc
     try:
         with Progress(screen, "compact") as progress:
             await compact(connection, progress=progress)
-    except CapsaError as error:  # emptying the bin may make the room that compaction needs
+    # The command continues, because emptying the bin may free the disk space that compaction needs.
+    except CapsaError as error:
         screen.note(safe_line(f"The packs were not compacted: {error.message}"))
     await empty_local_bin(connection, screen, yes=options.yes)
     return None
@@ -164,7 +166,8 @@ async def _free_local_copy(connection: CommandContext, typed: str, options: Name
         return None
     await _confirm(connection, effect, "Delete the local copy?", options, screen)
     staying = await drop_local_copy(connection, path)
-    await choose_local_copy(connection, path, "no")  # only now, since a full disk could not record it
+    # The choice is saved last, because the disk may have been too full to write it before.
+    await choose_local_copy(connection, path, "no")
     screen.document({"key": path, "staying": staying})
     if staying:
         screen.warn(

@@ -54,7 +54,8 @@ def main(options: Namespace, screen: Screen) -> None:
     """Create a data directory and a new network, and print the recovery words."""
     root = new_home_root(options)
     copies = None if options.copies is None else whole_number(options.copies, "--copies")
-    name = check_name(options.name)  # before the passphrase is asked for
+    # The name is checked first, so that the user does not type a passphrase in vain.
+    name = check_name(options.name)
     passphrase = new_passphrase(options, screen)
     if copies is None:
         copies = _COPIES_IF_INTERACTIVE if _is_run_interactively(screen) else _COPIES_IN_SCRIPTS

@@ -52,7 +52,8 @@ async def main(options: Namespace, screen: Screen) -> None:
     screen.document(made)
     screen.result(made.invite)
     screen.note(f"This invite lets one person join within {show_seconds(seconds)}. Send it over a private channel.")
-    if copies == 1:  # `init` chooses that number without asking
+    # `capsa init` chooses one copy without asking, so the user may not know that more are possible.
+    if copies == 1:
         more = advise("Your files get one remote copy. Once two friends have joined, `capsa copies 2` adds another.")
         screen.note(more.text)
     screen.note(advise("The person installs capsa, runs `capsa join`, and pastes the invite.").text)

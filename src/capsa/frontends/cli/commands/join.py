@@ -71,7 +71,8 @@ def main(options: Namespace, screen: Screen) -> None:
         return
     root = new_home_root(options)
     invite = read_invite(_invite_text(options))
-    name = check_name(options.name)  # before the passphrase is asked for
+    # The name is checked first, so that the user does not type a passphrase in vain.
+    name = check_name(options.name)
     run(_check_is_new(invite, name, screen))
     home = run(join_network(root, invite, name=name, passphrase=new_passphrase(options, screen)))
     show_new_home(home, screen, admitted=home.admitted)

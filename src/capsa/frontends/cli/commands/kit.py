@@ -1,4 +1,4 @@
-"""`kit`: create the printable recovery kit.
+"""`capsa kit`: create the printable recovery kit.
 
 The kit contains the steps to take after a loss, your recovery words, and the contact card as numbered lines. Its QR
 code contains only the contact card, so that a photograph of the code is not enough to read your files. If the card is

@@ -72,7 +72,8 @@ async def main(options: Namespace, screen: Screen) -> None:
     conflicts, first_conflict = 0, ""
     async with connect_command(options, keys=True) as context:
         if cap is not None:
-            from capsa.api.files.shares import view_shared  # here and below, since most list their own files
+            # This and the imports below are lazy, because most runs only list the owner's own files.
+            from capsa.api.files.shares import view_shared
 
             view = await view_shared(context, cap)
         elif options.prefix.startswith("@") and await _show_folders(context, usual(asked), screen):

@@ -50,7 +50,8 @@ async def main(options: Namespace, screen: Screen) -> None:
 def member_as_json(member: Member) -> Json:
     """Convert a member of the network to the JSON object that `--json` prints."""
     fields = asdict(member)
-    fields["devices"] = fields.pop("devices")  # they come last
+    # This moves the devices to the end of the JSON object.
+    fields["devices"] = fields.pop("devices")
     return fields
 
 

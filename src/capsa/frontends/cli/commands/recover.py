@@ -187,7 +187,8 @@ async def _recover(
             name = await _ask_which_to_replace(connection, screen) if replaces is None else replaces
             replaced = await _replace(connection, name, screen, verbose=verbose) if name else None
             backups = await _name_backups(connection, screen)
-        finally:  # the data directory is recovered even if these steps fail
+        # The data directory has been recovered even if these steps fail, so the result is still printed.
+        finally:
             found = {"files": home.files, "answered": home.answered, "warnings": home.warnings}
             damaged = [snapshot[:SNAPSHOT_ID_SHOWN] for snapshot in home.damaged_snapshots]
             lacks = {"complete": home.complete, "missing": home.missing, "damaged_snapshots": damaged}
@@ -218,7 +219,8 @@ def _show_next_step(backups: Backups, screen: Screen, *, has_replaced: bool) -> 
 async def _replace_without_recovery(options: Namespace, screen: Screen) -> None:
     async with connect_command(options, keys=True, members=True) as connection:
         name = options.replaces
-        if is_interactive(screen) and not options.yes:  # many messages suggest this command
+        # Many messages suggest this command, so the user may not know that it revokes a computer.
+        if is_interactive(screen) and not options.yes:
             name = await _confirm_revoking(connection, name)
         replaced = await _replace(connection, name, screen, verbose=options.verbose)
         backups = await _name_backups(connection, screen)
@@ -303,7 +305,8 @@ def _read_words_and_card(options: Namespace, screen: Screen) -> tuple[bytes, Con
             screen.note(FROM_DISK_HINT.text)
         text = _card_text(options.card)
         card = _card(text)
-        if options.phrase_file is None and wordlist().count(text) >= PHRASE_WORDS:  # a kit, given as CARD
+        # A whole recovery kit may have been given as CARD. It then supplies the recovery words, too.
+        if options.phrase_file is None and wordlist().count(text) >= PHRASE_WORDS:
             return read_phrase(text), card
         return read_phrase(_phrase_text(options.phrase_file, screen)), card
     if options.phrase_file is not None:

@@ -31,7 +31,8 @@ EXAMPLES: Final = (
 async def main(options: Namespace, screen: Screen) -> None:
     """Restart the node, and wait until it answers."""
     root = home_root(options)
-    read_settings(root)  # a node that could not start again is left running
+    # Invalid settings raise an error here, so that a node which could not start again is left running.
+    read_settings(root)
     service = installed_service(root)
     if service is not None and may_change(service):
         await restart_service(root, service, report_unresponsive_node)

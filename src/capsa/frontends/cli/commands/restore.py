@@ -343,7 +343,8 @@ def _show(plan: RestoreSummary, maker: str, options: Namespace, screen: Screen) 
     most = None if options.dry_run else _NAMED_MAX
     for path in map(path_as_text, plan.more_open[:most]):
         screen.warn(f"The existing folder {path} keeps its permissions, which admit more users than the backup's.")
-    if options.overwrite:  # else each is reported when it fails
+    # Without --overwrite, each differing file is reported later, as a failure.
+    if options.overwrite:
         _list_files(plan.different, "to overwrite", most, screen.note)
     what, say = ("to delete", screen.note) if options.delete else ("extra (--delete removes)", screen.warn)
     _list_files([*map(path_as_text, plan.extra)], what, most, say)

@@ -135,9 +135,10 @@ async def _resume_named(dialogue: ScheduleDialogue, options: Namespace, screen: 
 
 
 async def _restore_all(dialogue: ScheduleDialogue, options: Namespace, screen: Screen) -> Exit:
-    """Restore each folder of the lost computers, and resume its backup.
+    """Restore each folder of the lost computers, and resume its backup. A failed folder does not stop the others.
 
-    A failed folder does not stop the others. The first failure determines the exit status.
+    The exit status is that of an incomplete restore, or else of the first error. Locked keys determine it only if
+    nothing else failed.
     """
     connection = dialogue.connection
     plan = await plan_all_folders(connection)
@@ -158,11 +159,12 @@ async def _restore_all(dialogue: ScheduleDialogue, options: Namespace, screen: S
             errors[backup.shown.key] = error
     _show_unreplaced(plan.chosen, screen)
     await _show_not_restored(connection, plan, screen)
-    for path, failure in (errors | plan.refused).items():  # last, so that they are not overlooked
+    # Failures are printed last, so that they are not overlooked.
+    for path, failure in (errors | plan.refused).items():
         screen.complain(failure, f"{path} is not restored:" if path in plan.refused else about(path, failure))
         screen.document({"key": path, "error": describe(failure)})
         statuses.append(exit_of(failure))
-    # Status 9 promises that all files are back.
+    # Status 9 (locked keys) implies that all files were restored, so any other failure takes precedence.
     return min(statuses, key=lambda one: (one is Exit.DONE, one is Exit.LOCKED), default=Exit.DONE)
 
 

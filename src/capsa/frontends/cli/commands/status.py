@@ -166,7 +166,8 @@ def status_lines(report: StatusReport, width: int, *, with_network: bool = True)
     )
     level = f"{status.health}: " if with_network or status.health != "alone" else ""
     lines = textwrap.wrap(safe_line(level + status.sentence), width, subsequent_indent="  ")
-    for name, fact in facts:  # an empty one gives no line
+    # A row with an empty text is left out, because `textwrap.wrap` returns no line for it.
+    for name, fact in facts:
         if with_network or name not in _NETWORK_ROWS:
             lines += textwrap.wrap(
                 fact, width, initial_indent=f"  {name:10} ", subsequent_indent=" " * 13, break_on_hyphens=False
@@ -249,7 +250,7 @@ def _copies(report: StatusReport) -> str:
         return "not known until the node is restarted"
     if report.status.targets and not any(astuple(report.status.peers)):
         return "none on other computers; the targets are listed below"
-    # The health status goes by needed data alone; a claim that nothing needs may lack copies.
+    # A claim that no file or snapshot needs may lack copies. The health status ignores that, and so does this row.
     are_missing = report.status.underreplicated and report.status.safety != "safe"
     facts = ["some are missing ('capsa verify' names the files)"] if are_missing else []
     if report.away:

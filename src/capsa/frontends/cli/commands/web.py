@@ -95,7 +95,7 @@ def _open(options: Namespace, screen: Screen) -> None:
     def show(link: str) -> Thread:
         screen.document({"url": link})
         screen.say(link)
-        # Some browsers run in the terminal, and would keep the page that they wait for from being served.
+        # Opening a text-mode browser blocks until it exits, which would keep this process from serving the web UI.
         opening = Thread(target=webbrowser.open, args=(link,), daemon=True)
         if not options.no_open:
             opening.start()
@@ -131,7 +131,8 @@ async def _start_service(root: Path) -> str | None:
     from capsa.frontends.service.homes import installed_service, restart_service
 
     if (service := installed_service(root)) is not None:
-        with suppress(CapsaError):  # the node is then run in this process, which shows why it fails
+        # If the service does not start, the node is run in this process instead, which shows why it fails.
+        with suppress(CapsaError):
             # Just after logon, the service runs, but its node may not answer yet.
             await (wait_for_node(root) if service.state().running else restart_service(root, service, lambda _: None))
     return await find_address(root)
@@ -145,7 +146,8 @@ def _start_at_logon(root: Path) -> None:
     from capsa.frontends.service.homes import service_of
     from capsa.platform.services.managers import manager_of
 
-    with suppress(CapsaError, OSError):  # the web UI then offers it
+    # If this fails, the web UI offers to install the service.
+    with suppress(CapsaError, OSError):
         manager_of(service_of(root)).install()
 
 

@@ -134,7 +134,8 @@ def _table(sample: Sample, nodes: Sequence[PeerLine], width: int, style: Style) 
     name_width = min(name_width, max(width - width_of(columns), 1))
     lines = [style.paint((left(names[0], name_width) + format_row(columns, 0)).rstrip(), Paint.FAINT)]
     for row, line in enumerate(nodes, 1):
-        state = style.paint(format_row(columns[:1], row), _STATES.get(line.state, Paint.BAD))  # it is dropped last
+        # The state is always the first column, because a narrow terminal drops it last.
+        state = style.paint(format_row(columns[:1], row), _STATES.get(line.state, Paint.BAD))
         lines.append((left(names[row], name_width) + state + format_row(columns[1:], row)).rstrip())
     return lines
 

@@ -44,7 +44,8 @@ class Style(Struct, frozen=True):
         full, half, empty = ("━", "╸", "─") if self.drawn else ("=", "", "-")
         halves = round(2 * width * min(max(share, 0.0), 1.0))
         if not halves and share > 0 and width > 0:
-            halves = 1  # a transfer that has begun is seen to have begun
+            # Any progress is rounded up to half a cell, so that the user sees that the transfer has begun.
+            halves = 1
         filled = full * (halves // 2) + (half if halves % 2 else "")
         return self.paint(filled, paint) + self.paint(empty * (width - len(filled)), Paint.FAINT)
 

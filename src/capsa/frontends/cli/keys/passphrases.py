@@ -106,7 +106,8 @@ async def ask_new_passphrase(screen: Screen, workers: Workers, ways: str, *, is_
             screen.note(line)
     for _ in range(_TRIES):
         typed = await ask_hidden("New passphrase: ", workers, default=_ENTER if is_optional else "")
-        if typed == _ENTER:  # a stray line break must not decide this
+        # An empty answer needs confirmation, so that a stray Enter cannot leave the keys unencrypted.
+        if typed == _ENTER:
             if await ask_whether("Store the keys on this computer unencrypted? [y/N] ", workers, instead=ways):
                 return ""
             screen.note(_CHOICE)

@@ -39,7 +39,8 @@ async def read_passphrases(path: str, screen: Screen, workers: Workers) -> tuple
         else:
             # Opening does not wait for the writer of a named pipe. The read waits instead, because it can be cancelled.
             descriptor = open_file(path)
-            with suppress(OSError):  # the file has been opened, so a warning that fails must not end the command
+            # The file is readable, so a failure to check its permissions must not end the command.
+            with suppress(OSError):
                 if is_readable_by_others(Path(path)):
                     screen.note(f"Other users can read {path}: {how_to_make_private(Path(path))}.")
         data = await _read_all(descriptor, workers)

@@ -72,7 +72,8 @@ def _argument(action: argparse.Action) -> Argument:
         flags=tuple(sorted(action.option_strings, key=len)),
         value=value,
         choices=tuple(map(str, action.choices or ())),
-        explanation=(action.help or "").replace("%%", "%"),  # as argparse prints it
+        # Help texts are format strings, in which a percent sign is doubled.
+        explanation=(action.help or "").replace("%%", "%"),
         needed=action.nargs not in ("?", "*"),
         many=action.nargs in _MANY,
         again=isinstance(action, argparse._AppendAction),

@@ -49,7 +49,8 @@ async def scheduling(options: Namespace, screen: Screen) -> AsyncIterator[Schedu
         async with connect_command(options, keys=True, members=True, unlocker=unlocker) as connection:
             yield (dialogue := ScheduleDialogue(connection, unlocker, screen))
     except CapsaError:
-        if dialogue and settings_or_defaults(root).scheduled != before:  # a schedule outlasts a failed first backup
+        # A new schedule stays even if its first backup fails, so it still needs the service.
+        if dialogue and settings_or_defaults(root).scheduled != before:
             try:
                 await dialogue.finish(root)
             except CapsaError as error:
@@ -104,7 +105,8 @@ class ScheduleDialogue:
         connection, root = self.connection, self.connection.home.root
         self._node_warning = warn_of_node(connection)
         settings = settings_or_defaults(root)
-        needs_options = settings.store and not settings.store_credentials  # `service install` explains them
+        # A service for a store in a bucket needs a credentials file, which `capsa service install` explains.
+        needs_options = settings.store and not settings.store_credentials
         if not (may_ask and is_interactive(self._screen)) or installed_service(root) or needs_options:
             return
         if not await asyncio.to_thread(can_be_installed, root):

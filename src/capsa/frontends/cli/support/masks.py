@@ -47,7 +47,8 @@ _TOKEN_MAX: Final = 40
 _VOCABULARY_SOURCES: Final = (
     "api",
     "client",
-    "compat",  # the loggers in older logs have these names
+    # The logs of earlier releases have these modules' names as logger names.
+    "compat",
     "core",
     "net",
     "node",

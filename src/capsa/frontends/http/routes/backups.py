@@ -162,7 +162,8 @@ async def choose_local_copy(call: Call, body: LocalCopyChoice) -> None:
 @routes.add("POST", f"{_BACKUPS}/meant", local=True)
 async def confirm_changes(call: Call) -> None:
     """Acknowledge that the deletions and changes so far were intended."""
-    await acknowledge(await call.connection(), topics=(Topic.CHANGES,))  # the page has not asked about conflicts
+    # Conflicts are not acknowledged, because the web UI has not asked the user about them.
+    await acknowledge(await call.connection(), topics=(Topic.CHANGES,))
 
 
 @routes.add("POST", f"{_BACKUPS}/acknowledge-lost-catalogs", local=True)
@@ -174,7 +175,8 @@ async def acknowledge_lost_catalogs(call: Call) -> None:
 @routes.add("POST", f"{_BACKUPS}/restore", status=202, local=True)
 async def restore_to_disk(call: Call, body: Restoring) -> RestoreJob:
     """Restore a file or a folder to this computer."""
-    await call.connection()  # locked keys are to be answered with 423, not with a job that fails
+    # This makes locked keys fail the request with status 423, instead of failing the job later.
+    await call.connection()
     return restorations_of(call).restore(
         body.key, body.at, None if body.into is None else typed_folder(body.into), wait=body.wait
     )

@@ -132,7 +132,8 @@ async def list_trash(call: Call, query: Below) -> Trash:
     """List the versions in the bin."""
     found: list[TrashEntry] = []
     async for entry in call.client.trash(query.prefix, after=query.after):
-        if len(found) >= query.limit and entry.key != found[-1].key:  # all versions of a key come together
+        # The next request continues after a path, so all versions of that path must be in this response.
+        if len(found) >= query.limit and entry.key != found[-1].key:
             return Trash(tuple(found), True, found[-1].key)
         found.append(entry)
     return Trash(tuple(found), False)

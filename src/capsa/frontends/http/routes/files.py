@@ -198,10 +198,12 @@ async def put_file(call: Call, query: Keep) -> Response:
     A body that is shorter than its announced length is not stored. With `Expect: 100-continue`, the node can refuse a
     file before you send it.
     """
-    if "content-range" in call.request.headers:  # RFC 9110, 14.5: else the part would be taken for the whole
+    # If the header were ignored, the part would be stored as the whole file (RFC 9110, 14.5).
+    if "content-range" in call.request.headers:
         raise UsageError("A file cannot be stored in parts like this.", "Send all of it, or see /api/v1/uploads.")
     await call.files.check_write(call.stored_path, query.options)
-    expected = await check_conditions(call, call.stored_path, conditions_of(call.request))  # before the file is sent
+    # The preconditions are checked early, so that the client does not send the file in vain.
+    expected = await check_conditions(call, call.stored_path, conditions_of(call.request))
     if (size := int(call.request.headers.get("content-length", 0))) >= LARGE_SIZE:
         await call.client.check_room(size)
     cut_off = ChangedError("The upload was cut off, and nothing was stored.", "Send the file again.")
@@ -209,7 +211,8 @@ async def put_file(call: Call, query: Keep) -> Response:
     is_small = "content-length" in call.request.headers and size <= INLINE_SIZE_MAX
     stored = await call.files.write(
         call.stored_path,
-        b"".join([piece async for piece in pieces]) if is_small else pieces,  # small ones share their commit
+        # A small file is passed as bytes, so that concurrent uploads can share one commit.
+        b"".join([piece async for piece in pieces]) if is_small else pieces,
         modified=query.modified,
         expected=expected,
         **query.options,
@@ -225,7 +228,8 @@ async def remove_file(call: Call, query: Remove) -> Removed:
 
     If a folder contains a retained file, none of its files are removed. An empty path gets status 400.
     """
-    if not as_stored_path(call.stored_path):  # a script's variable may have been empty
+    # An empty path probably comes from an unset variable in a script, and must not remove all files.
+    if not as_stored_path(call.stored_path):
         raise UsageError("This address names no file or folder, so nothing was removed.", "Give its path.")
     if query.recursive and query.version is not None:
         raise UsageError("A folder has no versions, so nothing was removed.", "Give version or recursive, not both.")
@@ -253,7 +257,8 @@ async def send_content(
     if request.headers.get("sec-fetch-dest") in _REFUSED_FETCH_DESTINATIONS:
         return problem(403, "A stored file cannot be embedded in a web page.", "Open it by itself.")
     wanted, status = range(size), 200
-    part = wanted_range(request.headers, current, size) if request.method == "GET" else None  # RFC 9110, 14.2
+    # Ranges apply only to GET (RFC 9110, 14.2).
+    part = wanted_range(request.headers, current, size) if request.method == "GET" else None
     if part is not None and not part:
         response = problem(416, "The file has no such part.", f"It has {size:,} bytes.")
         response.headers["content-range"] = f"bytes */{size}"
@@ -301,7 +306,8 @@ async def check_conditions(call: Call, path: str, conditions: Conditions) -> Cal
         raise SurpriseError(path)
 
     def still_hold(version: str | None) -> bool:
-        if conditions.unmodified_since is not None:  # the time of another version is not known here
+        # Only the version's id is known here, and not its time, so the version must not have changed at all.
+        if conditions.unmodified_since is not None:
             return version == (None if file is None else file.version)
         return conditions.allow_change(None if version is None else Validators(etag(version), 0))
 
@@ -342,7 +348,8 @@ def _headers(file: File, now: float, *, download: bool) -> dict[str, str]:
 
 def content_headers(name: str, media_type: str, *, download: bool) -> dict[str, str]:
     """Return headers by which a browser shows or saves a stored file, and never runs it."""
-    if not _MEDIA_TYPE.fullmatch(media_type):  # another member may have written anything there
+    # The media type of a shared file comes from another member, and so cannot be trusted.
+    if not _MEDIA_TYPE.fullmatch(media_type):
         media_type = "application/octet-stream"
     shown = media_type.startswith(_INLINE_TYPES) and not media_type.startswith(_SCRIPTABLE_TYPES) and not download
     # This ASCII name is for clients that ignore `filename*`, such as curl.

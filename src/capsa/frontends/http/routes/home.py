@@ -109,7 +109,8 @@ async def get_kit(call: Call, query: KitOptions) -> Response:
 @routes.add("POST", "/api/v1/kit/confirm")
 async def confirm_kit(call: Call) -> None:
     """Record that the owner has printed the recovery kit, or has written down its words."""
-    await call.client.kit()  # this also records the contact card that drills try
+    # Making the kit marks the words as shown, and records its contact card, whose addresses drills then test.
+    await call.client.kit()
 
 
 @routes.add("POST", "/api/v1/kit/try")

@@ -49,7 +49,8 @@ async def make_login(call: Call) -> LoginLink:
 @routes.add("GET", "/login", gives="text/html", open=True)
 async def log_in(call: Call, query: Code) -> Response:
     """Sign a browser in with the code of a sign-in link."""
-    if call.request.method == "HEAD":  # programs that look at a link before a person follows it must not use it up
+    # Link scanners send HEAD before a person follows the link, so that must not use up the code.
+    if call.request.method == "HEAD":
         return HTMLResponse(_FORWARDING_PAGE, 200 if _logins(call).is_code(query.code) else 403, headers=_HEADERS)
     value = _logins(call).use_code(query.code)
     if value is None:

@@ -109,7 +109,8 @@ async def _sync_targets(call: Call, *, check: bool) -> RemedyOutcome:
     if not (available := [target for target in targets if not target.is_unplugged]):
         raise RefusedError("No backup disk is plugged in.", "Plug one in, and try again.")
     for target in available:
-        with suppress(BusyError):  # it is being updated already
+        # A target that already has a running job is skipped.
+        with suppress(BusyError):
             begin_sync(call, target.id, check=check)
     return RemedyOutcome(link="#/backups/")
 

@@ -131,7 +131,8 @@ async def copy(call: Call, body: CopyFile) -> StoredFile:
         while piece := await file.read(_PIECE):
             yield piece
 
-    if body.only_new:  # before the file is copied, and again when it is recorded
+    # This early check avoids copying the file in vain. `expected` repeats it at the commit.
+    if body.only_new:
         with suppress(NotFoundError):
             await call.client.look_up(body.to)
             raise SurpriseError(body.to)

@@ -132,7 +132,8 @@ async def add_target(call: Call, body: NewTarget) -> AddedTarget:
     """Add a folder, a server or cloud storage as a backup target, and start copying your data to it."""
     place, service = body.read()
     added = await call.client.add_target(place, name=body.name, bin_days=body.bin_days, parity=body.parity, **service)
-    with suppress(BusyError):  # it was added before
+    # A target that was added before may already have a running job.
+    with suppress(BusyError):
         begin_sync(call, added.target.id, check=False)
     return added
 

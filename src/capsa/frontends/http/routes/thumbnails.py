@@ -32,7 +32,8 @@ async def get_thumbnail(call: Call, query: WhichPicture) -> Response:
     picture = await call.client.thumbnail(
         call.stored_path, version=query.version, at=query.at, large=query.large, abandoned=call.request.is_disconnected
     )
-    is_fixed = query.version and not query.version.isdecimal()  # a number may come to mean another version
+    # Only a version's id allows lasting caching, because its number may later refer to another version.
+    is_fixed = query.version and not query.version.isdecimal()
     headers = {
         "cache-control": _LASTING if is_fixed else "private, no-cache",
         "content-security-policy": "default-src 'none'; sandbox",

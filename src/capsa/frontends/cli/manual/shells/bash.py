@@ -150,7 +150,8 @@ def _operands() -> str:
         if not name:
             what = _set(CompletionKind.WORDS, tuple(SUMMARIES))
         lines.append(f"            {name or _EMPTY}) {what} options='{options}' ;;")
-    lines += ["        esac", "        if [[ -n $operand && $kind == words ]]; then kind=; fi"]  # it is there already
+    # Fixed words are not offered again once a positional argument has been typed.
+    lines += ["        esac", "        if [[ -n $operand && $kind == words ]]; then kind=; fi"]
     lines += ["        if [[ $plain == -* && -z $before ]]; then kind=words offers=$options; fi"]
     return "\n".join([*lines, "    fi", ""])
 

@@ -74,7 +74,8 @@ def _spec(argument: Argument) -> list[str]:
         place = "*" if argument.many else "1" if argument.needed else "1:"
         return [_quote(f"{place}{value}")]
     again = "*" if argument.again else f"({' '.join(argument.flags)})" if len(argument.flags) > 1 else ""
-    joined = {True: "=", False: "+"}  # a long option's value may follow `=`, a short one's at once
+    # In zsh's syntax, `=` allows `--option=VALUE`, and `+` allows `-oVALUE`.
+    joined = {True: "=", False: "+"}
     optional = ":" if value and not argument.needed else ""
     tail = f"[{_escape(argument.explanation)}]{optional}{value}"
     return [_quote(f"{again}{flag}{joined[flag.startswith('--')] if value else ''}{tail}") for flag in argument.flags]
