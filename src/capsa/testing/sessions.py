@@ -154,7 +154,8 @@ async def check_large_answers_leave_room_for_small_ones(join: Joiner) -> None:
         ]
         for _ in range(ANSWER_BYTES_MAX // _MIB):
             await asked.get()
-        gets[0].cancel()  # its answer still comes, and counts until then
+        # The answer to a cancelled call still arrives, and counts against the limit until then.
+        gets[0].cancel()
         gets[-1].cancel()
         assert (await near.call(Ping(1), timeout=_TIMEOUT)).body == Pong(1)
         assert asked.empty()
@@ -224,7 +225,8 @@ async def check_a_deadline_ends_a_call_and_not_the_session(join: Joiner) -> None
         error = await _error_of(near.call(Get(bytes(32)), timeout=0.01))
         assert type(error) is DeadlineError and error.retryable
         release.set()
-        for number in range(3):  # the late reply is dropped, and taken for no other
+        # The late reply must be dropped, and not be mistaken for the reply to one of these calls.
+        for number in range(3):
             assert (await near.call(Ping(number), timeout=_TIMEOUT)).body == Pong(number)
         assert near.idle
 
@@ -238,7 +240,8 @@ async def check_a_call_may_be_cancelled_at_any_moment(join: Joiner) -> None:
                 for _ in range(turns):
                     await asyncio.sleep(0)
                 call.cancel()
-            buffer[:] = bytes(_MIB)  # the buffer is the caller's again
+            # After the cancellation, the caller may reuse its buffer.
+            buffer[:] = bytes(_MIB)
             reply = await near.call(_PUT, (pattern(1000),), timeout=_TIMEOUT)
             assert reply.payload == pattern(1000)
         async with asyncio.TaskGroup() as tasks:

@@ -184,7 +184,8 @@ async def check_what_was_abandoned_goes_unless_something_else_keeps_it(rig: Stor
         assert await store.collectable(START) == ids_of([released])
         assert await store.collectable(_LATER) == sorted(ids_of([both, released, twice]))
         assert (await store.stats()).binned == 0
-        # A part of an abandoned claim keeps what is here, and the rest is missing until it is put again.
+        # A claim part that arrives after its claim was abandoned keeps the blocks that still exist. Its other blocks
+        # are missing until they are stored again.
         await store.claim(claim_part(claim_id(1), [alone, both]))
         assert await store.missing(every) == ids_of([alone, again])
         assert await store.abandon([claim_id(2)]) == 600

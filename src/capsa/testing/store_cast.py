@@ -23,7 +23,8 @@ START: Final = 1_767_225_600.0
 class TestClock:
     """A clock that stands still until it is moved."""
 
-    __test__ = False  # not a test case, whatever pytest thinks of its name
+    # This keeps pytest from collecting the class because of its name.
+    __test__ = False
 
     def __init__(self) -> None:
         self.time = START

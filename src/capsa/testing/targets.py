@@ -137,7 +137,8 @@ async def check_folders_are_views_of_one_location(open_bucket: OpenBucket) -> No
     assert await _read(inner, "files/a") == await _read(outer, f"{_TARGET_FOLDER}/files/a") == b"content"
     await outer.delete(f"{_TARGET_FOLDER}/files/a")
     assert await _read(inner, "files/a") is None
-    with suppress(AbsentError):  # only some kinds can tell a missing folder from an empty one
+    # Only some kinds of targets can tell a missing folder from an empty one.
+    with suppress(AbsentError):
         assert await _read(open_bucket(f"{FOLDER}/fedcba9876543210"), README_NAME) is None
 
 

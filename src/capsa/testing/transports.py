@@ -16,7 +16,8 @@ from capsa.net.base import Connection, Listener, Receiver, Transport
 TransportCheck = Callable[[Transport, str], Awaitable[None]]
 
 _PATTERN: Final = bytes(range(251))
-_CLOG_SIZE: Final = 32 * 1024 * 1024  # more than any system keeps for a reader that does not read
+# This exceeds the socket buffers of every system, so writing it to a paused reader causes backpressure.
+_CLOG_SIZE: Final = 32 * 1024 * 1024
 
 
 def pattern(size: int) -> bytes:
@@ -78,7 +79,7 @@ class Recorder:
         await self.until(lambda: self.over, "disconnected()")
 
     async def write(self, data: bytes) -> None:
-        """Write everything, waiting whenever the connection is clogged."""
+        """Write data to the connection, and wait if the connection signals backpressure."""
         before = self.writable_calls
         is_free = self.connection.write(memoryview(data))
         assert isinstance(is_free, bool), "write() must return True or False"
@@ -99,7 +100,7 @@ async def _until(
 
 
 class Server:
-    """A listener, and the receivers of what it accepted."""
+    """A test listener, with a `Recorder` for each connection that it has accepted."""
 
     def __init__(self, buffer_size: int) -> None:
         self.accepted: list[Recorder] = []
@@ -258,7 +259,7 @@ async def check_a_clogged_connection_can_be_aborted(transport: Transport, addres
 
 
 class _Ender(Recorder):
-    """Ends a clogged connection as soon as more could be written."""
+    """A receiver that closes and aborts its connection from within the `writable` callback."""
 
     def writable(self) -> None:
         super().writable()

@@ -26,7 +26,7 @@ It is long because after an installation, Python compiles every module, and a vi
 
 def service_of(root: Path, options: Sequence[str] = (), *, system: bool = False) -> Service:
     """Return the definition of a service that runs `capsa up` with these options. The data directory need not exist."""
-    # -P: a module in the folder where the service happens to start is not taken for one of ours.
+    # With -P, Python does not import modules from the folder in which the service happens to start.
     command = (sys.executable, "-P", "-m", "capsa", "--home", str(root), "up", *options)
     name = "capsa" if not system and _is_default_home(root) else f"capsa-{_digest(root)}"
     return Service(name, root, command, service_user(root) if system else "")
@@ -73,7 +73,8 @@ async def stop_service(root: Path, manager: Manager, on_silent: Callable[[HomeIn
     """Stop a service, and wait until it has ended; return whether anything ran. The data directory may be gone."""
     was_running = manager.state().running
     if not manager.controls_node and DataDirectory.exists(root):
-        with suppress(CapsaError):  # the manager terminates a node that does not answer
+        # If the node does not answer, the manager terminates it below.
+        with suppress(CapsaError):
             was_running |= await stop_node(root, on_silent)
     manager.stop()
     return was_running
@@ -89,7 +90,8 @@ def _is_default_home(root: Path) -> bool:
     """Whether a path is this user's default data directory."""
     try:
         return root == default_home()
-    except RuntimeError:  # a user without a home folder
+    # A user without a home directory has no default data directory.
+    except RuntimeError:
         return False
 
 

@@ -111,7 +111,8 @@ class InvariantChecker:
         if not isinstance(reply, HoldersReply):
             return
         lines = {line.node: set(line.indexes) for line in reply.nodes}
-        own = lines.get(cluster.grid.members[home].device.node, set())  # of the rest it cannot check a proof
+        # A node can check a proof only for a block of which it has its own copy.
+        own = lines.get(cluster.grid.members[home].device.node, set())
         for node, liar in liars.items():
             there = cluster.disk_records.records(liar)
             if false := [index for index in own & lines.get(node, set()) if here[index] not in there]:
@@ -147,13 +148,14 @@ class InvariantChecker:
         outcome = await self._cluster.grid.attempt(name, ask)
         return outcome if isinstance(outcome, set) else None
 
-    # --- healed
+    # --- after healing
 
     async def check_healed(self) -> None:
         """Check that all copies are complete, and no node has anything left to do."""
         cluster = self._cluster
         await self._settle()
-        settled_at = loop_time()  # releases are withheld until the pages of a catalog have their copies
+        # Releases are withheld until the catalog's pages have their copies, so they may only start to spread now.
+        settled_at = loop_time()
         await self._check_forks_reported()
         if cluster.lost_store:
             self._coverage.note(RareEvent.REFILLED)
@@ -165,7 +167,8 @@ class InvariantChecker:
         since_release = loop_time() - max(settled_at, cluster.promises.ended_at)
         await asyncio.sleep(
             max(0.0, 3 * HEALED_TIMING.replicate - since_release)
-        )  # nodes are told of releases meanwhile
+            # This gives the last releases time to reach all nodes.
+        )
 
     async def _idle(self) -> None:
         """Check that nodes do not accumulate tasks. A liar that floods another node makes many for a moment."""
@@ -181,7 +184,8 @@ class InvariantChecker:
         cluster, loop = self._cluster, asyncio.get_running_loop()
         deadline = loop.time() + HEALING_SECONDS
         if cluster.had_disk_fault:
-            await asyncio.sleep(HEALED_TIMING.scrub)  # what is damaged need not be known before
+            # A node may not know of its damaged blocks until it has scrubbed its disk.
+            await asyncio.sleep(HEALED_TIMING.scrub)
         wanted: dict[BlockId, int] = {}
         for _, block, copies in cluster.expected_copies():
             wanted[block] = max(copies, wanted.get(block, 0))
@@ -230,7 +234,7 @@ class InvariantChecker:
         return ""
 
     async def _reads(self, name: str, client: SimulatedClient) -> None:
-        """Check that every version of every owner is there and reads back."""
+        """Check that a computer finds and can read every version that its owner must still have."""
         ledger = self._owners.ledgers[self._cluster.owner_of(name)]
         try:
             views = await (await client.files.catalog.contents()).look_up_all(ledger.paths)
@@ -279,7 +283,7 @@ class InvariantChecker:
         await self._index_rebuilt()
 
     def _check_released(self, name: str, held: Collection[Holding]) -> None:
-        """Check that no node keeps what was released long ago, unless it lost its store and may not know."""
+        """Check that a node holds no blocks for claims that were released, unless it may have lost the releases."""
         cluster = self._cluster
         if cluster.plan.recovers or name in cluster.excused:
             return

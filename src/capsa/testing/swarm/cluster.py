@@ -119,7 +119,8 @@ class Cluster:
                 await self.grid.members[name].serve(host)
             except (DiskError, HomeError, NoSpaceError) as error:
                 if isinstance(error, NoSpaceError) and name not in self.lost_store and not _has_failed(error):
-                    raise  # as long as it has its reserve, a full disk alone keeps no node from running
+                    # A node reserves disk space, so a full disk alone must never stop it.
+                    raise
                 self._coverage.note(RareEvent.DISK_FAILED)
 
         self.host(name).start(serve)
@@ -155,7 +156,7 @@ class Cluster:
 
     def expected_copies(self) -> Iterator[tuple[Promise, BlockId, int]]:
         """Return each claimed block of each promise, and the number of disks that must have it after healing."""
-        # Without a power failure since then, the index knows what should be there.
+        # A lost write is only forgotten after a power failure. Until then, the index still lists its block.
         failed = sum(self.host(name).disk is not disk for name, disk in self._losing_writes.items())
         promises = self.promises.claimed()
         forgotten = {block: failed + self._damaged_headers[block] for promise in promises for block in promise.blocks}

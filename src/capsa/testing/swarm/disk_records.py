@@ -57,7 +57,8 @@ class DiskRecords:
     def records(self, host: Host) -> set[bytes]:
         """Return the ids of all intact blocks and claim parts."""
         disk, known = self._known.get(host.name, (host.disk, {}))
-        if disk is not host.disk:  # the power failed, and may have taken ends of segments along
+        # A new disk object means that the power has failed, which may have truncated segments.
+        if disk is not host.disk:
             known = {}
         files = host.disk.disk_state.synced
         segments: dict[str, _Segment] = {}

@@ -1,11 +1,11 @@
 """Compute how many copies each block must have after healing.
 
-That is as many as its claim wants, with two exceptions, until there is repair by other nodes:
+That is the number that its claim wants, with two exceptions, which last until other nodes repair the block:
 
-* A node that stored a block in place of an absent one, and lost it, does not get it again: it is not a regular holder,
-  and the regular one was never asked.
-* After a power failure, a record may be missing in the index. If its header is damaged, too, or a lying disk never
-  wrote it, nothing says which block it had.
+- A node that stored a block in place of an offline holder, and then lost it, does not get it again. It is not a regular
+  holder, and the regular holder was never asked.
+- After a power failure, a record may be missing from the index. If its header is damaged too, or a faulty disk never
+  wrote it, nothing says which block the record had.
 """
 
 from __future__ import annotations

@@ -46,7 +46,8 @@ async def _crash_at_step(cluster: Cluster, host: Host, rng: random.Random) -> bo
     if not host.running:
         return False
     if rng.random() < 0.5:
-        host.disk.power_fails_syncing = _SEGMENTS  # with blocks that are written and not synced
+        # Failing just before a sync leaves blocks that were written, but are not durable.
+        host.disk.power_fails_syncing = _SEGMENTS
     else:
         host.fail_power_after(rng.randint(1, 200))
     return True

@@ -27,11 +27,13 @@ async def check_repair(cluster: Cluster, coverage: Coverage) -> None:
         if copies > 1:
             wanted[block] = max(copies, wanted.get(block, 0))
     left = [name for name in cluster.homes if name != cluster.plan.leaves]
-    for record in _only_in_caches(cluster, left):  # all its holders fail at once: no copy is left to repair from
+    # If all remaining holders have silently lost the write, no copy is left to repair from.
+    for record in _only_in_caches(cluster, left):
         wanted.pop(BlockId(record), None)
     takers = [name for name in left if name not in cluster.plan.bare]
     for name in left:
-        if name in cluster.unsure:  # scrubbing bypasses a real cache, but the simulated one would hide lost writes
+        # Scrubbing bypasses a real page cache, but the simulated cache would hide lost writes from it.
+        if name in cluster.unsure:
             cluster.host(name).disk.drop_caches()
         cluster.grid.change(name, timing=_AFTER)
         cluster.start(name)

@@ -72,7 +72,7 @@ class Ledger:
         """Note that a put succeeded; `unchanged` if these very bytes were stored before."""
         put.ended = now
         removals = self._removals[path]
-        # What another device removed may be what this one found unchanged: it need not have heard of that yet.
+        # A device may find a file unchanged because it has not yet heard that another device removed that version.
         if all(removal.ended and not (unchanged and removal.device != put.device) for removal in removals):
             put.status = PutStatus.STORED
 

@@ -109,7 +109,9 @@ class Promises:
         return [promise for promise in self._promises.values() if promise.claim == claim]
 
     def binned(self, now: float, seconds: float) -> Iterator[Promise]:
-        """Return recently released promises, whose blocks must still be in bins at Unix time `now`."""
+        """Yield the acknowledged claims that were released less than `seconds` before `now`, and so must be in the
+        bins.
+        """
         for promise in self._promises.values():
             if self._released.get(promise.claim, 0.0) + seconds > now:
                 yield promise
@@ -123,7 +125,7 @@ class Promises:
         return claim in self._ended
 
     def newest_of(self, device: NodeId) -> int:
-        """Return the highest number of a device's heads that its owner ever signed; 0 if there is none."""
+        """Return the highest sequence number among a device's signed catalog heads; 0 if there is none."""
         return max((sequence for signer, sequence in self._heads if signer == device), default=0)
 
     @property
@@ -135,7 +137,7 @@ class Promises:
         """Return the blocks that commands sent to a node, but whose claims were never acknowledged."""
         return self._given[home] - self.blocks
 
-    # What `capsa.testing.world.members.CommandObserver` asks for.
+    # The following methods implement `capsa.testing.world.members.CommandObserver`.
 
     def asked(self, home: str, message: Message) -> None:
         """Observe a command's request to its node. Releases and catalog heads in it count as signed from now on."""

@@ -73,6 +73,7 @@ def run_simulation(
 def _primary_error(error: BaseException) -> BaseException:
     """Return the violation among the errors, else the first error."""
     if not isinstance(error, BaseExceptionGroup):
-        return error.__cause__ if isinstance(error.__cause__, ViolationError) else error  # met in a callback
+        # A violation in a callback of the event loop arrives as the cause of a `CallbackError`.
+        return error.__cause__ if isinstance(error.__cause__, ViolationError) else error
     causes = [_primary_error(one) for one in error.exceptions]
     return next((cause for cause in causes if isinstance(cause, ViolationError)), causes[0])

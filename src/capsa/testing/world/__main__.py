@@ -8,7 +8,8 @@ import sys
 from capsa.testing.swarm.command import main
 
 if __name__ == "__main__":
-    if os.environ.get("PYTHONHASHSEED") != "0":  # else sets of bytes are walked in another order each time
+    # Without a fixed hash seed, sets of bytes would be iterated in a different order in each run.
+    if os.environ.get("PYTHONHASHSEED") != "0":
         again = [sys.executable, "-m", "capsa.testing.world", *sys.argv[1:]]
         os.execve(sys.executable, again, {**os.environ, "PYTHONHASHSEED": "0"})
     sys.exit(main())

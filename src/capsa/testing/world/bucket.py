@@ -163,7 +163,8 @@ class SimService:
         """Return what a new client can count on now: the objects that it finds in a listing, and can read."""
         shown = dict[str, bytes | None](objects)
         for name, change in self.changes.items():
-            is_found_by_name = name.count("/") < 2  # the descriptor of a target is never listed
+            # A target's descriptor is read by its name, so a delayed listing does not hide it.
+            is_found_by_name = name.count("/") < 2
             if loop_time() < change.read_at:
                 shown[name] = change.before
             elif loop_time() < change.listed_at and change.before is None and not is_found_by_name:

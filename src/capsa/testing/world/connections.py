@@ -95,7 +95,7 @@ class End:
             self._end(None)
 
     def lose(self) -> None:
-        """End the connection without a word from the other side. A repeat does nothing."""
+        """Reset this end of the connection without notifying the other end. Calling this again has no effect."""
         if not self._ended:
             self._outgoing.stop()
             self._end(ConnectionResetError("The simulated connection was lost."))
@@ -104,7 +104,7 @@ class End:
         """Resume sending after a network partition has healed."""
         self._outgoing.resume()
 
-    # What happens when items arrive; called by the loop.
+    # The event loop calls the following methods when items arrive.
 
     def _arrive(self, item: Item) -> None:
         if isinstance(item, bytes):
@@ -130,7 +130,8 @@ class End:
             self.abort()
         else:
             if self._answers:
-                self._outgoing.mark(Mark.OPEN)  # before anything that `connected` may write
+                # The confirmation must be sent before any data that `connected` writes.
+                self._outgoing.mark(Mark.OPEN)
             self._receiver.connected(self)
 
     def _deliver(self) -> None:

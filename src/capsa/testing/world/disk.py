@@ -136,7 +136,8 @@ class SimDisk:
         """Return a disk as the next process finds it without a power failure, with its unsynced changes."""
         disk = self.after(disk_state.found([change.landing for change in disk_state.pending]))
         disk.disk_state = disk_state.fork()
-        disk._next_file = self._next_file  # what is pending may concern files that have no name any more
+        # File numbers must not be reused, because unsynced changes may refer to files that have been unlinked.
+        disk._next_file = self._next_file
         return disk
 
     def record(self) -> History:
@@ -204,7 +205,7 @@ class SimDisk:
 
     @property
     def is_off(self) -> bool:
-        """Whether its power has failed."""
+        """Whether the disk's power has failed."""
         return self._off
 
     def check_power(self) -> None:
@@ -226,7 +227,7 @@ class SimDisk:
         return len(self._seen.content(file))
 
     def change(self, name: str, change: Write | Resize) -> None:
-        """Change a file: for readers now, for good once it is synced."""
+        """Apply a write or resize to a file. Readers see it at once, but it is only durable after a sync."""
         before = self.size_of(change.file)
         change.apply(self._seen)
         self._used += self.size_of(change.file) - before
@@ -285,7 +286,7 @@ class SimDisk:
         return sorted(name for of, _, name in names if of == folder and name)
 
     def file_status(self, name: str) -> FileStatus | None:
-        """Return what a name leads to; None if there is no such file or folder."""
+        """Return the number and size of a file or folder; None if it does not exist."""
         self.check_power()
         if (folder := self._seen.names.get(f"{name}/")) is not None:
             return FileStatus(folder, 0)

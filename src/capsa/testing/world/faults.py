@@ -103,11 +103,11 @@ class Faults:
         return all(failure.trigger.count <= 0 for failure in self._failures)
 
     def shut(self, pattern: str) -> None:
-        """Let files of these names not be opened (EACCES)."""
+        """Make every attempt to open a file that matches the glob pattern fail with EACCES."""
         self.fail(Operation.OPEN, pattern, error=errno.EACCES, count=FOREVER)
 
     def lose_writes(self, pattern: str = "*", *, after: int = 0) -> None:
-        """Lose a write that was acknowledged, synced, and is read back from memory."""
+        """Silently lose one matching write: it succeeds and can be read from the cache, but never reaches the disk."""
         self._write_faults.append(_WriteFault(None, 0, _Trigger(pattern, after, 1)))
 
     def misdirect(self, pattern: str = "*", *, to: str = "", shift: int = 0, after: int = 0) -> None:

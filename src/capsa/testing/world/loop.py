@@ -23,7 +23,8 @@ TURNS_WITHOUT_TIME_MAX: Final = 1_000_000
 CLOSING_SECONDS_MAX: Final = 60.0
 """How long a task may take to end after it was cancelled at the end of its world."""
 _TURNS_BETWEEN_COLLECTIONS: Final = 50_000
-_RESOLUTION_SECONDS: Final = 1e-6  # what doubles still tell apart after two centuries: else time would stand still
+# A double can still resolve this step after two simulated centuries. With a finer step, time would stand still.
+_RESOLUTION_SECONDS: Final = 1e-6
 
 
 class WorldError(Exception):
@@ -35,7 +36,7 @@ class DeadlockError(WorldError):
 
 
 class LivelockError(WorldError):
-    """The loop turns without end, and time does not pass."""
+    """The event loop keeps running callbacks, but the simulated time does not advance."""
 
 
 class LeakError(WorldError):
@@ -48,11 +49,13 @@ class CallbackError(WorldError):
 
 class _WorldTask(asyncio.Task[T]):
     def __init__(self, serial: int, coro: Generator[Any, None, T] | Coroutine[Any, Any, T], **options: Any) -> None:
-        self.serial = serial  # first: asyncio puts the task into a set while it is being made
+        # This must be set first, because the constructor hashes the task to put it into a set.
+        self.serial = serial
         super().__init__(coro, **options)
 
     def set_name(self, value: object) -> None:
-        if value is not None:  # which Python 3.13 gives a task that has a name of our own already
+        # Python 3.13 calls this with None, which would replace the name that `_make_task` has chosen.
+        if value is not None:
             super().set_name(value)
 
     def __hash__(self) -> int:
@@ -90,7 +93,8 @@ class VirtualLoop(asyncio.BaseEventLoop):
         self._serials = count()
         self._failure: dict[str, Any] | None = None
         self._closes_by = float("inf")
-        self._selector = self  # BaseEventLoop asks its selector what happened outside: nothing ever does
+        # `BaseEventLoop` asks its selector for I/O events. There are none here, so `select` only advances the time.
+        self._selector = self
         self._clock_resolution = _RESOLUTION_SECONDS
         self.set_task_factory(self._make_task)
         self.set_exception_handler(self._note_failure)
@@ -99,7 +103,11 @@ class VirtualLoop(asyncio.BaseEventLoop):
         return self._now
 
     def select(self, timeout: float | None) -> list[NoReturn]:
-        """Move time on by `timeout` seconds instead of waiting, once a turn. Raises `WorldError`s."""
+        """Advance the virtual time by `timeout` seconds instead of waiting for I/O.
+
+        The event loop calls this once per iteration. Raises a `WorldError` after a failed callback, a deadlock or a
+        livelock, or if the shutdown takes too long.
+        """
         if self._failure is not None:
             failure, self._failure = self._failure, None
             raise CallbackError(f"{failure['message']}: {failure!r}") from failure.get("exception")
@@ -141,15 +149,16 @@ class VirtualLoop(asyncio.BaseEventLoop):
         **options: Any,
     ) -> _WorldTask[T]:
         serial = next(self._serials)
-        # A name of our own: asyncio counts the tasks of the process, not those of this loop.
+        # asyncio's default names count the tasks of the whole process, and so would differ between runs.
         options["name"] = options.get("name") or f"task {serial}"
         return _WorldTask(serial, coro, loop=loop, **options)
 
     def _note_failure(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
-        if self._failure is None:  # the first one is the cause, later ones follow from it
+        # Only the first failure is kept, because later ones usually follow from it.
+        if self._failure is None:
             self._failure = context
 
-    # What BaseEventLoop calls and has no defaults for.
+    # `BaseEventLoop` requires the following methods.
 
     def _process_events(self, events: list[NoReturn]) -> None:
         assert not events
@@ -171,7 +180,8 @@ def run(main: Coroutine[Any, Any, T]) -> T:
     still there when `main` returns.
     """
     collects = gc.isenabled()
-    gc.collect()  # what earlier runs left must not be finalised in the middle of this one
+    # The garbage of earlier runs must not be finalised in the middle of this run.
+    gc.collect()
     gc.disable()
     try:
         with asyncio.Runner(loop_factory=VirtualLoop) as runner:
@@ -186,7 +196,8 @@ def run(main: Coroutine[Any, Any, T]) -> T:
 
 async def _run_and_check_leaks(main: Coroutine[Any, Any, T]) -> T:
     result = await main
-    await asyncio.sleep(0)  # what was done in the last turn may end in this one
+    # Tasks that were just cancelled or woken get one more iteration in which to end.
+    await asyncio.sleep(0)
     loop = asyncio.get_running_loop()
     assert isinstance(loop, VirtualLoop)
     left = [task for task in loop.tasks() if task is not asyncio.current_task()]

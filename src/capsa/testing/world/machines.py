@@ -1,6 +1,4 @@
-"""A base for simulated clusters whose nodes may stop on disk errors, and whose commands can be killed at any
-message.
-"""
+"""A base class for simulated clusters, whose nodes may stop on disk errors and whose commands can be killed."""
 
 from __future__ import annotations
 
@@ -101,7 +99,7 @@ class Machines:
         self._kill.pop(home, None)
         return outcomes[0] if outcomes else None
 
-    # What `CommandObserver` asks for.
+    # The following methods implement `CommandObserver`.
 
     def asked(self, home: str, message: Message) -> None:
         """Pass a command's request to the observer, and count it towards killing the command."""

@@ -238,7 +238,7 @@ class Grid:
         self.members[name] = replace(member, config=replace(member.config, **settings))  # type: ignore[arg-type]
 
     def places(self, name: str) -> SimPlaces:
-        """Return the mount points of a member's computer. Its node has targets from its start after the first call."""
+        """Return a computer's simulated mount points. The first call enables targets from the node's next start on."""
         places = self.members[name].places or SimPlaces()
         self.members[name] = replace(self.members[name], places=places)
         return places

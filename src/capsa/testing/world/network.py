@@ -20,10 +20,12 @@ from capsa.testing.world.trace import Trace
 from capsa.testing.world.wires import Link, Tap, Uplink, Wire
 
 DIAL_SECONDS: Final = 10.0
-"""A dial without an answer fails after so long."""
-_FIRST_PORT: Final = 49152  # where RFC 6335 puts ports that nobody asked for
+"""The timeout for a connection attempt that gets no answer."""
+# The range of ephemeral ports begins here (RFC 6335).
+_FIRST_PORT: Final = 49152
 _LOOPBACK: Final = Link(latency_s=30e-6)
-_LATENCY_SECONDS: Final = (0.0005, 0.08)  # from one room to one continent
+# Latencies range from that of a local network to that across a continent.
+_LATENCY_SECONDS: Final = (0.0005, 0.08)
 
 
 def parse_address(address: str) -> tuple[str, int]:
@@ -70,7 +72,7 @@ class SimNetwork:
         self.silence(other, to=one)
 
     def silence(self, sources: Iterable[str], *, to: Iterable[str]) -> None:
-        """Cut one way only, until `heal`: some hosts hear others, and are not heard by them."""
+        """Create a one-way partition until `heal`: data from the hosts in `sources` no longer reaches those in `to`."""
         sources, targets = sorted(sources), sorted(to)
         self._trace.note("silence", ",".join(sources), ",".join(targets))
         for source in sources:
@@ -104,7 +106,7 @@ class SimNetwork:
             if other == host:
                 server.abort()
 
-    # What transports call.
+    # `SimTransport` and `SimListener` call the following methods.
 
     def listen(self, host: str, port: int, accept: ReceiverFactory) -> int:
         """Listen; return the port. Raises `RefusedError` if it is in use."""
@@ -157,7 +159,8 @@ class SimNetwork:
 
     def _wire(self, source: str, target: str) -> Wire:
         if (source, target) not in self._wires:
-            one, other = sorted((source, target))  # both directions are equally long
+            # The names are sorted, so that both directions get the same latency.
+            one, other = sorted((source, target))
             latency = seeded_rng(self._seed, f"latency {one} {other}").uniform(*_LATENCY_SECONDS)
             link = _LOOPBACK if source == target else Link(latency)
             rng = seeded_rng(self._seed, f"wire {source} {target}")

@@ -135,7 +135,8 @@ class _Folder:
         self._places.on_request(method, name)
         if before is not None and data and self._drive() is not before:
             before.objects[f"{self._prefix}{name}.1-0{UNFINISHED}"] = data[: len(data) // 2]
-        await asyncio.sleep(0)  # a process whose power was cut ends here
+        # If the hook has cut the power, the task is cancelled here, before the request takes effect.
+        await asyncio.sleep(0)
         if (drive := self._drive()) is None:
             raise AbsentError
         yield drive

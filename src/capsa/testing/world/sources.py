@@ -42,9 +42,10 @@ def seeded_rng(seed: int, stream: str) -> random.Random:
 
 
 class VirtualClock:
-    """A `Clock` over the loop's time, wrong by `offset` seconds and fast by `drift` (seconds a second).
+    """A simulated wall clock that follows the event loop's time, with an adjustable offset and drift.
 
-    Both may be set at any time: with another offset the clock jumps, with another drift it goes on from where it is.
+    `offset` is in seconds, and changing it makes the clock jump. `drift` is in seconds per second, and changing it
+    affects only the future.
     """
 
     def __init__(self, *, start: float = START, offset: float = 0.0, drift: float = 0.0) -> None:
@@ -72,10 +73,11 @@ class VirtualClock:
 
 
 class InlineWorkers:
-    """`Workers` on the loop's own thread: each job runs whole, at a seeded moment, and each lane is serial.
+    """Simulated worker threads, which run each job on the event loop after a seeded delay, in order within each lane.
 
-    After `halt` no job begins, and every caller, waiting or new, is cancelled: the machine is off. `after_job` is
-    called before a job's caller hears of it, and may halt. `lag` says what a job on a lane takes longer, in seconds.
+    `halt` simulates a power failure: no further job starts, and every waiting or new caller is cancelled. `after_job`
+    is called before a job's result is delivered, and may call `halt`. `lag` returns the additional delay of a job on a
+    lane, in seconds.
     """
 
     def __init__(

@@ -128,7 +128,8 @@ class SimVfs(apsw.VFS):
     """One simulated disk's files, for SQLite."""
 
     def __init__(self, disk: DatabaseDisk, entropy: Entropy) -> None:
-        self._find_disk = weakref.ref(disk)  # the disk owns this: thousands of them must go without the collector
+        # The disk owns this object. A reference cycle would keep thousands of disks alive until a garbage collection.
+        self._find_disk = weakref.ref(disk)
         self._entropy = entropy
         self._open: Counter[str] = Counter()
         self._durable: set[str] = set()
@@ -166,7 +167,8 @@ class SimVfs(apsw.VFS):
             if not flags[0] & apsw.SQLITE_OPEN_CREATE:
                 raise
             file = self._disk.open(path, create=True)
-            self._disk.sync_folder(path.rpartition("/")[0])  # as SQLite's own does for a new journal
+            # SQLite's own VFS also syncs the folder when it creates a journal.
+            self._disk.sync_folder(path.rpartition("/")[0])
         self._open[path] += 1
         if self._open[path] == 1 and flags[0] & apsw.SQLITE_OPEN_MAIN_DB and not self._has_journal(path):
             self._committed(path)
@@ -199,7 +201,8 @@ class SimVfs(apsw.VFS):
         return self.xAccess(path + JOURNAL_SUFFIX, 0)
 
     def _synced(self, path: str) -> None:
-        if not self._disk.has_journals:  # then a transaction ends with the sync of its database
+        # Without a journal file, the sync of the database marks the end of a transaction.
+        if not self._disk.has_journals:
             self._committed(path)
 
     def _committed(self, path: str) -> None:
@@ -215,4 +218,5 @@ class SimVfs(apsw.VFS):
         if path not in self._durable and (disk := self._find_disk()) is not None:
             disk.checkpointed(path)
             if still_open:
-                disk.committed(path)  # from here on transactions may be lost again
+                # The checkpoint is the earliest state to which a power failure can roll the database back.
+                disk.committed(path)

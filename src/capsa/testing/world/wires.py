@@ -17,8 +17,10 @@ WINDOW_BYTES: Final = 256 * 1024
 """Bytes that one direction of a connection accepts before the reader reads: about what kernels buffer."""
 
 SEGMENT_BYTES_MAX: Final = 64 * 1024
-_SHORT_SEGMENTS: Final = 1 / 16  # so many segments are cut somewhere, since readers must not rely on whole writes
-_PATIENCE_SECONDS: Final = (15.0, 60.0)  # unanswered bytes end a connection after a while in this range
+# This share of the segments is cut at a random place, because readers must not rely on receiving whole writes.
+_SHORT_SEGMENTS: Final = 1 / 16
+# A connection whose data cannot be delivered is reset after a random time in this range.
+_PATIENCE_SECONDS: Final = (15.0, 60.0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +65,7 @@ Item = bytes | Mark
 
 
 class Wire:
-    """The way from one host to another: its link, its random source, and whether it is cut."""
+    """The one-way network path between two simulated hosts, which all their connections share."""
 
     def __init__(self, source: str, target: str, link: Link, rng: random.Random, tap: Tap) -> None:
         self.source = source

@@ -101,7 +101,10 @@ class Host:
         self.start()
 
     async def ended(self) -> None:
-        """Wait until what runs has ended; `WorldError` if it was told to end, or crashed, and does not."""
+        """Wait until the host's process has ended.
+
+        Raises `WorldError` if it was cancelled, but does not end in time.
+        """
         if self._process is not None and self.running:
             limit = ENDING_SECONDS_MAX if self._process.cancelling() else None
             await asyncio.wait([self._process], timeout=limit)
@@ -122,7 +125,7 @@ class Host:
         except Exception as error:
             if not self._off:
                 raise
-            # After a crash nobody is there to fail: what its clean-up met, no real process would have met.
+            # A real process would not run its cleanup after a crash, so errors in that cleanup are ignored.
             self._world.trace.note("died", self.name, type(error).__name__)
         self._world.trace.note("end", self.name)
 

@@ -73,7 +73,7 @@ class Actions:
     async def _put(self, action: Action, rng: random.Random) -> bool:
         return await self._files.put(action.home, rng.choice((100, 3_000, 9_000)))
 
-    # --- who comes
+    # --- joining
 
     async def _invite(self, action: Action, rng: random.Random) -> bool:
         cluster = self._cluster
@@ -83,7 +83,7 @@ class Actions:
         return True
 
     async def _leak(self, action: Action, rng: random.Random) -> bool:
-        """Let a thief use an invite first, and then the one it was meant for."""
+        """Let a thief join with a leaked invite, and then let the intended invitee try the same invite."""
         cluster = self._cluster
         invitation = cluster.grid.invite(by=action.home)
         thief = cluster.grid.newcomer(action.new, invitation, via=action.other)
@@ -127,7 +127,7 @@ class Actions:
         )
         return True
 
-    # --- who goes
+    # --- revoking
 
     async def _revoke(self, action: Action, rng: random.Random) -> bool:
         return await self._revoker.owner(self._choose_revoker(action, rng), action.other)
@@ -239,5 +239,6 @@ class Actions:
             try:
                 await session.call(Sync(records=blobs), timeout=5.0)
             except CapsaError:
-                continue  # it may be gone
+                # The peer may have disconnected in the meantime.
+                continue
         return True

@@ -46,7 +46,8 @@ class Commands:
 
         async def work(connection: CommandContext) -> None:
             await rotate(connection)
-            if cluster.device(home) not in revoked:  # else the secret is its own, not the network's
+            # A secret that a revoked computer has made does not become the network's secret.
+            if cluster.device(home) not in revoked:
                 cluster.secrets.append(NewSecret(await newest_secret(connection), revoked, home))
 
         return await self._run(home, work)
@@ -100,7 +101,8 @@ class Commands:
 
         for home in sorted(self._cluster.leaving - self._cluster.gone):
             if not await self._run(home, work):
-                self._cluster.revoked.add(home)  # it has left, and the command that told it so was killed
+                # The computer has already left, but its command was killed before it could report that.
+                self._cluster.revoked.add(home)
         self._cluster.leaving.clear()
 
     async def _run(self, home: str, work: Callable[[CommandContext], Awaitable[None]]) -> bool:
@@ -118,7 +120,8 @@ class Commands:
             done = True
 
         async def attempt(client: SimulatedClient) -> None:
-            with suppress(TimeoutError):  # as a user who has waited long enough
+            # The simulated user gives up on a command that takes too long.
+            with suppress(TimeoutError):
                 await command(client)
 
         await cluster.grid.attempt(home, attempt)

@@ -64,9 +64,10 @@ class FinalChecks:
         return await until(lambda: not self._oracle.disagreement(), within=AGREEING_SECONDS, every=5.0)
 
     async def _introduce(self) -> bool:
-        """Give an address to members who cannot find the others, as their owners would; whether there were any.
+        """Give bootstrap addresses to members that cannot find the others, and return whether there were any.
 
-        The only member that a newcomer knows may move, or be revoked, before it has told it of the others.
+        Their owners would do the same. The only member that a newcomer knows may move, or be revoked, before the
+        newcomer has learned the other members' addresses.
         """
         _, inside = self._oracle.true_membership()
         acquainted = inside[:1]
@@ -116,7 +117,7 @@ class FinalChecks:
                 violated(Invariant.REVOKED_OUT, f"{home} is out, and got {len(got)} new blocks")
 
     async def _replicated(self, inside: Collection[str]) -> None:
-        """Check that what members claim has its copies on members' disks: those of the revoked are replaced."""
+        """Check that all members' blocks get their full number of copies on the computers that are still members."""
         if not await until(lambda: not self._describe_shortage(inside), within=REPAIR_SECONDS, every=5.0):
             violated(Invariant.REPLICATED, self._describe_shortage(inside))
 

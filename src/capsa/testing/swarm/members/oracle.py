@@ -41,7 +41,7 @@ class Oracle:
 
     @property
     def archive(self) -> list[bytes]:
-        """Return all records, heads and statements that a node ever had."""
+        """All node records, catalog heads and membership statements that any node has ever had, for replaying."""
         return list(self._values)
 
     # --- during the actions
@@ -84,7 +84,7 @@ class Oracle:
                 violated(Invariant.REVOKED_OUT, f"{home} has a session with {session.remote}, and knows better")
 
     def _check_openings(self, home: str, peers: PeerStack) -> None:
-        """Check that no session was opened in full with a secret that its node knew to be old."""
+        """Check that a node has not opened a member's session with a network secret that it knew to be outdated."""
         node, sessions = self._number(home), frozenset(peers.pool.sessions.values())
         older, known = self._before.get(node, ((), sessions))
         ranks = {one: peers.secrets.order.rank(commit(self._cluster.grid.network, one)) for one in peers.secrets.held}
@@ -113,11 +113,13 @@ class Oracle:
     def _check_outsiders(self, home: str, roster: Roster) -> None:
         unsure = (
             self._cluster.restored | self._cluster.revoked
-        )  # what they admitted may be unknown, or count for nothing
+            # An admission by a rolled-back node may be forgotten, and an admission by a revoked node may be void.
+        )
         for owner, knower in self._cluster.outsiders.items():
             is_in = (
                 roster.owner_of(self._cluster.device(knower)) is not None
-            )  # it may fall with the one that admitted it
+                # The node that knows of the invite's use may have been excluded together with the node that admitted it.
+            )
             if roster.is_member(owner) and knower not in unsure and is_in:
                 violated(Invariant.NO_STRANGER, f"{home} takes one for a member whom {knower} had to refuse")
 
@@ -137,7 +139,7 @@ class Oracle:
             sequences = [newest.get(device, 0) for other, newest in known if other != home]
             self.seen_by_all[home] = max(self.seen_by_all.get(home, 0), min(sequences, default=0))
 
-    # --- healed
+    # --- after healing
 
     def true_membership(self) -> tuple[Roster, list[str]]:
         """Return the roster that follows from all members' statements together, and the members' running nodes.

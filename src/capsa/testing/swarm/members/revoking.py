@@ -100,14 +100,15 @@ class Revoker:
     def _invited_by(self, subject: OwnerId) -> set[OwnerId]:
         """Return an owner, and all owners who were invited only through that owner, directly or indirectly."""
         fallen, inviters = {subject}, dict(self._cluster.inviters)
-        inviters.pop(self._cluster.leader, None)  # the founder needs no invite, but may have got one
+        # The founder may have been invited again, but does not depend on that invite.
+        inviters.pop(self._cluster.leader, None)
         while more := {owner for owner, by in inviters.items() if by and by <= fallen} - fallen:
             fallen |= more
         return fallen
 
 
 def _whose_invites_were_used(roster: Roster, owner: OwnerId) -> set[bytes]:
-    """Return on whose invites an owner was admitted. One that is a member already does not use up a second invite."""
+    """Return the ids of the inviters whose invites admitted an owner. An existing member uses up no further invite."""
     ledger = roster.ledger
     joins = (join for join in ledger.joins if join.body.subject == owner and join.digest in ledger.admissions)
     return {invite.signer for join in joins for invite in ledger.invites.get(join.signer, ())}

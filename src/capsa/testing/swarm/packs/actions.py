@@ -130,7 +130,10 @@ class Actions:
         return sum(self._note(one, begun) for one in stored) > 0
 
     async def _share(self, home: str, rng: random.Random, client: SimulatedClient) -> bool:
-        """Share files of this device: another one might be moving its own just now."""
+        """Share a few files that this device stored.
+
+        Another device might be compacting its own files at this moment.
+        """
         begun, catalog = _now(), client.files.catalog
         own = [view.versions[0] async for view in (await catalog.contents()).scan("")]
         own = [one for one in own if one.packing and one.dot.device == client.files.device]
@@ -156,7 +159,8 @@ class Actions:
         survey = Survey(client.link, contents, CompactionRules(client.host.clock.now(), puts=rng.random() < 0.5), SHAPE)
         await survey.measure()
         rewrite = survey.usage.choose(10**9, SHAPE)
-        if rng.random() < 0.7:  # few packs are mostly dead here, and a rewrite of any others must be as safe
+        # Few packs are mostly unused in this workload, so random packs are often rewritten, which must be just as safe.
+        if rng.random() < 0.7:
             uses = {pack: use for pack, use in survey.usage.packs.items() if not use.pinned and rng.random() < 0.7}
             rewrite = Rewrite(frozenset(uses), series=frozenset(one for use in uses.values() for one in use.series))
         if rewrite.packs:

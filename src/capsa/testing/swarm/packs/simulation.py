@@ -58,7 +58,8 @@ class PacksSimulation:
         for home in devices:
             await cluster.grid.run(home, partial(self._clean_up, home))
             outcome = await self._actions.do(Action(0, PackActionKind.COMPACT, home, 1))
-            if not isinstance(outcome, bool | UnreachableError):  # a holder whose disk was full is left alone for long
+            # Too few holders may be available, because a holder whose disk was full is not asked again for a long time.
+            if not isinstance(outcome, bool | UnreachableError):
                 violated(Invariant.ALIVE, f"{home} cannot rewrite packs: {outcome!r}")
         await asyncio.sleep(_STALE_SECONDS)
         for home in devices:

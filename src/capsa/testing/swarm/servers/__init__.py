@@ -2,11 +2,11 @@
 
 Meanwhile nodes lose their power or their network, stay away until their copies are replaced, and have wrong clocks.
 
-What must hold, all checked in `simulation`:
+`simulation` checks these invariants:
 
-- Nodes that reach each other agree: on the versions and their copies, and on what `status`, `verify` and `wait` report.
+- Nodes that reach each other agree on the versions and their copies, and on what `status`, `verify` and `wait` report.
 - Each file wants the same number of copies, whichever nodes answer.
-- A node names exactly those computers as silent that it cannot reach.
-- After healing, exactly the keys with a hidden version that no writer has seen are in conflict.
-- After healing, all nodes are green, and none blames a disk.
+- A node reports exactly those computers as not answering that it cannot reach.
+- After healing, exactly the paths with a superseded version that no later writer has seen are in conflict.
+- After healing, the health status is green on all nodes, and none reports a disk failure.
 """

@@ -125,9 +125,10 @@ class Servers(Machines):
         await asyncio.sleep(_SETTLING_SECONDS)
 
     async def catch_up(self) -> None:
-        """Settle, and have all nodes read the catalog and the claims.
+        """Wait until replication has settled, and then make all running nodes read the catalog and the claims.
 
-        The pages of a silent writer that a node fetches become further copies, which the others find a little later.
+        When a node fetches the catalog pages of an offline computer, they become further copies, which the other nodes
+        find a little later.
         """
 
         async def look(connection: CommandContext) -> None:

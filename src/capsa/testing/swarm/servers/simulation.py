@@ -45,7 +45,8 @@ class ServersSimulation:
         """Run everything; raise a `ViolationError` if an invariant does not hold."""
         servers = self._servers
         await servers.gather()
-        await asyncio.sleep(2 * TICK_SECONDS)  # until each node has recorded when it saw the others
+        # Wait until each node has recorded when it last saw the others.
+        await asyncio.sleep(2 * TICK_SECONDS)
         for action in self._plan.actions:
             servers.world.trace.note("act", action.home, action.kind)
             # The path may not exist, or a catalog may be unreachable.

@@ -128,7 +128,7 @@ class Actions:
             await model.note(
                 home, client, made, begun, sure=home not in cluster.restored and not cluster.was_partitioned
             )
-            # A device that has not heard that it was taken for gone cannot have claimed anything anew.
+            # A device claims its files again only once it has heard that it was presumed lost.
             if model.gone_until.get(home, 0.0) < begun and (knows or not model.released_claims(cluster, home)):
                 model.released.discard(home)
 

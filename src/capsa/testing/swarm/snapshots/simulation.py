@@ -68,7 +68,8 @@ class SnapshotsSimulation:
 
     async def _check(self) -> None:
         """Make further snapshots on every device, and check that all snapshots are readable and replicated."""
-        for home in self._plan.devices * 2:  # the second time, all know what the others did the first time
+        # There are two rounds, so that in the second, each device knows what the others did in the first.
+        for home in self._plan.devices * 2:
             for _ in range(_TRIES):
                 if await self._actions.make(home) and await self._actions.clean_up(home):
                     break
@@ -76,7 +77,8 @@ class SnapshotsSimulation:
             else:
                 violated(Invariant.ALIVE, f"{home} cannot make a snapshot: {self._actions.failure!r}")
             await asyncio.sleep(_LOOK_SECONDS * 10)
-        self._model.released.clear()  # all have heard of it
+        # By now, each device that was presumed lost has heard of that, and must have claimed its files again.
+        self._model.released.clear()
         self._model.check_claims(self._cluster)
         names = None
         for home in self._plan.devices:

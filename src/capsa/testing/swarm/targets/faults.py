@@ -123,7 +123,7 @@ class FaultInjector:
         return had_any
 
     async def add_stray(self, how: Command, medium: Medium, rng: random.Random) -> bool:
-        """Put a file among the states that capsa did not write: with the highest number, or with an unknown prefix."""
+        """Add a bogus state file to a target, either with the highest possible number or with an unknown prefix."""
         if not (states := _names_in(medium, STATES)):
             return False
         folder, _, name = rng.choice(states).rpartition("/")
@@ -186,7 +186,8 @@ class FaultInjector:
                 start = offset - offset % SHARD_SIZE
                 bad_sector = Damage(DamageKind.BAD_SECTOR, name, range(start, start + SHARD_SIZE))
                 medium.wear.append(rng.choice((bad_sector, Damage(DamageKind.ROT, name, range(offset, offset + 1)))))
-        worn = medium.copy()  # at once, since a running node may change the medium during the recoveries
+        # Both copies are made first, because a running node may change the medium during the recoveries.
+        worn = medium.copy()
         before, after = await self._recoveries.of(intact), await self._recoveries.of(worn)
         if after != before:
             result = after.failure or f"gets {len(after.files)} of {len(before.files)} files, or is incomplete"
@@ -219,7 +220,8 @@ class FaultInjector:
         if is_state and after.failure:
             prefix = damage.name.split("-")[-3].rpartition("/")[2]
             if sum(f"/{prefix}-" in one and one not in self._strays for one in _names_in(medium, STATES)) < 2:
-                return  # there is no earlier state
+                # Without an earlier state file to fall back to, the recovery is allowed to fail.
+                return
         elif is_state and not after.is_complete:
             missing = []
         if missing:
@@ -237,7 +239,7 @@ class FaultInjector:
         return True
 
     async def use_clone(self, how: Command, medium: Medium, rng: random.Random) -> bool:
-        """Add the clone beside the original, which must stay a target; or else use it in the original's place."""
+        """Replace a disk with its clone, or add the clone as a second target and check that the original stays one."""
         cluster, shelf = self._cluster, self._shelf
         if (clone := shelf.clones.get(medium.name)) is None:
             return False

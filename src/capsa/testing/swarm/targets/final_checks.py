@@ -138,7 +138,8 @@ class FinalChecks:
         left = [one.name for medium in self._shelf for one in medium.wear if f"/{prefix}" in one.name]
         if (
             left and not self._faults.has_harmed and not self._cluster.plan.has(ActionKind.REPLACE)
-        ):  # that changes the prefix
+            # Replacing a computer changes the prefix of the files that count as its own.
+        ):
             violated(Invariant.BACKUP_HEALS, f"a check by {how.home} has left the bad sectors in {left[0]}")
 
     async def _acknowledge(self, home: str, connection: CommandContext) -> None:
@@ -185,10 +186,12 @@ class FinalChecks:
         cluster, how = self._cluster, Command(home)
         await self._drop_emptied_targets(home)
         for other in (one for one in cluster.in_use if cluster.plan.friends and one != home):
-            await self._repair_at(other)  # among members, each computer repairs only its own store on a target
+            # In a network with members, each computer repairs only its own store on a target.
+            await self._repair_at(other)
         await self._repair_at(home)
 
-        readable = set[object]()  # a version that differs only in its time looks the same in a recovery
+        # A recovery cannot tell apart versions that differ only in their time, so the readable ones are recorded.
+        readable = set[object]()
 
         async def find_unreadable(connection: CommandContext) -> list[VersionEntry]:
             versions = [one async for view in (await connection.contents()).scan("") for one in view.versions]
@@ -212,7 +215,8 @@ class FinalChecks:
             if damaged:
                 await forget_snapshots(connection, SnapshotChoice(damaged))
             for one in versions:
-                with suppress(NotFoundError):  # it may have gone with a snapshot
+                # Forgetting a snapshot may have removed the version already.
+                with suppress(NotFoundError):
                     await remove(connection, one.key, version=version_id(one), recursive=False, expected=None)
             await acknowledge_lost_catalogs(connection)
 

@@ -152,7 +152,8 @@ class _Attachment(SimDrive):
         self.unlisted = {one.name for one in lost}
         page = await super().page(folder, after)
         for one in lost:
-            if one.name.rpartition("/")[0] == folder and len(page) < self.page_size:  # the listing has ended
+            # A missing file can only be noticed on the last page of its folder's listing.
+            if one.name.rpartition("/")[0] == folder and len(page) < self.page_size:
                 self._meet(one)
         return page
 

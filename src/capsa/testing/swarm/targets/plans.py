@@ -91,7 +91,9 @@ def draw_with_targets(seed: int) -> YearsPlan:
     if has_remote(seed):
         media = (REMOTE, *media[1:])
     features = [feature for feature, share in _FEATURE_SHARES.items() if rng.random() < share]
-    if friends and len(slots) > 1:  # the only copy could be on the other computer, which calls for `copies 2`
+    # Without a local copy, the only copy could be on the owner's other computer, and the status would advise `copies
+    # 2`.
+    if friends and len(slots) > 1:
         features = [one for one in features if one is not Feature.NO_LOCAL_COPY]
     plan = YearsPlan(seed, 1, slots, friends, one_folder=False, actions=(), features=tuple(features), media=media)
     steps = [*_beginning(rng, plan)]
@@ -104,7 +106,7 @@ def draw_with_targets(seed: int) -> YearsPlan:
     if not friends and len(slots) > 1 and seeded_rng(seed, "shared target").random() < _FOLLOWING_SHARE:
         steps += _following(plan)
     plan = replace(plan, actions=tuple(_action(rng, *step) for step in steps))
-    # On a full disk, parity gives way to backups, so it promises nothing there.
+    # On a full disk, parity is given up to make space for backups, so it cannot be relied on there.
     return _with_wear(plan) if seed % _WEAR_CYCLE in _WITH_WEAR and not plan.has(ActionKind.FILL) else plan
 
 

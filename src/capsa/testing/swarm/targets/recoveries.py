@@ -107,7 +107,8 @@ class Recoveries:
     async def content_blocks(self, medium: Medium) -> set[bytes]:
         """Return the large blocks of the files that a medium would give a new computer if it had no damage."""
         cluster, versions = self._cluster, (await self.of(medium.copy())).files.values()
-        cluster.disk_records.in_objects(medium.objects)  # the oracle opens only the blocks that were seen on a disk
+        # The medium is scanned first, because the oracle can only open blocks that a scan has found.
+        cluster.disk_records.in_objects(medium.objects)
         blocks = (block for one in versions for block in cluster.oracle.blocks_of(one))
         return {one for one in blocks if len(cluster.disk_records.payloads[one]) >= _CONTENT_SIZE_MIN}
 

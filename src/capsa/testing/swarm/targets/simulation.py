@@ -54,7 +54,8 @@ class TargetsSimulation:
     def __init__(self, world: World, plan: YearsPlan, scratch: Path, coverage: Coverage, done: Counter[str]) -> None:
         self._done = done
         self._cluster = cluster = Cluster(world, plan, scratch, coverage)
-        cluster.observer = None  # it compares acknowledgements with the members' disks, and knows no targets
+        # The usual observer compares acknowledged copies only with the members' disks, and would overlook targets.
+        cluster.observer = None
         self.event_log = cluster.event_log
         self._shelf = shelf = MediaSet(cluster)
         recoveries = Recoveries(cluster, shelf)
@@ -127,10 +128,12 @@ def run_with_targets(plan: YearsPlan) -> RunResult:
     patience = mock.patch("capsa.node.control.targets._ANSWER_SECONDS", 5.0) if REMOTE in plan.media else nullcontext()
     with (
         patience,
-        mock.patch.multiple(  # the addresses of targets would be looked up on the real machine, in real threads
+        # The addresses of targets would otherwise be looked up on the real machine, in real threads.
+        mock.patch.multiple(
             "capsa.api.targets.addresses", in_own_thread=_at_once, mount_of=lambda location: location, disk_of=str
         ),
-        mock.patch("capsa.api.targets.addresses._follow_remote", mock.AsyncMock(return_value=[])),  # it runs rclone
+        # The real function would run rclone.
+        mock.patch("capsa.api.targets.addresses._follow_remote", mock.AsyncMock(return_value=[])),
         mock.patch.multiple("capsa.api.targets.disks", in_own_thread=_at_once, is_on_fat=lambda folder: False),
     ):
         return run_years(plan, TargetsSimulation)

@@ -144,7 +144,8 @@ class Backups:
             cluster.log(
                 f"  {home} made snapshot {snapshot.id[:8]}: {snapshot.files} files, {snapshot.lacking} lack copies"
             )
-        for path, put in puts.items():  # a run does not tell which files it found unchanged
+        # A backup does not report which files it found unchanged, so any of them may have been.
+        for path, put in puts.items():
             model.acknowledge_unchanged(path, put)
         # A snapshot shows the current versions, and in these plans another command may replace them meanwhile.
         is_contested = cluster.is_concurrent and (cluster.plan.one_folder or cluster.plan.has(ActionKind.STEAL))
@@ -190,7 +191,8 @@ class Backups:
             return job.mirror is not None and not (run.problem or run.failed or run.kept_back)
 
         is_done = await self._store(how, rng, store)
-        if how.steps and how.kill is None:  # the node stores the schedule by itself, whatever becomes of a run
+        # A real node stores the schedule by itself, even if the backup is killed.
+        if how.steps and how.kill is None:
             await self._cluster.command(Command(how.home), store_settings)
         return is_done
 
@@ -277,9 +279,11 @@ class Backups:
             shared = self._find_shared(how.home, folder.deleted & had.keys(), devices)
             had = {path: data for path, data in had.items() if path not in shared}
             with model.removing(how.home, sorted(folder.deleted), of={how.home, *cluster.revoked}):
-                if not await store(connection, folder, puts) or self._is_restoring(how.home):  # then deletions wait
+                # After an incomplete backup, or during an unfinished restore, deleted files are not removed yet.
+                if not await store(connection, folder, puts) or self._is_restoring(how.home):
                     return False
-            if not model.is_rewritten(since=folder.stored_at):  # a version from the bin stays until a run has found it
+            # A version that was restored from the bin stays until a backup has seen the file in the folder.
+            if not model.is_rewritten(since=folder.stored_at):
                 self._check_gone(how.home, {path: had[path] for path in folder.deleted & had.keys()}, devices)
             folder.had, folder.stored_at = folder.had | files, begun
             return True
@@ -296,7 +300,7 @@ class Backups:
         return {path for path in paths if any(one.dot.device not in devices for one in data_view.view(path).versions)}
 
     def _check_gone(self, home: str, deleted: Mapping[str, bytes], devices: Set[NodeId]) -> None:
-        """Check that a mirror has removed the files that were deleted, unless another computer has a say in them."""
+        """Check that a mirror has removed the deleted files, except those of which another computer has a version."""
         cluster, model = self._cluster, self._model
         data_view = cluster.oracle.data_view(map(cluster.data_of, cluster.members), cluster.data_of(home).heads)
         for path, content in sorted(deleted.items()):
@@ -341,7 +345,8 @@ class Backups:
         folder = Folder(self._cluster.scratch / home / "again" / path, path)
 
         async def work(connection: CommandContext) -> None:
-            await ask_health(connection)  # that is how the owner learns of it
+            # The owner learns of the damaged folder from the health status.
+            await ask_health(connection)
             await _fetch(connection, folder)
             options = PutFolderArguments()
             async for _ in put_folder(connection, folder.path, None, options, exclude=(), progress=ignore_progress):
@@ -350,7 +355,7 @@ class Backups:
         await self._cluster.command(Command(home), work)
 
     async def settle(self, home: str, rng: random.Random) -> None:
-        """Resume or dismiss the backups of lost computers, and let the computer's own run once more."""
+        """Resume or dismiss the backups of lost computers, and then run this computer's scheduled backup once more."""
 
         async def find(connection: CommandContext) -> set[str]:
             return {one.key for one in (await list_backups(connection)).folders if one.state in {"paused", "stopped"}}

@@ -39,7 +39,8 @@ T = TypeVar("T")
 QUICK: Final = replace(
     TIMING,
     replicate=10.0,
-    tick=4.0,  # any longer, and a quiet node would be suspected before it was pinged
+    # With a longer tick, a quiet node would be suspected before it was pinged.
+    tick=4.0,
     sync=20.0,
     announce=30.0,
     collect=20.0,
@@ -122,7 +123,8 @@ class Cluster(Machines):
             self._add(member)
         if not plan.friends:
             self.do_without_daemon(first)
-        for slot in plan.slots[1:] if plan.friends else ():  # without members, a further computer needs a target
+        # Without members, a further computer can only be added later, by recovering from a target.
+        for slot in plan.slots[1:] if plan.friends else ():
             self.add_computer(slot)
 
     def log(self, event: str) -> None:
@@ -204,7 +206,8 @@ class Cluster(Machines):
             self.grid.places(name)
         self.grid.change(name, timing=self.timing, segment_size=_SEGMENT_SIZE, preallocation=0, page_size=_PAGE_SIZE)
         self.grid.change(name, has_page_allowance=Feature.NO_ALLOWANCE not in self.plan.features)
-        if member.config.bootstrap:  # a card or an invite has more addresses than one
+        # A real card or invite has the addresses of several members.
+        if member.config.bootstrap:
             known = (
                 address for home in self.members if home != name for address in self.grid.members[home].config.listen
             )
@@ -359,7 +362,8 @@ class Cluster(Machines):
         if how.home in self._without_daemon:
             self.start(how.home)
             outcome = await self.run(how.home, main, steps=how.steps, kill=how.kill or kill_with_node)
-            if self._started[how.home] < math.inf and self.host(how.home).running:  # it was not killed
+            # Unless it was killed, the node does its maintenance before it stops.
+            if self._started[how.home] < math.inf and self.host(how.home).running:
                 await self._registry.node(how.home).maintain()
             await self.host(how.home).stop()
         else:

@@ -66,7 +66,8 @@ class Files:
 
         outcome = await cluster.command(how, work)
         if isinstance(outcome, CatalogLostError) and model.has_lost_catalog(how.home):
-            return False  # it names the loss, and the owner recovers once the routine is over
+            # This failure is correct. The owner recovers on a new computer after the sequential phase.
+            return False
         if outcome is not True and not how.steps and cluster.has_run(how.home, since=begun):
             violated(Invariant.CAN_PUT, f"{how.home} cannot: {outcome!r}")
         return outcome is True

@@ -91,7 +91,8 @@ class FinalChecks:
         for home in cluster.in_use:
             if (
                 cluster.plan.is_concurrent or not cluster.data_view(cluster.members).files
-            ):  # without files, nothing can be green
+                # The health status can only become green if at least one file is stored.
+            ):
                 await self._files.put(Command(home), self._rng)
             await self._backups.settle(home, self._rng)
         await _eventually(Invariant.BACKUPS_RETURN, self._run_again)
@@ -222,7 +223,8 @@ class FinalChecks:
         if not (unclaimed := [one for one in versions if one.claim in gone and data_view.has(one)]):
             return ""
         makers = [home for home in cluster.in_use[:-1] if cluster.node(home) == unclaimed[0].dot.device]
-        for home in (*makers, cluster.in_use[-1]):  # a computer that is not lost renews its claims itself
+        # A computer that is still in use must renew its own claims, so it runs a repair too.
+        for home in (*makers, cluster.in_use[-1]):
             outcome = await cluster.command(Command(home), repair_copies)
         return f"nothing claims {unclaimed[0].key}: {outcome!r}"
 

@@ -85,7 +85,10 @@ class HealthChecks:
         return health if isinstance(health, Health) else None
 
     async def drill(self, how: Command, rng: random.Random) -> bool:
-        """Drill, and return whether that passed. It asks the members, so no loss is excused."""
+        """Run a test restore, and return whether it passed.
+
+        Raises a `ViolationError` if it passed despite missing data.
+        """
         cluster, home = self._cluster, how.home
 
         async def work(connection: CommandContext) -> Drill:

@@ -176,7 +176,8 @@ class Model:
             since, self._rewritten = self.forks.pop(one), now()
             self._cluster.coverage.note(RareEvent.FORK_JOINED)
             self._excuse_removed()
-            for path in self.ledger.paths:  # the image took files for unchanged that were removed since it was made
+            # The rolled-back computer may have skipped files as unchanged that were removed after its image was made.
+            for path in self.ledger.paths:
                 earlier = {put.content for put in self.ledger.puts(path) if put.begun < since}
                 for put in self.ledger.puts(path):
                     if put.begun >= since and put.content in earlier:
@@ -258,13 +259,16 @@ class Model:
         cluster = self._cluster
         known = [*map(cluster.data_of, cluster.members)]
         data_view = cluster.oracle.data_view(
-            known, keep(head for one in known for head in one.heads)
-        )  # as when all have met
+            known,
+            keep(head for one in known for head in one.heads),
+            # Only the catalog heads that would remain after all members have exchanged theirs are used.
+        )
         found = {path: self._found(data_view, path) for path in self.ledger.paths}
         for path, put, copies, dropped in map(astuple, () if self.forks else self.complete):
             self._excuse_superseded(data_view, path)
             lost = {loss.home for loss in self.losses if loss.at >= put.begun} | cluster.revoked
-            if dropped and copies > 1:  # the only copy must never be dropped
+            # A dropped local copy counts as a loss, unless it was the only copy, which must never be dropped.
+            if dropped and copies > 1:
                 lost.add(put.device)
             if put.status is PutStatus.STORED and put.content not in found[path] and len(lost) < copies:
                 violated(

@@ -327,8 +327,10 @@ def draw_without_target(seed: int) -> YearsPlan:
         return replace(plan, features=features, actions=(*routine, *actions))
     episodes: list[Sequence[ActionKind]] = [*rng.sample(_EPISODES, rng.choice((1, 2, 2, 3)))]
     if any(
-        ActionKind.COMPACT in one and ActionKind.NO_SPACE not in one for one in episodes
-    ):  # else most packs stay half in use
+        ActionKind.COMPACT in one and ActionKind.NO_SPACE not in one
+        for one in episodes
+        # Without these features, most packs would stay more than half in use, and nothing would be compacted.
+    ):
         features = tuple(dict.fromkeys((*features, Feature.PACKED_FILES, Feature.SPARSE_PACKS)))
     needs_two = any(ActionKind.TURN in one or ActionKind.COPIES in one for one in episodes)
     slots, copies = SLOTS[: rng.choice((1, 1, 1, 1, 2))], rng.choice((1, 1, 2)) if needs_two else 1
@@ -413,7 +415,8 @@ def _loss(
         at += rng.uniform(1, 5)
         if rng.random() < 0.85:
             yield _action(rng, at, kind, slot)
-        if kind is ending and rng.random() < 0.3:  # the other computer does the same, at the same time
+        # Sometimes the owner's other computer does the same at the same time.
+        if kind is ending and rng.random() < 0.3:
             yield from (_action(rng, at, kind, other) for other in slots if other != slot)
         at += _RECOVERY_SECONDS * (kind is ActionKind.REPLACE)
 

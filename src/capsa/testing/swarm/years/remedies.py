@@ -45,7 +45,8 @@ class RemedyFollower:
         match [remedy.words for remedy in remedies]:
             case [("copies", number)]:
                 await self._raise_copies(home, int(number))
-            case [("target", "add", *_), ("target", "remove", target)]:  # the disk was lost with its computer
+            # The disk was lost with its computer, so the owner can only remove the target.
+            case [("target", "add", *_), ("target", "remove", target)]:
                 await self._forget_target(home, target)
             case [("restore", _, "--at", snapshot, *_), ("acknowledge", _)]:
                 await self._fetch_late_backup(home, snapshot)

@@ -110,7 +110,8 @@ class Restores:
         found = {str(path.relative_to(target)): path.read_bytes() for path in target.rglob("*") if path.is_file()}
         shutil.rmtree(target)
         expected = model.backed_up.setdefault(snapshot.id, found)
-        for stored_path in model.carried.get(snapshot.id, ()):  # each must be there, and the same in every restore
+        # Each carried-over file must exist, and must be the same in every restore.
+        for stored_path in model.carried.get(snapshot.id, ()):
             expected.setdefault(stored_path, found.get(stored_path, b""))
         for stored_path in sorted(found.keys() | expected.keys()):
             if found.get(stored_path) != expected.get(stored_path):

@@ -170,7 +170,8 @@ class YearsSimulation:
     async def _carry_out(self, action: Action, rng: random.Random) -> bool:
         cluster, faults, home = self._cluster, self._faults, self._cluster.at(action.place)
         if action.kind is ActionKind.FIND:
-            if found := await faults.find(action.place):  # it goes on with its work, revoked or not
+            # A computer that is found again continues to store files, even if it has been revoked.
+            if found := await faults.find(action.place):
                 await self._at_a_computer[ActionKind.PUT](Command(found), rng)
             return found is not None
         if action.kind is ActionKind.RECOVER:
@@ -189,7 +190,8 @@ class YearsSimulation:
             )
         if done and joins_forks:
             self._model.end_forks(home)
-        if action.fatal:  # the command may have had fewer steps
+        # The computer is also lost if the command ended before the message at which it was to be killed.
+        if action.fatal:
             faults.lose_now(home)
         return done
 
@@ -211,13 +213,16 @@ def run_years(
 ) -> RunResult:
     """Simulate a plan of the years workload, and return the result."""
     event_log = list[str]()
-    with (  # intervals that are not among a node's settings are shortened, too
+    # These patches shorten the intervals that are not among a node's settings.
+    with (
         scratch_folder() as scratch,
         mock.patch("capsa.node.uptime._LOOK_SECONDS_MIN", QUICK.replicate),
         mock.patch("capsa.api.backup.pipeline._COPIES_S", QUICK.replicate),
         mock.patch("capsa.node.blocks.sender._REFUSED_SECONDS", QUICK.repair_after),
-        mock.patch("capsa.api.copies.compaction._FREED_MIN", 0),  # else weekly compaction skips such small packs
-        mock.patch("capsa.api.targets.tasks.is_on_same_disk", mock.AsyncMock(return_value=False)),  # a real thread
+        # The weekly compaction would otherwise skip packs as small as these.
+        mock.patch("capsa.api.copies.compaction._FREED_MIN", 0),
+        # The real function needs a thread, which the simulation does not have.
+        mock.patch("capsa.api.targets.tasks.is_on_same_disk", mock.AsyncMock(return_value=False)),
     ):
 
         async def main(world: World, coverage: Coverage, faults: Counter[str]) -> None:

@@ -63,7 +63,8 @@ class Thief:
         cluster, model = self._cluster, self._model
         time, at = cluster.host(how.home).clock.now() + 0.5, now()
         friends = {one: cluster.data_of(one) for one in cluster.friends}
-        await asyncio.sleep(2)  # heads are dated to the second
+        # Catalog heads are dated to the second, so the theft must begin clearly after the restore point.
+        await asyncio.sleep(2)
         is_overtaken = any(_is_overtaken(known, cluster.data_of(one)) for one, known in friends.items())
         self._past = _RestorePoint(time, at, friends, cluster.data_view(cluster.homes), is_overtaken)
 

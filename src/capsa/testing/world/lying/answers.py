@@ -123,7 +123,8 @@ class Answers:
     def _garbage(self, session: Session) -> Answer:
         match self._liar.rng.randrange(4):
             case 0:
-                session.channel.send((self._noise(200),))  # no message at all: the other side ends the session
+                # These bytes are not a valid message, so the other side ends the session.
+                session.channel.send((self._noise(200),))
                 return Pong(), ()
             case 1:
                 return Pong(), ()

@@ -46,7 +46,7 @@ class _Dripping:
         self.get_buffer = receiver.get_buffer
         self.buffer_updated = receiver.buffer_updated
 
-    # For the connection.
+    # The `Receiver` methods, which the real connection calls.
 
     def connected(self, connection: Connection) -> None:
         self._connection = connection
@@ -63,7 +63,7 @@ class _Dripping:
         self._liar.kept_waiting.discard(self.remote)
         self._receiver.disconnected(error)
 
-    # For the receiver.
+    # The `Connection` methods, which the real receiver calls.
 
     @property
     def remote(self) -> str:
@@ -104,7 +104,8 @@ class _Dripping:
         size = self._liar.rng.choice(_DROP_BYTES) if Lie.SLOW_DRIP in self._liar.lies else len(self._left)
         data, self._left = self._left[:size], self._left[size:]
         if not self._connection.write(data):
-            return  # `writable` follows
+            # The connection will call `writable` when it accepts more data.
+            return
         if self._left:
             self._drop_later()
         else:

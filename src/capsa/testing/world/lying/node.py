@@ -37,7 +37,7 @@ def _nothing(lie: Lie) -> None: ...
 
 
 class LyingNode(Node):
-    """A node that tells `lies`, which may be changed at any time; without any, it is honest.
+    """A Byzantine node, which misbehaves in the ways listed in `lies`. While that is empty, the node is honest.
 
     `on_lie` is called for each lie; `keys` are its owner's, needed to fork heads.
     """
@@ -52,7 +52,7 @@ class LyingNode(Node):
         keys: OwnerKeys | None = None,
         **seams: Any,
     ) -> None:
-        """`seams` are the other arguments of `Node`."""
+        """Create the node. `seams` has the remaining keyword arguments of `Node`, such as its disk and clock."""
         super().__init__(config, **seams)
         self._liar = Liar(config, keys, lies, rng, on_lie)
         self._answers = Answers(self._liar)
@@ -60,7 +60,7 @@ class LyingNode(Node):
 
     @property
     def lies(self) -> Container[Lie]:
-        """Return what it lies about now."""
+        """The misbehaviours that are currently enabled. They may be changed at any time."""
         return self._liar.lies
 
     @lies.setter
@@ -141,7 +141,8 @@ class _LyingSession(Session):
                 else:
                     await super().call(oversized_request(self._liar.rng), timeout=self._liar.config.timing.ask)
             except CapsaError:
-                pass  # the other side has had enough
+                # The other side may refuse the request, or close the session.
+                pass
 
 
 def lying(member: Member, lies: Container[Lie], rng: random.Random, on_lie: Callable[[Lie], None] = _nothing) -> Member:
