@@ -91,7 +91,7 @@ def open_keychain() -> Any:
         sys.platform, ("SecretService", "Keyring")
     )
     backend = getattr(import_module(f"keyring.backends.{module}"), name)
-    backend.priority  # noqa: B018 - it raises where the system lacks something
+    backend.priority  # noqa: B018 - reading this property raises an error if the backend is unusable
     keychain = backend()
     if sys.platform == "win32":
         # By default, Windows would copy the credential to the other computers of a domain.

@@ -250,7 +250,7 @@ def set_mode(target: int | str, mode: int) -> None:
         elif isinstance(target, int):
             os.fchmod(target, mode)
         else:
-            os.chmod(target, mode, follow_symlinks=False)  # noqa: PTH101 - a Path costs more
+            os.chmod(target, mode, follow_symlinks=False)  # noqa: PTH101 - creating a Path is slower
 
 
 def set_owner(target: int | str, user: int, group: int) -> bool:

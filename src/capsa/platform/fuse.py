@@ -54,8 +54,8 @@ def _import_fuse() -> Any:
         return import_module("mfusepy")
     except ImportError:
         raise UsageError("A mount needs a package that is not installed.", how_to_add("fuse")) from None
-    # An `AttributeError` means that the installed libfuse is too old.
     except (OSError, AttributeError):
+        # An `AttributeError` means that the installed libfuse is too old.
         raise UsageError("A mount needs FUSE, which this computer lacks.", _INSTALL) from None
 
 

@@ -37,8 +37,8 @@ def read_link_target(path: str) -> str:
     if sys.platform == "win32":
         try:
             return portable_target(os.readlink(extended_path(path)))  # noqa: PTH115
-        # `readlink` raises `ValueError` for a reparse point that is not a link.
         except ValueError:
+            # `readlink` raises `ValueError` for a reparse point that is not a link.
             raise OSError(errno.EINVAL, "It is not a symbolic link", path) from None
     else:
         return os.readlink(path)  # noqa: PTH115 - `Path.readlink` drops a final slash and a leading `./`

@@ -31,7 +31,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     except (OutputClosedError, BrokenPipeError):
         discard_output(sys.stdout)
         return Exit.FAILED
-    except (Exception, KeyboardInterrupt) as error:  # noqa: BLE001 - the last resort: a sentence, no traceback
+    except (Exception, KeyboardInterrupt) as error:  # noqa: BLE001 - the user gets a message, not a traceback
         return _failed(error, screen, quoting_hint(words))
     return code
 
@@ -45,12 +45,13 @@ def _run(words: Sequence[str], screen: Screen) -> int:
     except NoCommandError:
         if screen.json:
             raise
-        from capsa.frontends.cli.manual.help_text import introduction  # here, since few ask for help
+        # Imported lazily, because most runs show no help.
+        from capsa.frontends.cli.manual.help_text import introduction
 
         screen.note(introduction())
         return Exit.USAGE
-    # argparse raises `SystemExit` after it has printed the help.
     except SystemExit as ended:
+        # argparse raises `SystemExit` after it has printed the help.
         return Exit.DONE if ended.code in (0, None) else Exit.USAGE
     screen.json, screen.quiet = options.json, options.quiet
     check_stdin(options)
@@ -59,14 +60,17 @@ def _run(words: Sequence[str], screen: Screen) -> int:
     code = load(options.command).main(options, screen)
     if isinstance(code, Coroutine):
         from capsa.frontends.cli.gaps import run_reporting_gaps
-        from capsa.frontends.cli.runner import run  # here, since help needs no event loop
+
+        # Imported lazily, because help needs no event loop.
+        from capsa.frontends.cli.runner import run
 
         code = run(run_reporting_gaps(code, options, screen))
     return code or Exit.DONE
 
 
 def _show_version(screen: Screen) -> None:
-    from capsa.api.home.builds import this_build  # here, since it is seldom asked for
+    # Imported lazily, because only --version needs it.
+    from capsa.api.home.builds import this_build
 
     build = this_build()
     screen.result(f"capsa {build.version}")

@@ -58,6 +58,7 @@ def _reads(options: Namespace) -> bool:
 def _incomplete_error(options: Namespace, *consequence: str) -> IncompleteError | None:
     if "gaps" not in options or not (gaps := options.gaps.since()):
         return None
-    from capsa.core.catalog.gaps import incomplete  # here, since many commands need no catalog
+    # Imported lazily, because many commands need no catalog.
+    from capsa.core.catalog.gaps import incomplete
 
     return incomplete(gaps, *consequence)

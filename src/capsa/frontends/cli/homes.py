@@ -31,8 +31,8 @@ def home_root(options: Namespace) -> Path:
         root = default_home()
         if root.is_absolute():
             return root
-    # Without a home directory, the lookup either raises this error or, in older versions, leaves `~` unexpanded.
     except RuntimeError:
+        # Without a home directory, the lookup either raises this error or, in older versions, leaves `~` unexpanded.
         pass
     raise UsageError("This user has no home directory.", "Choose a folder for capsa with --home.")
 
@@ -45,7 +45,8 @@ def home_from_environment() -> Path | None:
 
 def command_line(*arguments: str) -> str:
     """Return a quoted shell command that runs this installation of capsa with the arguments, from any folder."""
-    import shutil  # here, since every command loads this module
+    # Imported lazily, because every command loads this module.
+    import shutil
 
     program = Path(sys.executable if getattr(sys, "frozen", False) else sys.argv[0])
     if program.stem != "capsa":

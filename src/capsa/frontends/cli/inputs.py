@@ -57,7 +57,8 @@ def read_local_paths_as_stored(options: Namespace) -> None:
         value = getattr(options, name, None) if options.command not in _COMMANDS_WITH_NEW_PATHS else None
         typed = value if isinstance(value, list) else [value]
         if any(isinstance(text, str) and _is_path(text) for text in typed):
-            from capsa.api.home.places import stored_path_at  # here, since few type a path
+            # Imported lazily, because most commands are given no local path.
+            from capsa.api.home.places import stored_path_at
             from capsa.frontends.cli.homes import home_root
 
             stored_paths = [stored_path_at(home_root(options), str(text)) for text in typed]
@@ -91,7 +92,8 @@ def read_pasted(given: str, what: str) -> str:
     Raises `NotFoundError` if the argument is none of these. The message names the expected input, `what`, and does not
     repeat the argument, which may be a secret. Reading raises the errors of `read_text`.
     """
-    from capsa.core.text.armour import SCHEMES, has_scheme  # here, since this module is loaded with every command
+    # Imported lazily, because this module is loaded with every command.
+    from capsa.core.text.armour import SCHEMES, has_scheme
 
     if any(has_scheme(scheme, given) for scheme in SCHEMES):
         return given

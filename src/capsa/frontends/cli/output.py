@@ -207,7 +207,7 @@ def remark(line: str) -> None:
 
 def _encoded(value: Json) -> str:
     """Encode as `json.dumps` does, but with msgspec where the result is the same: it takes a quarter of the time."""
-    with suppress(UnicodeEncodeError):  # a file's name that is not UTF-8
+    with suppress(UnicodeEncodeError):  # msgspec rejects a file name that is not valid UTF-8.
         encoded = msgspec.json.format(msgspec.json.encode(value), indent=0)
         if encoded.isascii():
             return encoded.decode("ascii")

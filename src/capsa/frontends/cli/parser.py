@@ -45,7 +45,8 @@ class _TopLevelParser(Parser):
     """The parser of the whole command line, whose help lists the commands by purpose."""
 
     def format_help(self) -> str:
-        from capsa.frontends.cli.manual.help_text import overview  # here, since few ask for help
+        # Imported lazily, because most runs show no help.
+        from capsa.frontends.cli.manual.help_text import overview
 
         return overview()
 
@@ -148,7 +149,8 @@ def _not_understood(word: str, command: str | None) -> UsageError:
 
 def nearest(word: str, known: Iterable[str]) -> str:
     """Return a "Did you mean …?" hint with the most similar known word, or an empty string if none is similar."""
-    from difflib import get_close_matches  # here, since few mistype
+    # Imported lazily, because it is only needed after a typo.
+    from difflib import get_close_matches
 
     near = get_close_matches(word, list(known), 1)
     return f"Did you mean '{near[0]}'? " if near else ""

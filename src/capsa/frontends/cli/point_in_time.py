@@ -34,7 +34,8 @@ async def view_at(when: str | None, context: CommandContext, asked: Spellings, s
     """
     if when is None:
         return await view_now(context, asked)
-    from capsa.api.publications.folders import means_published  # here, since few look back
+    # Imported lazily, because only --at needs these modules.
+    from capsa.api.publications.folders import means_published
     from capsa.api.snapshots.point_in_time import catalog_at
     from capsa.core.snapshots.selector import means_now
 
@@ -59,7 +60,8 @@ async def pointing_to_imports(when: str | None, context: CommandContext, asked: 
     try:
         yield
     except NotStoredError as error:
-        from capsa.api.snapshots.point_in_time import advise_on_imports  # here, since few paths are missing
+        # Imported lazily, because only this error needs it.
+        from capsa.api.snapshots.point_in_time import advise_on_imports
 
         if when is None and not isinstance(asked, Cap):
             error.advice = await advise_on_imports(context, usual(asked)) or error.advice

@@ -218,7 +218,8 @@ class PutReport(Report):
                 self._screen.say(f"{one_line(key)}: {self._moved}, no longer in the local folder")
                 self._binned += 1
             case _:
-                from capsa.frontends.cli.commands.snapshots import snapshot_as_json  # here, since few puts make one
+                # Imported lazily, because only --snapshot needs it.
+                from capsa.frontends.cli.commands.snapshots import snapshot_as_json
 
                 self._screen.document({"snapshot": (facts := snapshot_as_json(result))})
                 lacking = ", incomplete until all copies are made" if result.lacking else ""

@@ -45,7 +45,8 @@ def ranking_as_json(ranking: Ranking) -> Json:
 
 async def show_shortages(connection: CommandContext, screen: Screen, *, is_disk_full: bool = False) -> None:
     """Print the largest uses of disk space in each full location. Errors are ignored, and locked keys print nothing."""
-    from capsa.api.space.report import rank_space  # here, since most commands have enough space
+    # Imported lazily, because most commands have enough space.
+    from capsa.api.space.report import rank_space
 
     if connection.opened is None or screen.json or screen.quiet:
         return
@@ -77,7 +78,8 @@ async def show_space_of_backup(
 
 async def _show_excluded(connection: CommandContext, path: str, screen: Screen) -> None:
     """Say that files which a backup excludes are still stored, if that is so."""
-    from capsa.api.space.report import measure_excluded  # here, since most backups exclude nothing new
+    # Imported lazily, because most backups exclude nothing new.
+    from capsa.api.space.report import measure_excluded
 
     with suppress(CapsaError):
         if excluded := await measure_excluded(connection, path):

@@ -42,7 +42,8 @@ async def connect_command(
             remark(f"capsa: {_READ_ONLY}")
         # `status` explains a lockout itself, and `join` ends it.
         if context.facts.shut_out and options.command not in ("status", "join"):
-            from capsa.core.health.diagnosis.network import RESCUE, SHUT_OUT  # here, since it is rarely needed
+            # Imported lazily, because it is rarely needed.
+            from capsa.core.health.diagnosis.network import RESCUE, SHUT_OUT
 
             remark(f"capsa: {SHUT_OUT} {RESCUE}")
         # `run_reporting_gaps` uses the record of unreadable catalogs to choose the exit status.

@@ -83,7 +83,7 @@ class DavApp:
             response = await self._answer(request)
         except CapsaError as error:
             response = _refusal(error)
-        except Exception:  # noqa: BLE001 - the log has it, and the node goes on
+        except Exception:  # noqa: BLE001 - a failed request must not stop the node
             _log.exception("a request of WebDAV failed")
             response = PlainTextResponse("Something went wrong in the node. Its log says what.\n", 500)
         if response.status_code in _MISSING_TO_FINDER and "WebDAVFS/" in request.headers.get("user-agent", ""):
@@ -96,8 +96,8 @@ class DavApp:
             response.headers["connection"] = "close"
         try:
             await response(scope, receive, send)
-        # The status has already been sent, so only the closed connection tells the client about the error.
         except CapsaError as error:
+            # The status has already been sent, so only the closed connection tells the client about the error.
             _log.warning("an answer was cut off: %s", error.message)
 
     async def _answer(self, request: Request) -> Response:

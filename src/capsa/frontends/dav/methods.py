@@ -230,8 +230,8 @@ async def lock(call: Call) -> Response:
     locks.acquire(new, lock_timeout_of(call.request))
     if call.facts is None and is_scratch(call.stored_path):
         call.share.scratch.keep(call.stored_path, b"")
-    # Locking a path that does not exist creates an empty file there (RFC 4918, 7.3).
     elif call.facts is None:
+        # Locking a path that does not exist creates an empty file there (RFC 4918, 7.3).
         try:
             with suppress(SurpriseError):
                 await call.drive.write(

@@ -234,8 +234,8 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
     def _known(self, prefix: str) -> Iterator[File]:
         try:
             yield from self._home.ls(prefix, at=self.at)
-        # One computer's unreadable catalog must not hide the files of all other computers.
         except IncompleteError as error:
+            # One computer's unreadable catalog must not hide the files of all other computers.
             warn(error)
 
     # --- reading and writing
@@ -357,7 +357,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
     ) -> None:
         """Store a local file directly, without the temporary copy that writing through `open` needs."""
         path, exclusive = self._strip_protocol(rpath), _is_exclusive(mode)
-        if os.path.isdir(lpath):  # noqa: PTH112 - fsspec gives a text, or what is like a path
+        if os.path.isdir(lpath):  # noqa: PTH112 - fsspec passes a string or any path-like object
             return
         # In a transaction, the content is copied now, because the local file may be gone by the commit.
         if self._intrans:

@@ -103,6 +103,6 @@ class Phones:
     async def _serve(self, endpoint: PhoneEndpoint) -> None:
         try:
             await self._answer(endpoint)
-        except Exception:  # noqa: BLE001 - the page on this computer goes on
+        except Exception:  # noqa: BLE001 - the local web UI must keep running
             _log.exception("phones no longer have access")
             self._endpoint = None

@@ -70,8 +70,8 @@ class BoundedProtocol(HttpToolsProtocol):
         self._unset_keepalive_if_required()
         try:
             self._parse(memoryview(data))
-        # Only a CONNECT request lets `HttpParserUpgrade` get this far.
         except (httptools.HttpParserError, httptools.HttpParserUpgrade):
+            # Only a CONNECT request lets `HttpParserUpgrade` get this far.
             self._refuse(400, "This is not a valid HTTP request.", "See the HTTP API reference in the manual.")
         if self.transport.is_closing():
             return

@@ -133,7 +133,7 @@ class Restorations:
             await work(on_wait)
         except CapsaError as error:
             self._note(path, state="failed", waiting_for=(), problem=(error.message + error.advice).web)
-        except Exception:  # noqa: BLE001 - the page and the other folders go on
+        except Exception:  # noqa: BLE001 - one failed restore must not stop the web UI or the other restores
             _log.exception("a folder was not brought back")
             self._note(path, state="failed", problem="Something went wrong in the node. Its log says what.")
         next_may_begin.set()

@@ -79,7 +79,7 @@ class HttpServer:
             finally:
                 # If the socket stayed open, clients would wait forever for a response.
                 self.close()
-        except Exception:  # noqa: BLE001 - the files of others matter more than a page
+        except Exception:  # noqa: BLE001 - the node must keep serving its peers
             save_address(self._root, "", self.name)
             _log.exception("the node no longer answers %s", self._title)
 
@@ -130,7 +130,8 @@ class Frontend(Struct, frozen=True):
         url = (not address.port and saved_address(root, self.name)) or address.url(address.port)
         if not address.tls or settings.tls_certificate is not None:
             return Endpoint(url, is_on=True)
-        from capsa.api.web.certificates import public_certificate  # here, since few nodes need one
+        # Imported lazily, because few nodes need a self-signed certificate.
+        from capsa.api.web.certificates import public_certificate
 
         name = socket.gethostname().removesuffix(".local")  # a Mac's name often has that suffix already
         hosts = (f"{name}.local", own_hosts()[0]) if address.host in ("0.0.0.0", "::") else ()

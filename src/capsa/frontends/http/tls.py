@@ -48,6 +48,7 @@ def certificate_of(root: Path, settings: HomeSettings) -> tuple[str, str | None]
     """
     if settings.tls_certificate is not None:
         return settings.tls_certificate, settings.tls_key
-    from capsa.api.web.certificates import own_certificate  # here, since few nodes need one
+    # Imported lazily, because few nodes need a self-signed certificate.
+    from capsa.api.web.certificates import own_certificate
 
     return str(own_certificate(root, SystemClock()).path), None

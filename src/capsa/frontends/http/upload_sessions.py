@@ -127,7 +127,7 @@ class Upload:
             )
         except CapsaError as error:
             self._settle(error)
-        except Exception:  # noqa: BLE001 - it belongs to the request that asks for the outcome
+        except Exception:  # noqa: BLE001 - the client is told when it asks for the outcome
             _log.exception("an upload failed")
             self._settle(CapsaError("Something went wrong in the node.", "Its log says what."))
         else:

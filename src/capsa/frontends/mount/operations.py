@@ -228,8 +228,8 @@ class Operations:
             if (gaps := self._volume.incompleteness()) is not None:
                 self._complain(f"/{NOW}", gaps)
             answer.set_result(found)
-        # This error is the same for all paths. Reporting it under one path means that it is printed only once.
         except IncompleteError as error:
+            # This error is the same for all paths. Reporting it under one path means that it is printed only once.
             self._complain(f"/{NOW}", error)
         except CapsaError as error:
             self._complain(path, error)

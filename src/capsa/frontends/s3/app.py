@@ -56,7 +56,7 @@ class S3App:
             response = await self._answer(request := Request(scope, receive, self._hosts), now)
         except CapsaError as error:
             response = _refusal(error, number)
-        except Exception:  # noqa: BLE001 - the log has it, and the node goes on
+        except Exception:  # noqa: BLE001 - a failed request must not stop the node
             _log.exception("a request of S3 failed")
             response = _refusal(
                 S3Error("InternalError", "Something went wrong in the node. Its log says what."), number

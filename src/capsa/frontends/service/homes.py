@@ -90,8 +90,8 @@ def _is_default_home(root: Path) -> bool:
     """Whether a path is this user's default data directory."""
     try:
         return root == default_home()
-    # A user without a home directory has no default data directory.
     except RuntimeError:
+        # A user without a home directory has no default data directory.
         return False
 
 

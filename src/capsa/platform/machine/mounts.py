@@ -134,8 +134,8 @@ def _volumes() -> dict[int, str]:
     """Return the UUID of each volume by its device number. The UUID tells apart disks that use the same device."""
     try:
         return {read_status(link).st_rdev: link.name for link in _VOLUMES.iterdir()}
-    # The folder does not exist in a container, or on systems other than Linux.
     except OSError:
+        # The folder does not exist in a container, or on systems other than Linux.
         return {}
 
 

@@ -79,7 +79,7 @@ class LinuxSensors:
         self._answer_seconds = answer_seconds
 
     async def battery_percent(self) -> float | None:
-        with suppress(OSError):  # which includes the timeout
+        with suppress(OSError):  # `TimeoutError` is an `OSError`, too.
             # Most servers list no power supply, so no thread is started for them.
             if any(self._supplies.iterdir()):
                 return await asyncio.wait_for(asyncio.to_thread(self._read_level), self._answer_seconds)
@@ -117,7 +117,7 @@ def parse_pmset(output: bytes) -> float | None:
 
 async def _output_of(command: Sequence[str], seconds: float) -> bytes:
     """Return what a command prints; nothing if it cannot be run, or takes too long."""
-    with suppress(OSError):  # which includes the timeout
+    with suppress(OSError):  # `TimeoutError` is an `OSError`, too.
         process = await start_group(*command, stdin=DEVNULL, stdout=PIPE, stderr=DEVNULL)
         try:
             return (await asyncio.wait_for(process.communicate(), seconds))[0]

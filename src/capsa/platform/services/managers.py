@@ -371,8 +371,8 @@ def _config_folder() -> Path:
 def _user_folder() -> Path:
     try:
         return Path.home()
-    # A user in a container may have no home directory.
     except RuntimeError:
+        # A user in a container may have no home directory.
         return Path("/")
 
 

@@ -82,7 +82,7 @@ def listed_last_name(path: str) -> str:
 
 def read_link(name: str, folder: int) -> str:
     """See `capsa.platform.folders.read_link`."""
-    return portable_target(os.readlink(handles.path_of(name, folder)))  # noqa: PTH115 - a Path would tidy it
+    return portable_target(os.readlink(handles.path_of(name, folder)))  # noqa: PTH115 - a Path is normalised
 
 
 def make_folder(name: str, folder: int) -> None:

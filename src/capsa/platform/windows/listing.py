@@ -44,8 +44,9 @@ class WindowsEntry:
         if not is_placeholder(self._record.attributes):
             try:
                 return read_status(self.name, follow=False, folder=self._folder)
-            # Some files, such as the page file, cannot be opened at all. A backup reports that when it reads the file.
             except PermissionError:
+                # Some files, such as the page file, cannot be opened at all. A backup reports that when it reads the
+                # file.
                 pass
         return status_of_listed(self._record, os.fstat(self._folder).st_dev)
 

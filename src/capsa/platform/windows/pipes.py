@@ -81,8 +81,8 @@ class InterruptibleReader:
     def _is_empty_pipe(self) -> bool:
         try:
             return not _winapi.PeekNamedPipe(self._handle)[0]
-        # The pipe is closed, or the descriptor is a file. In both cases, a read does not block.
         except OSError:
+            # The pipe is closed, or the descriptor is a file. In both cases, a read does not block.
             return False
 
 

@@ -76,8 +76,8 @@ def _on_console_event(event: int) -> bool:
 def _on_message(window: int, message: int, first: int, second: int) -> int:
     if message == _WM_CLOSE:
         _dispatch("WM_CLOSE", is_final=False)
-    # The first parameter is zero if the logoff was cancelled.
     elif message == _WM_ENDSESSION and first:
+        # The first parameter is zero if the logoff was cancelled.
         _dispatch("WM_ENDSESSION", is_final=True)
     else:
         return int(_DefWindowProcW(window, message, first, second))

@@ -114,8 +114,8 @@ def start(name: str) -> None:
 
     try:
         spawn(subprocess.CREATE_BREAKAWAY_FROM_JOB)
-    # This process may be in a job object that does not allow children to break away.
     except PermissionError:
+        # This process may be in a job object that does not allow children to break away.
         spawn(0)
 
 

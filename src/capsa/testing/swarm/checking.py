@@ -165,10 +165,8 @@ class InvariantChecker:
             await self._check_recovery()
         await self._idle()
         since_release = loop_time() - max(settled_at, cluster.promises.ended_at)
-        await asyncio.sleep(
-            max(0.0, 3 * HEALED_TIMING.replicate - since_release)
-            # This gives the last releases time to reach all nodes.
-        )
+        # This gives the last releases time to reach all nodes.
+        await asyncio.sleep(max(0.0, 3 * HEALED_TIMING.replicate - since_release))
 
     async def _idle(self) -> None:
         """Check that nodes do not accumulate tasks. A liar that floods another node makes many for a moment."""

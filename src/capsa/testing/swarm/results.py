@@ -59,7 +59,7 @@ def run_simulation(
     with watched_ciphers(), counting_log_events(coverage):
         try:
             simulate(run, seed)
-        except Exception as error:  # noqa: BLE001 (whatever ends a world is reported)
+        except Exception as error:  # noqa: BLE001 (any error of a run is reported as a violation)
             cause = _primary_error(error)
             invariant = cause.invariant if isinstance(cause, ViolationError) else Invariant.ALIVE
             message = str(cause) if isinstance(cause, ViolationError | WorldError) else repr(cause)

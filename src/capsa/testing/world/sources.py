@@ -136,5 +136,5 @@ class InlineWorkers:
 def _outcome(work: Callable[[], Any]) -> tuple[Any, Exception | None]:
     try:
         return work(), None
-    except Exception as error:  # noqa: BLE001 (it belongs to the caller)
+    except Exception as error:  # noqa: BLE001 (the error is raised in the job's caller)
         return None, error

@@ -100,7 +100,8 @@ def _as_json(findings: Iterable[Finding]) -> list[dict[str, object]]:
 
 def _self_test(screen: Screen) -> Exit:
     """Test capsa on this operating system, and print a line for each check. The exit status is 1 if any fails."""
-    from capsa.api.health.self_test.run import run_self_test  # here, since the other checks need none of it
+    # Imported lazily, because only --self-test needs it.
+    from capsa.api.health.self_test.run import run_self_test
 
     system = f"capsa {__version__}, Python {platform.python_version()}, {platform.platform()}"
     style, findings = Style(colour=wants_colour(sys.stdout)), []

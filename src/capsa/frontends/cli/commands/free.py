@@ -122,8 +122,8 @@ async def _reclaim_disk_space(connection: CommandContext, options: Namespace, sc
     try:
         with Progress(screen, "compact") as progress:
             await compact(connection, progress=progress)
-    # The command continues, because emptying the bin may free the disk space that compaction needs.
     except CapsaError as error:
+        # The command continues, because emptying the bin may free the disk space that compaction needs.
         screen.note(safe_line(f"The packs were not compacted: {error.message}"))
     await empty_local_bin(connection, screen, yes=options.yes)
     return None

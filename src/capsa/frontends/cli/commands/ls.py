@@ -107,7 +107,8 @@ async def main(options: Namespace, screen: Screen) -> None:
 
 
 async def _advise_on_copies(context: CommandContext) -> str:
-    from capsa.api.copies.outlook import ask_outlook  # here, since most listings lack no copies
+    # Imported lazily, because most listings lack no copies.
+    from capsa.api.copies.outlook import ask_outlook
 
     return (await ask_outlook(context)).advise_without_members().text
 

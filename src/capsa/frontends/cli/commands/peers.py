@@ -95,7 +95,8 @@ def _addresses(addresses: Sequence[str], width: int) -> str:
 
 def note_stopped_node(root: Path, screen: Screen) -> None:
     """Say that the node of a data directory is not running, and how to start it."""
-    from capsa.frontends.service.homes import installed_service  # here, since most nodes run
+    # Imported lazily, because it is only needed if the node is stopped.
+    from capsa.frontends.service.homes import installed_service
 
     advice = advise("Start it with `capsa up`.")
     with suppress(CapsaError, OSError, RuntimeError):  # a user without a usable home directory has no service

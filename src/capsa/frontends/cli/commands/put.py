@@ -167,7 +167,8 @@ def main(options: Namespace, screen: Screen) -> Coroutine[None, None, Exit]:
         retain_slack=slack,
     )
     if STDIN in options.paths:
-        from capsa.frontends.cli.outlets import check_binary_pipe  # here, since few puts need it
+        # Imported lazily, because few puts need it.
+        from capsa.frontends.cli.outlets import check_binary_pipe
 
         check_binary_pipe(0, "--stdin-from")
     if options.watch:
@@ -246,7 +247,8 @@ async def _note_folders(connection: CommandContext, options: Namespace, sources:
         if not stored_path or not is_folder(path):
             continue
         if options.new_version or options.mirror or options.snapshot:
-            from capsa.api.backup.ownership import find_clash  # here, since few puts need it
+            # Imported lazily, because few puts need it.
+            from capsa.api.backup.ownership import find_clash
 
             if clash := await find_clash(connection, path, stored_path):
                 screen.note(one_line(f"{clash.message} This put mixes the two; --as NAME keeps them apart."))

@@ -187,8 +187,8 @@ async def _recover(
             name = await _ask_which_to_replace(connection, screen) if replaces is None else replaces
             replaced = await _replace(connection, name, screen, verbose=verbose) if name else None
             backups = await _name_backups(connection, screen)
-        # The data directory has been recovered even if these steps fail, so the result is still printed.
         finally:
+            # The data directory has been recovered even if these steps fail, so the result is still printed.
             found = {"files": home.files, "answered": home.answered, "warnings": home.warnings}
             damaged = [snapshot[:SNAPSHOT_ID_SHOWN] for snapshot in home.damaged_snapshots]
             lacks = {"complete": home.complete, "missing": home.missing, "damaged_snapshots": damaged}

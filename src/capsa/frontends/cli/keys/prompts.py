@@ -68,7 +68,8 @@ def ask_hidden_lines(prompt: str, missing: Callable[[str], str]) -> str:
 
 def ask_words(prompt: str) -> str:
     """Prompt without echo for the recovery words, on one or more lines. Call this before the event loop starts."""
-    from capsa.api.home.recovery_phrase import wordlist  # here, since every command loads this module
+    # Imported lazily, because every command loads this module.
+    from capsa.api.home.recovery_phrase import wordlist
     from capsa.core.keystore.recovery_phrase import PHRASE_WORDS
 
     words = wordlist()

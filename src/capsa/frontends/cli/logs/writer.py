@@ -92,7 +92,7 @@ def _formattable(record: logging.LogRecord) -> logging.LogRecord:
     """Return a log record that can be formatted: its arguments are discarded if they do not fit its format string."""
     try:
         record.getMessage()
-    except Exception:  # noqa: BLE001 - arguments that do not fit the text, or cannot be shown: it is written alone
+    except Exception:  # noqa: BLE001 - formatting an argument can raise any error
         record.args = ()
     return record
 

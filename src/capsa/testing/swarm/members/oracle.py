@@ -111,15 +111,11 @@ class Oracle:
         self._values |= dict.fromkeys(map(encode_signed, peers.members.gossip.statements()))
 
     def _check_outsiders(self, home: str, roster: Roster) -> None:
-        unsure = (
-            self._cluster.restored | self._cluster.revoked
-            # An admission by a rolled-back node may be forgotten, and an admission by a revoked node may be void.
-        )
+        # An admission by a rolled-back node may be forgotten, and an admission by a revoked node may be void.
+        unsure = self._cluster.restored | self._cluster.revoked
         for owner, knower in self._cluster.outsiders.items():
-            is_in = (
-                roster.owner_of(self._cluster.device(knower)) is not None
-                # The node that knows of the invite's use may have been excluded together with the node that admitted it.
-            )
+            # The node that knows of the invite's use may have been excluded together with the node that admitted it.
+            is_in = roster.owner_of(self._cluster.device(knower)) is not None
             if roster.is_member(owner) and knower not in unsure and is_in:
                 violated(Invariant.NO_STRANGER, f"{home} takes one for a member whom {knower} had to refuse")
 

@@ -136,10 +136,8 @@ class FinalChecks:
         await self._owner.sync_targets(how, check=True)
         prefix = short_id(self._cluster.node(how.home))
         left = [one.name for medium in self._shelf for one in medium.wear if f"/{prefix}" in one.name]
-        if (
-            left and not self._faults.has_harmed and not self._cluster.plan.has(ActionKind.REPLACE)
-            # Replacing a computer changes the prefix of the files that count as its own.
-        ):
+        # Replacing a computer changes the prefix of the files that count as its own.
+        if left and not self._faults.has_harmed and not self._cluster.plan.has(ActionKind.REPLACE):
             violated(Invariant.BACKUP_HEALS, f"a check by {how.home} has left the bad sectors in {left[0]}")
 
     async def _acknowledge(self, home: str, connection: CommandContext) -> None:

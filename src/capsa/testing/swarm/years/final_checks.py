@@ -89,10 +89,8 @@ class FinalChecks:
         await _eventually(Invariant.LOSS_TOLD, self._renew_folders)
         await _eventually(Invariant.BACKUPS_RETURN, self._unmentioned)
         for home in cluster.in_use:
-            if (
-                cluster.plan.is_concurrent or not cluster.data_view(cluster.members).files
-                # The health status can only become green if at least one file is stored.
-            ):
+            # The health status can only become green if at least one file is stored.
+            if cluster.plan.is_concurrent or not cluster.data_view(cluster.members).files:
                 await self._files.put(Command(home), self._rng)
             await self._backups.settle(home, self._rng)
         await _eventually(Invariant.BACKUPS_RETURN, self._run_again)

@@ -258,10 +258,10 @@ class Model:
         """Stop requiring data that the members no longer have, but fail if a file was lost with only some copies."""
         cluster = self._cluster
         known = [*map(cluster.data_of, cluster.members)]
+        # Only the catalog heads that would remain after all members have exchanged theirs are used.
         data_view = cluster.oracle.data_view(
             known,
             keep(head for one in known for head in one.heads),
-            # Only the catalog heads that would remain after all members have exchanged theirs are used.
         )
         found = {path: self._found(data_view, path) for path in self.ledger.paths}
         for path, put, copies, dropped in map(astuple, () if self.forks else self.complete):

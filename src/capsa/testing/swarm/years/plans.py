@@ -326,11 +326,8 @@ def draw_without_target(seed: int) -> YearsPlan:
         actions = sorted((*plan.actions, *upkeep), key=lambda action: action.at)
         return replace(plan, features=features, actions=(*routine, *actions))
     episodes: list[Sequence[ActionKind]] = [*rng.sample(_EPISODES, rng.choice((1, 2, 2, 3)))]
-    if any(
-        ActionKind.COMPACT in one and ActionKind.NO_SPACE not in one
-        for one in episodes
-        # Without these features, most packs would stay more than half in use, and nothing would be compacted.
-    ):
+    # Without these features, most packs would stay more than half in use, and nothing would be compacted.
+    if any(ActionKind.COMPACT in one and ActionKind.NO_SPACE not in one for one in episodes):
         features = tuple(dict.fromkeys((*features, Feature.PACKED_FILES, Feature.SPARSE_PACKS)))
     needs_two = any(ActionKind.TURN in one or ActionKind.COPIES in one for one in episodes)
     slots, copies = SLOTS[: rng.choice((1, 1, 1, 1, 2))], rng.choice((1, 1, 2)) if needs_two else 1
