@@ -369,7 +369,7 @@ if sys.platform != "win32":
         if flags:
             try:
                 return os.pwritev(descriptor, buffers, offset, flags)
-            except NotImplementedError:  # this Python was built with a C library that has no pwritev2
+            except NotImplementedError:  # This Python was built with a C library that has no pwritev2.
                 pass
             except OSError as error:
                 if error.errno not in _UNSUPPORTED:

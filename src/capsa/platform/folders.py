@@ -51,7 +51,7 @@ def open_parent(path: str | os.PathLike[str]) -> int:
 def open_files_max() -> int:
     """Return how many descriptors this process may have open."""
     if sys.platform == "win32":
-        return 8192  # the size of the C runtime's table
+        return 8192  # This is the size of the C runtime's table.
     else:
         return os.sysconf("SC_OPEN_MAX")
 

@@ -97,7 +97,7 @@ def enlarge_pipes(process: Process, size: int) -> None:
 
         transport: asyncio.SubprocessTransport = vars(process)["_transport"]
         for pipe in filter(None, map(transport.get_pipe_transport, (0, 1))):
-            with suppress(OSError, ValueError):  # the user's limit is reached, or the pipe is closed already
+            with suppress(OSError, ValueError):  # The user's limit is reached, or the pipe is closed already.
                 fcntl.fcntl(pipe.get_extra_info("pipe"), fcntl.F_SETPIPE_SZ, size)
 
 

@@ -80,10 +80,10 @@ async def wait_for_connection(listening: socket.socket) -> None:
     if sys.platform == "win32":
 
         def watch() -> None:
-            with suppress(OSError, ValueError):  # the socket is closed, which the caller finds out by itself
+            with suppress(OSError, ValueError):  # The socket is closed, which the caller finds out by itself.
                 while not there.is_set() and not select.select([listening], [], [], _POLL_SECONDS)[0]:
                     pass
-            with suppress(RuntimeError):  # the event loop is closed
+            with suppress(RuntimeError):  # The event loop is closed.
                 loop.call_soon_threadsafe(there.set)
 
         threading.Thread(target=watch, name="capsa-accept", daemon=True).start()
@@ -132,7 +132,7 @@ class AcceptLoop:
     async def _set_up(self, connection: socket.socket) -> None:
         try:
             await self._loop.connect_accepted_socket(self._factory, connection, ssl=self._tls)
-        except OSError:  # the client has left, or failed the TLS handshake
+        except OSError:  # The client has left, or failed the TLS handshake.
             connection.close()
 
     def close(self) -> None:
@@ -216,7 +216,7 @@ def own_hosts() -> tuple[str, ...]:
     for family, target in _OUTSIDE.items():
         try:
             with socket.socket(family, socket.SOCK_DGRAM) as probe:
-                probe.connect((target, 9))  # connecting a datagram socket only picks a route
+                probe.connect((target, 9))  # Connecting a datagram socket only picks a route.
                 found.append(str(probe.getsockname()[0]))
         except OSError:
             continue

@@ -39,7 +39,7 @@ def reorder_arguments(parser: argparse.ArgumentParser, words: Sequence[str]) -> 
         theirs = known_options(child)
         options, operands, lacks_value = _split_arguments(child, theirs, words[:place])
         if operands or lacks_value or not all(_is_valid_option(theirs, option) for option in options):
-            continue  # the word is an option's value, or something else is the command
+            continue  # The word is an option's value, or something else is the command.
         own = [word for option in options if _is_valid_option(known, option) for word in option]
         lent = [word for option in options if not _is_valid_option(known, option) for word in option]
         rest = reorder_arguments(child, [*lent, *words[place + 1 :]])
@@ -74,7 +74,7 @@ def _split_arguments(
         if word == _END:
             operands += words[place + 1 :]
             break
-        if not parser._parse_optional(word):  # a name, or a negative number
+        if not parser._parse_optional(word):  # This is a positional argument, or a negative number.
             operands.append(word)
             place += 1
             continue

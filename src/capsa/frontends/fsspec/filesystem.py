@@ -367,7 +367,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         options = {"progress": callback.relative_update, **self._put_options(path, options, exclusive=exclusive)}
         with _as_os_errors(FileExistsError if exclusive else PermissionError):
             stored = self._home.put(lpath, path, **options)
-        if exclusive and stored.unchanged:  # another program stored the same bytes meanwhile
+        if exclusive and stored.unchanged:  # Another program stored the same bytes meanwhile.
             raise FileExistsError(f"{path} is stored already.")
         callback.set_size(stored.size)
 

@@ -58,7 +58,7 @@ class Access:
             return
         try:
             refusal = self._refusal(scope, Headers(scope=scope))
-        except CapsaError as error:  # the token cannot be read
+        except CapsaError as error:  # The token cannot be read.
             refusal = refuse(error)
 
         async def send_guarded(message: Message) -> None:

@@ -133,7 +133,7 @@ class Frontend(Struct, frozen=True):
         # Imported lazily, because few nodes need a self-signed certificate.
         from capsa.api.web.certificates import public_certificate
 
-        name = socket.gethostname().removesuffix(".local")  # a Mac's name often has that suffix already
+        name = socket.gethostname().removesuffix(".local")  # A Mac's name often has that suffix already.
         hosts = (f"{name}.local", own_hosts()[0]) if address.host in ("0.0.0.0", "::") else ()
         outside = tuple(HttpAddress(host, tls=True).url(urlsplit(url).port or self.port) for host in hosts)
         return Endpoint(url, True, public_certificate(root, SystemClock()), outside)

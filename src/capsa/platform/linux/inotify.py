@@ -79,7 +79,7 @@ class Inotify:
 
     def find_remote(self, devices: Container[int]) -> str:
         self._table.seek(0)
-        for line in self._table.read().decode(errors="replace").split("\n"):  # see proc_pid_mountinfo(5)
+        for line in self._table.read().decode(errors="replace").split("\n"):  # See proc_pid_mountinfo(5).
             mount, _, system = line.partition(" - ")
             kind = system.partition(" ")[0]
             if kind in _REMOTE and os.makedev(*map(int, mount.split(" ")[2].split(":"))) in devices:

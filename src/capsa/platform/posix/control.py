@@ -81,7 +81,7 @@ def socket_of(path: Path) -> Path:
     """Return the real path of a control socket: `path` itself, unless that is this user's redirect file."""
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC)
-    except OSError:  # a socket cannot be opened
+    except OSError:  # Opening fails for a real socket.
         return path
     with os.fdopen(descriptor, "rb") as file:
         text = file.read(_STAND_IN_SIZE_MAX)

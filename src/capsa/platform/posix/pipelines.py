@@ -94,7 +94,7 @@ def _find_replacements(words: Sequence[str]) -> dict[int, list[str]]:
         return {}
     for before, word in pairwise(words[shell:option]):
         if not (word.startswith(("-", "+")) or _OPTION_WITH_VALUE.fullmatch(before)):
-            return {}  # the word names a script file, and the later options are that script's own
+            return {}  # The word names a script file, and the later options are that script's own.
     replaced = {option: ["-o", "pipefail", words[option]]}
     is_plain = _name_of(os.path.realpath(shutil.which(words[shell]) or words[shell])) in _PLAIN_SHELLS
     if is_plain and (bash := shutil.which("bash")):

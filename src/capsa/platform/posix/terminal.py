@@ -83,7 +83,7 @@ def watch_keys(pressed: Callable[[bytes], None]) -> Iterator[None]:
         yield
     finally:
         loop.remove_reader(keyboard)
-        with suppress(termios.error):  # the terminal is closed
+        with suppress(termios.error):  # The terminal is closed.
             termios.tcsetattr(keyboard, termios.TCSADRAIN, before)
 
 

@@ -236,7 +236,7 @@ class Launchd:
         self.stop()
         _write(self.file, text)
         self._log.parent.mkdir(parents=True, exist_ok=True)
-        if self._service.user:  # the daemon's user may not create files in /Library/Logs
+        if self._service.user:  # The daemon's user may not create files in /Library/Logs.
             self._log.touch(0o600)
             shutil.chown(self._log, self._service.user)
         return "" if self._service.user else _AGENT_REMARK

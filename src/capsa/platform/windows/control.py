@@ -84,7 +84,7 @@ def _create_instance(name: str, flags: int = 0) -> PipeHandle:
 
 
 def _release(path: Path, name: str) -> None:
-    with suppress(OSError):  # the next listener replaces a stale file
+    with suppress(OSError):  # The next listener replaces a stale file.
         if _read_name(path) == name:
             path.unlink()
 

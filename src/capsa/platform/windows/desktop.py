@@ -84,10 +84,10 @@ def notify(urgency: str, title: str, text: str, seconds: float = _SHOWN_SECONDS)
     icon.szInfoTitle, icon.szInfo = _shortened(title, 63), _shortened(text, 255)
     icon.dwInfoFlags = _NIIF_WARNING if urgency == "critical" else _NIIF_INFO
     try:
-        if not _Shell_NotifyIconW(_NIM_ADD, ctypes.byref(icon)):  # the taskbar has not started yet
+        if not _Shell_NotifyIconW(_NIM_ADD, ctypes.byref(icon)):  # The taskbar has not started yet.
             return False
         for _ in range(int(10 * seconds)):
-            _PeekMessageW(wintypes.MSG(), None, 0, 0, 1)  # a window that answers no messages delays other programs
+            _PeekMessageW(wintypes.MSG(), None, 0, 0, 1)  # A window that answers no messages delays other programs.
             time.sleep(0.1)
         return True
     finally:

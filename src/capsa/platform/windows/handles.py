@@ -268,7 +268,7 @@ def open_file(path: str, flags: int, *, follow: bool, folder: int | None) -> int
     """See `capsa.platform.files.open_file`."""
     disposition = FILE_OPEN if not flags & os.O_CREAT else FILE_CREATE if flags & os.O_EXCL else FILE_OPEN_IF
     access = _ACCESS[flags & (os.O_WRONLY | os.O_RDWR)]
-    follow = follow and disposition != FILE_CREATE  # as in POSIX, a dangling link counts as an existing file
+    follow = follow and disposition != FILE_CREATE  # As in POSIX, a dangling link counts as an existing file.
     descriptor = _open(path, access, disposition, 0, follow=follow, folder=folder, flags=flags & os.O_APPEND)
     try:
         if access != FILE_GENERIC_READ and read_attributes(handle_of(descriptor))[0] & stat.FILE_ATTRIBUTE_DIRECTORY:

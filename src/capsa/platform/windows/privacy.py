@@ -92,7 +92,7 @@ def read_security(path: str) -> tuple[str, set[str]]:
     if code := _GetNamedSecurityInfo(handles.extended_path(path), _SE_FILE_OBJECT, _OWNER | _DACL, *results):
         raise error_of(code, path)
     try:
-        admitted, index = set() if acl.value else {_EVERYONE}, 0  # without a list, as on FAT, everyone has access
+        admitted, index = set() if acl.value else {_EVERYONE}, 0  # Without a list, as on FAT, everyone has access.
         while acl.value and _GetAce(acl, index, byref(entry)) and entry.value:
             kind, rights = struct.unpack("<B3xI", ctypes.string_at(entry, 8))
             if kind in _ACCESS_ALLOWED_TYPES and rights & ~_HARMLESS_RIGHTS:

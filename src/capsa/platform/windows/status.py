@@ -84,6 +84,6 @@ def _unix_ns(ticks: int) -> int:
 def _mode_of(attributes: int, tag: int) -> int:
     if handles.is_link_tag(tag):
         return stat.S_IFLNK | 0o777
-    if attributes & stat.FILE_ATTRIBUTE_DIRECTORY:  # on a folder, "read-only" only marks a custom icon or name
+    if attributes & stat.FILE_ATTRIBUTE_DIRECTORY:  # On a folder, "read-only" only marks a custom icon or name.
         return stat.S_IFDIR | 0o700
     return stat.S_IFREG | (0o400 if attributes & stat.FILE_ATTRIBUTE_READONLY else 0o600)

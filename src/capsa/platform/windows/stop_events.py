@@ -62,7 +62,7 @@ _listeners: Final[list[Callable[[str], object]]] = []
 def _dispatch(name: str, *, is_final: bool) -> bool:
     try:
         _listeners[-1](name)
-    except (IndexError, RuntimeError):  # nobody listens, or the event loop is closed
+    except (IndexError, RuntimeError):  # Nobody listens, or the event loop is closed.
         return False
     if is_final:
         time.sleep(_GRACE_SECONDS)
@@ -107,7 +107,7 @@ def _open_window() -> None:
         window = _CreateWindowExW(0, _CLASS.lpszClassName, "capsa", 0, 0, 0, 0, 0, None, None, None, None)
         opened.set()
         message = wintypes.MSG()
-        while window and _GetMessageW(message, None, 0, 0) > 0:  # a session without a desktop has no windows
+        while window and _GetMessageW(message, None, 0, 0) > 0:  # A session without a desktop has no windows.
             _DispatchMessageW(message)
 
     threading.Thread(target=run, name="capsa-window", daemon=True).start()

@@ -76,7 +76,7 @@ def _is_run_interactively(screen: Screen) -> bool:
 
 def record_words_printed(root: Path) -> None:
     """Remember that the recovery words were printed on stdout, unless that is the null device."""
-    with suppress(OSError, ValueError):  # a program may have replaced stdout with an object that is no file
+    with suppress(OSError, ValueError):  # A program may have replaced stdout with an object that is not a file.
         if is_null_device(sys.stdout):
             return
     note_words_shown(root)

@@ -99,7 +99,7 @@ def note_stopped_node(root: Path, screen: Screen) -> None:
     from capsa.frontends.service.homes import installed_service
 
     advice = advise("Start it with `capsa up`.")
-    with suppress(CapsaError, OSError, RuntimeError):  # a user without a usable home directory has no service
+    with suppress(CapsaError, OSError, RuntimeError):  # A user without a usable home directory has no service.
         if installed_service(root):
             advice = advise("Start it with `capsa service start`.")
     screen.note(f"The node is not running. {advice}")

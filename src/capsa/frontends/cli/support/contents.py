@@ -125,7 +125,7 @@ async def _ask(root: Path) -> NodeDiagnostics:
 def _masker(home: DataDirectory, settings: HomeSettings, peers: tuple[PeerLine, ...]) -> Masker:
     names = {home.name, settings.zone or "", socket.gethostname()}
     names.update(text for peer in peers for text in (peer.name, peer.zone))
-    with suppress(OSError, KeyError):  # a user of a container may have no name
+    with suppress(OSError, KeyError):  # A user of a container may have no name.
         names.add(getpass.getuser())
     ids = {home.node, home.owner, *(each for peer in peers for each in (peer.node, peer.owner))}
     return Masker(vocabulary(), names, ids, _commands(home.root))

@@ -54,7 +54,7 @@ def _entropy(home: DataDirectory) -> bytes:
 
 
 def _read(read: Callable[[], bytes]) -> bytes:
-    with suppress(CapsaError, OSError, ValueError):  # a secret in a damaged file cannot be read, and is skipped
+    with suppress(CapsaError, OSError, ValueError):  # A secret in a damaged file cannot be read, and is skipped.
         return read()
     return b""
 

@@ -68,7 +68,7 @@ def disk_number(drive: str) -> int | None:
         try:
             found, size = (wintypes.DWORD * 3)(), ctypes.byref(wintypes.DWORD())  # STORAGE_DEVICE_NUMBER
             if _DeviceIoControl(volume, _IOCTL_STORAGE_GET_DEVICE_NUMBER, None, 0, found, 12, size, None):
-                return int(found[0] << 32 | found[1])  # disks are numbered within their device type
+                return int(found[0] << 32 | found[1])  # Disks are numbered within their device type.
         finally:
             close_handle(volume)
     return None

@@ -57,7 +57,7 @@ class WindowsSensors:
 
     async def is_metered(self) -> bool:
         hint = ctypes.create_string_buffer(12)  # NL_NETWORK_CONNECTIVITY_HINT
-        with suppress(TimeoutError):  # the call may wait for a system service
+        with suppress(TimeoutError):  # The call may wait for a system service.
             if ask := _GetNetworkConnectivityHint:
                 failure = await asyncio.wait_for(asyncio.to_thread(ask, hint), _ANSWER_SECONDS)
                 _level, cost, _near_limit, is_over_limit, is_roaming = struct.unpack_from("ii???", hint)

@@ -107,7 +107,7 @@ class Thief:
         in_time = cluster.host(home).clock.now() + 1 < past.time + cluster.timing.bin
         failures = outcome if isinstance(outcome, list) else []
         if past.is_overtaken and any(one.key.startswith("computer ") for one in failures):
-            return True  # the command has said that it had to use an earlier catalog
+            return True  # The command has said that it had to use an earlier catalog.
         if is_calm and in_time and outcome is not None and cluster.answers(home, since=begun):
             self._check(home, past, self._surviving_data(past, begun), outcome)
         return isinstance(outcome, list)
