@@ -103,7 +103,7 @@ def test_thief_uses_a_leaked_invite_first() -> None:
     """The guest is refused, the thief revoked, and the guest joins with another invite."""
 
     async def story(town: Town) -> None:
-        await town.kind("ben", ActionKind.LEAK, "cat", "thief")
+        await town.perform("ben", ActionKind.LEAK, "cat", "thief")
         await asyncio.sleep(20)
         assert town.cluster.device("thief") in town.roster("ann").nodes
         assert town.cluster.device("thief-late") not in town.roster("ann").nodes
@@ -122,7 +122,7 @@ def test_computer_leaves_while_it_keeps_files_of_a_revoked_owner() -> None:
     async def story(town: Town) -> None:
         await town.revokes("ann", "dan")
         await asyncio.sleep(10)
-        await town.kind("ben", ActionKind.LEAVE)
+        await town.perform("ben", ActionKind.LEAVE)
         await town.ends_with("ann cat eve")
 
     tell("ann ben cat dan eve", story)
@@ -130,12 +130,12 @@ def test_computer_leaves_while_it_keeps_files_of_a_revoked_owner() -> None:
 
 def test_replay_of_old_records() -> None:
     async def story(town: Town) -> None:
-        await town.kind("cat", ActionKind.MOVE)
+        await town.perform("cat", ActionKind.MOVE)
         await town.revokes("ann", "dan")
         await asyncio.sleep(30)
         before = town.roster("ann")
         for _ in range(3):
-            await town.kind("ben", ActionKind.REPLAY)
+            await town.perform("ben", ActionKind.REPLAY)
         assert town.roster("ann").statements == before.statements
         await town.ends_with("ann ben cat eve")
 
@@ -160,10 +160,10 @@ def test_clock_is_a_day_off() -> None:
 
 def test_home_is_restored_from_a_backup_older_than_its_revocation() -> None:
     async def story(town: Town) -> None:
-        await town.kind("dan", ActionKind.BACK_UP)
+        await town.perform("dan", ActionKind.BACK_UP)
         await town.revokes("ann", "dan")
         await asyncio.sleep(30)
-        await town.kind("dan", ActionKind.RESTORE)
+        await town.perform("dan", ActionKind.RESTORE)
         await town.ends_with("ann ben cat")
 
     tell("ann ben cat dan", story)
@@ -174,7 +174,7 @@ def test_all_first_addresses_are_gone_while_others_are_known() -> None:
 
     async def story(town: Town) -> None:
         for name in ("ann", "ben", "cat", "dan"):
-            await town.kind(name, ActionKind.MOVE)
+            await town.perform(name, ActionKind.MOVE)
             await asyncio.sleep(30)
         for name in ("ann", "ben", "cat", "dan"):
             await town.cluster.grid.cut_power(name)
@@ -190,7 +190,7 @@ def test_node_flaps_every_minute() -> None:
     async def story(town: Town) -> None:
         before = len(town.roster("ann").statements)
         for _ in range(12):
-            await town.kind("cat", ActionKind.FLAP)
+            await town.perform("cat", ActionKind.FLAP)
         await town.stores("cat")
         assert len(town.roster("ann").statements) == before
         await town.ends_with("ann ben cat dan")

@@ -30,7 +30,7 @@ class Town:
         self._actions = Actions(self.cluster, self.files, self.oracle)
         self._revoker = Revoker(self.cluster)
 
-    async def kind(self, home: str, kind: ActionKind, other: str = "", new: str = "") -> None:
+    async def perform(self, home: str, kind: ActionKind, other: str = "", new: str = "") -> None:
         """Let something happen at a home."""
         assert await self._actions.do(
             Action(0.0, kind, home, other or home, new, self.cluster.world.rng.randrange(2**32))
@@ -38,7 +38,7 @@ class Town:
 
     async def invites(self, home: str, new: str) -> None:
         """Let somebody join, whom this home's owner has invited."""
-        await self.kind(home, ActionKind.INVITE, home, new)
+        await self.perform(home, ActionKind.INVITE, home, new)
         assert await until(
             lambda: self.roster(home).owner_of(self.cluster.device(new)) is not None, within=JOINING_SECONDS
         )
