@@ -242,3 +242,14 @@ async def test_a_full_disk_keeps_the_parity_of_damage_that_no_read_has_met(disk,
         await disk.store()
     assert disk.requests["delete"] == 1
     assert await disk.read(path) == data and disk.objects[parity_path(state)] == bytes(100)
+
+
+@simulated
+async def test_a_full_disk_keeps_the_sidecar_of_a_damaged_object_even_if_it_cannot_be_read_now(disk):
+    path, _ = await disk.store(20_000)
+    disk.flip(path, 1)
+    disk.choose_fault = lambda *request: RequestFault.BUSY if request == ("get", parity_path(path)) else None
+    disk.quota = disk.size
+    with pytest.raises(NoSpaceError):
+        await disk.store()
+    assert parity_path(path) in disk.objects

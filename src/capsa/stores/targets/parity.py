@@ -14,6 +14,7 @@ from typing import Final
 
 from msgspec import Struct, field
 
+from capsa.core.bucket.objects import is_intact_object
 from capsa.core.targets.layout import (
     SIDECARS,
     SPARES,
@@ -171,11 +172,15 @@ class ParityBucket:
         return path in self._suspects
 
     async def _is_damaged(self, path: str) -> bool:
-        """Read a whole object or state, and return whether it is unreadable or disagrees with its parity file."""
+        """Read a whole object or state, and return whether it is damaged or disagrees with its parity file."""
         try:
             if name := parse_object_path(path):
-                await self.reader.get(path, name, 0, name.size)
-                return self.reader.has_met_mismatch(path)
+                if (found := await self.reader.get(path, name, 0, name.size)) is None:
+                    return False
+                if self.reader.has_met_mismatch(path):
+                    return True
+                # The reader checks nothing if the sidecar cannot be read at the moment.
+                return not await self.context.workers.run(Lane.PARALLEL, is_intact_object, name, found[0])
             state, spare = [await self.plain.get(one, 0, STATE_SIZE_MAX) for one in (path, parity_path(path))]
         except UnreadableError:
             return True
