@@ -74,3 +74,10 @@ def test_a_member_who_is_not_known_and_has_a_common_word_for_a_name_is_hidden(ma
         told = masker.text(f"2026-12-20 18:27:31,800 INFO capsa: {entry.text}"), masker.text(entry.text)
         assert not any(word in f"{told} {masker.value(entry.facts)}" for word in ("Will", "Grant"))
     assert "joined the network." in masker.text(entries[0].text)
+
+
+def test_words_of_docstrings_and_comments_are_not_in_the_vocabulary(tmp_path, monkeypatch) -> None:
+    source = '"""Divorce.\n\nLawyer.\n"""\n# Diagnosis.\nSQL = """\nselect\n"""\nlog("Stalled.")\n"""Salary."""\n'
+    (tmp_path / "errors.py").write_text(source)
+    monkeypatch.setattr("capsa.__file__", str(tmp_path / "__init__.py"))
+    assert vocabulary.__wrapped__() & {"divorce", "lawyer", "diagnosis", "stalled", "salary"} == {"stalled"}

@@ -64,6 +64,8 @@ The help texts are not included, because their examples contain file names.
 _LONG_NUMBER: Final = re.compile(r"\d{4,}")
 """A number that is long enough to be a PIN or a password."""
 _LETTERS_OR_DIGITS: Final = re.compile(r"[^\W\d_]+|\d+")
+_PROSE: Final = re.compile(r'""".*?"""|^ *#[^\n]*', re.DOTALL | re.MULTILINE)
+"""Matches docstrings and comment lines. Their words never appear in a message, and need not escape redaction."""
 _WORD: Final = re.compile(r"[a-z]+")
 
 
@@ -173,5 +175,5 @@ def vocabulary() -> frozenset[str]:
     for name in _VOCABULARY_SOURCES:
         place = package / name
         for file in [place] if place.is_file() else place.rglob("*.py"):
-            texts += (file.parent.name, file.read_text("utf-8"))
+            texts += (file.parent.name, _PROSE.sub("", file.read_text("utf-8")))
     return frozenset(word for text in texts for word in _WORD.findall(text.lower()))
