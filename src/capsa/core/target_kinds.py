@@ -89,7 +89,7 @@ RCLONE_KIND: Final = TargetKind(
 KINDS: Final = (FOLDER_KIND, S3_KIND, SFTP_KIND, RCLONE_KIND)
 """All kinds that this version can use."""
 FORMS: Final = f"{', '.join(kind.form for kind in KINDS[:-1])} or {KINDS[-1].form}"
-"""The forms of all locations, as part of a sentence."""
+"""A phrase for help texts and errors that lists all ways to write a backup target's location."""
 ORIGINAL_KINDS: Final = (FOLDER_KIND, S3_KIND)
 """The kinds that release 0.4.0 knows. It must never be given a location of any other kind."""
 

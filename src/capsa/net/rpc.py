@@ -67,7 +67,10 @@ class RequestLimiter:
         return free
 
     async def enter(self, size: int) -> None:
-        """Wait for a slot and `size` bytes, which `leave` must release. If cancelled, nothing is acquired."""
+        """Wait until one more request of `size` bytes may be in flight, and reserve that capacity until `leave`.
+
+        If the call is cancelled, nothing is reserved.
+        """
         if self.enter_at_once(size):
             return
         turn: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -144,5 +147,5 @@ class CallLimits:
 
 
 def _large(answer_size: int) -> int:
-    """Return the bytes that an expected reply counts towards the limit; 0 for a short one, which skips the queue."""
+    """Return the bytes that flow control reserves for an expected reply; 0 for a short reply, which skips the queue."""
     return min(answer_size, PAYLOAD_SIZE_MAX) if answer_size > SHORT_SIZE_MAX else 0

@@ -39,7 +39,7 @@ class FloodGuard:
             self._log_once(owner)
 
     async def wait(self, owner: OwnerId | None, work: Work) -> None:
-        """Count a request of an owner's node, and wait if there were too many, or too many sessions."""
+        """Count a member's request, and delay it if that member exceeds the rate limit for requests or new sessions."""
         if owner is None or owner == self._own:
             return
         now = loop_time()

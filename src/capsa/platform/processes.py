@@ -174,7 +174,7 @@ def cmd_command(words: Sequence[str]) -> str:
 
 
 def check_command(command: str) -> None:
-    """Raise `UsageError` for a command that `start_shell` refuses on this system."""
+    """Raise `UsageError` for a shell command whose failure would go unnoticed. Only Windows refuses any."""
     if sys.platform == "win32":
         check_for_cmd(command)
 

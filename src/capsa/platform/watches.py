@@ -14,7 +14,7 @@ if sys.platform == "linux":
     from capsa.platform.linux.inotify import Inotify
 
 HAS_FOLDER_WATCHES: Final = sys.platform == "linux"
-"""Whether to use `open_watches`, or else `watch_tree`."""
+"""Whether this system reports changes folder by folder (`open_watches`), not for a whole tree (`watch_tree`)."""
 LIMITS: Final = {
     errno.ENOSPC: "too many folders to watch; raise fs.inotify.max_user_watches",
     errno.EMFILE: "too many watchers or open files; raise fs.inotify.max_user_instances",

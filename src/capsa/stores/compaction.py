@@ -87,9 +87,10 @@ class Compaction:
         segment_size: int,
         rate: int,
     ) -> None:
-        """Set up compaction at no more than `rate` bytes per second.
+        """Set up the compaction of the block store's segment files, at no more than `rate` bytes per second.
 
-        `readers` must include every reader that may have a segment open. The care lane's reader reads the records.
+        `readers` must include the reader of every worker thread that may have a segment open. The reader for background
+        work (`Lane.CARE`) reads the records.
         """
         self._readers = readers
         self._reader = readers[Lane.CARE]
@@ -225,7 +226,10 @@ class RecordLocations:
             self._lengths = array("I", map(lengths.__getitem__, order))
 
     def pieces(self, segment: int, size: int) -> Iterator[list[Place]]:
-        """Yield the locations in order, in batches of about `size` bytes and at most `PIECE_RECORDS` records."""
+        """Yield the records' locations in order, in batches for compaction to copy.
+
+        A batch has about `size` bytes, and at most `PIECE_RECORDS` records.
+        """
         piece: list[Place] = []
         rest = size
         for offset, length in zip(self._offsets, self._lengths, strict=True):
@@ -247,11 +251,14 @@ class SegmentSurvey(Struct):
     position: int = SEGMENT_HEADER_SIZE
     """The offset up to which the segment has been scanned."""
     weight: int = 0
-    """The bytes that the lists of block ids take when they are copied. `SegmentUsage.live` does not include them."""
+    """The extra bytes that compacting this segment file would write for its records that list block ids.
+
+    The segment's count of live bytes (`SegmentUsage.live`) does not include them.
+    """
     claims: RecordLocations = field(default_factory=RecordLocations)
-    """The locations of the claim parts."""
+    """Where the segment file has live claim parts (signed lists of blocks to keep), which compaction must copy."""
     others: RecordLocations = field(default_factory=RecordLocations)
-    """The locations of the releases and the lists of block ids."""
+    """Where the segment file has other live metadata that compaction must copy: releases, and lists of block ids."""
 
 
 class RecordBatch(Struct, frozen=True):
@@ -267,9 +274,9 @@ class RecordBatch(Struct, frozen=True):
 
 
 def extend_survey(reader: SegmentReader, segment: SegmentState, survey: SegmentSurvey) -> None:
-    """Scan the next part of a segment, and add its live records other than blocks to `survey`.
+    """Scan further through a segment file, and add to `survey` the live metadata records that compaction must copy.
 
-    Runs on the care lane. Raises `OSError` if the record headers cannot be read.
+    Runs in the thread for background reads. Raises `OSError` if the record headers cannot be read.
     """
     signed: list[tuple[RecordKind, bytes, Place]] = []
     try:
@@ -300,17 +307,20 @@ def extend_survey(reader: SegmentReader, segment: SegmentState, survey: SegmentS
 
 
 def _live_list_size(reader: SegmentReader, header: RecordHeader, place: Place) -> int:
-    """Return the size of a record of block ids with only its live entries; 0 if it has none, or is damaged."""
+    """Return the size that a stored list of block ids will have once compaction has dropped its obsolete entries.
+
+    Returns 0 if no entry remains, or if the record is damaged.
+    """
     payload = reader.verified(place, header.id)
     counting = live_list_entries(reader.index, IntactRecord(header, payload, place)) if payload is not None else ()
     return record_size(ID_SIZE * len(counting)) if counting else 0
 
 
 def next_live_blocks(reader: SegmentReader, segment: SegmentState, behind: int) -> tuple[RecordLocations, int | None]:
-    """Return the locations of the next batch of a segment's live blocks, sorted by offset, and a cursor.
+    """Return the locations of the next batch of a segment file's live blocks, sorted by offset, and a cursor.
 
-    Pass 0 as `behind` for the first batch, and then the returned cursor, which is None at the end. Runs on the care
-    lane.
+    Pass 0 as `behind` for the first batch, and then the returned cursor, which is None at the end. Runs in the thread
+    for background reads.
     """
     locations = RecordLocations()
     rows = reader.index.blocks_in_segment(segment.number, behind, _SORTED_BLOCKS)
@@ -322,7 +332,7 @@ def next_live_blocks(reader: SegmentReader, segment: SegmentState, behind: int) 
 
 
 def read_record_batch(reader: SegmentReader, segment: SegmentState, places: Sequence[Place]) -> RecordBatch:
-    """Read and verify the records at the given locations of a segment. Runs on the care lane.
+    """Read and verify the records that compaction copies out of a segment file, in the thread for background reads.
 
     A record with an invalid header is skipped, so the segment stays until a scrub has rewritten that record. Raises
     `OSError` if a header cannot be read.

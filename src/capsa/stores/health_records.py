@@ -195,7 +195,9 @@ class RecordKind(Struct, Generic[T], frozen=True):
         return root / self.file.replace("*", name)
 
     def _list(self, root: Path, suffix: str = "") -> list[str]:
-        """Return the names of the records whose files exist with this suffix. Raises `OSError`."""
+        """List the health records of this kind in a data directory whose file names have this suffix; raises
+        `OSError`.
+        """
         pattern = root / self.file
         try:
             if not self.file.endswith("*"):

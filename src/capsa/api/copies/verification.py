@@ -164,7 +164,10 @@ async def verify_copies(
 
 
 class _VerificationPass:
-    """One verification of needed data. A version that the catalog and snapshots share is read and reported once."""
+    """One pass that verifies the copies of the data in the catalog and the snapshots, and builds a report.
+
+    A file version that the catalog and snapshots share is read and reported once.
+    """
 
     def __init__(
         self, needed: NeededData, verifier: CopyVerifier, on_version: Callable[[VerifiedVersion], None]
@@ -175,13 +178,13 @@ class _VerificationPass:
         self._report = CopyReport()
         self._metadata = VerifiedVersion()
         self._verified = set[int]()
-        """The hashes of the caps of the versions that have been verified."""
+        """The file versions that have been verified, each identified by the hash of its read capability."""
         self._lacking = set[int]()
-        """The hashes of the caps of the versions that have too few copies."""
+        """The file versions that have too few copies, each identified by the hash of its read capability."""
         self._lost = set[int]()
-        """The hashes of the caps of the versions that have lost blocks."""
+        """The file versions that have lost blocks, each identified by the hash of its read capability."""
         self._claims = set[ClaimId]()
-        """The claims of snapshots that were verified."""
+        """The claims (requests to keep blocks) of snapshots that this pass has verified, so that it can skip them."""
         self._damaged = 0
         self._imports = bits_of(place for place, one in enumerate(needed.snapshots) if one.imported)
         """The imported snapshots, as a bit mask like `Need.snapshots`."""
@@ -216,7 +219,7 @@ class _VerificationPass:
         return report
 
     async def _verify_catalog_versions(self, needs: Sequence[Need]) -> None:
-        """Verify versions of the catalog."""
+        """Verify the copies of file versions that the catalog lists, and add the results to the report."""
         self._report.files += sum(
             need.entry is need.view.versions[0] for need in needs if need.view and need.view.versions
         )

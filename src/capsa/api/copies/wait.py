@@ -116,7 +116,10 @@ async def _find_awaited_computers(link: ControlClient) -> list[str]:
 
 
 async def _count_short_elsewhere(connection: CommandContext) -> int:
-    """Return how many claims of the owner's other computers lack copies; 0 if nothing needs these claims."""
+    """Count the under-replicated claims (sets of blocks to keep) of the owner's other computers.
+
+    Returns 0 if nothing needs these claims, as when an interrupted upload has left them behind.
+    """
     try:
         summary = await ask_summary(connection.link)
     except UnknownKindError:  # a node of an older capsa still runs
@@ -136,7 +139,10 @@ async def _count_short_elsewhere(connection: CommandContext) -> int:
 
 
 async def _does_catalog_lack_copies(connection: CommandContext) -> bool:
-    """Whether a page of another computer's catalog lacks copies. It records removals, even if it lists no file."""
+    """Whether any block of another computer's catalog (its list of files) has too few copies.
+
+    Even a catalog without files matters, because it records removals.
+    """
     if connection.opened is None:
         return False
     async for pages in abatched((await connection.contents()).pages(), BATCH_MAX):

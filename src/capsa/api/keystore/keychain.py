@@ -21,7 +21,7 @@ _SERVICE: Final = "capsa"
 
 
 class Keychain(Protocol):
-    """A backend of `keyring`."""
+    """The interface of the operating system's password store, as the package `keyring` provides it."""
 
     def get_password(self, service: str, username: str) -> str | None: ...
     def set_password(self, service: str, username: str, password: str) -> None: ...

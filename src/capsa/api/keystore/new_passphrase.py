@@ -24,7 +24,10 @@ from capsa.errors import CapsaError, HomeError, LockedError
 async def set_passphrase(
     home: DataDirectory, before: Keystore | None, entropy: bytes, passphrase: str | None
 ) -> Advice:
-    """Replace the keystore as `change_passphrase` does, and update the passphrase that capsa has saved for the node.
+    """Change or remove the key file's passphrase, and update the copy that is saved for unattended unlocking.
+
+    `entropy` is the owner's master secret. `before` is the keystore as it was read earlier, to detect a concurrent
+    change.
 
     Returns a warning if the node can no longer unlock the keys by itself; otherwise the advice is empty.
     """

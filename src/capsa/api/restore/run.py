@@ -375,7 +375,10 @@ class _Writer:
         return stored_path in self._replaceable and not self._saved.is_edited(self._replaceable[stored_path])
 
     async def _remove(self, tree: TargetTree, opened: OpenedFolders, stored_path: str, path: Path) -> bool:
-        """Remove an entry, and return whether it is gone. A folder stays if it holds what is spared, or has failed."""
+        """Delete a file or folder from the restore's destination, and return whether it is gone.
+
+        A folder stays if it still has entries, because they are to be kept or could not be deleted.
+        """
         *folders, name = path.relative_to(tree.root).parts
 
         def remove() -> None:

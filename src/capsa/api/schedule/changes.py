@@ -73,7 +73,11 @@ async def notice_changes(jobs: Sequence[BackupSettings], root: Path) -> AsyncGen
 
 
 async def _reports(order: bytes, count: int) -> AsyncGenerator[tuple[int, str, str], None]:
-    """Start a watcher, and yield its reports until it ends; `TimeoutError` if it hangs."""
+    """Start the process that watches `count` folders for changes, and yield its reports until it ends.
+
+    `order` is the process's encoded input. A report has the folder's index, the event (`began`, `changed` or `alive`),
+    and any reason why changes may go unnoticed. Raises `TimeoutError` if the process hangs.
+    """
     loop = asyncio.get_running_loop()
     process = await start_python(order, "-m", "capsa.api.schedule.watcher", stderr=DEVNULL)
     assert process.stdout is not None

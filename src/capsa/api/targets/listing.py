@@ -64,7 +64,10 @@ class Target(Struct, frozen=True):
     lacks: tuple[str, ...] | None = None
     """The short ids of this computer's snapshots that the target lacks; None while the keys are locked."""
     may_lack_inherited: bool = False
-    """Whether revoked computers may have stored files that are unknown here, which `current` does not count."""
+    """Whether the target may lack files of your revoked computers, because they are unknown on this computer.
+
+    The target can be reported as up to date (`current`) all the same.
+    """
     files: int | None = None
     """How many of the owner's current files the target has; None if they were not counted since the last change."""
     condition: str = Condition.ABSENT.value
@@ -111,7 +114,10 @@ async def ask_targets(connection: CommandContext, *, look: bool = False) -> tupl
 
 
 async def check_node_knows(connection: CommandContext, kind: TargetKind) -> None:
-    """Raise `RefusedError` if the running node is too old for a kind. It might take the location for a folder."""
+    """Raise `RefusedError` if the running node is too old for a kind of backup target, such as SFTP.
+
+    Such a node might mistake the target's location for a folder.
+    """
     with suppress(UnknownKindError):
         if kind in ORIGINAL_KINDS or kind.name in (await connection.link.ask(ListTargetKinds(), TargetKinds)).names:
             return

@@ -117,7 +117,7 @@ def _prepare() -> None:
 
 
 def main() -> None:
-    """Answer requests. A photo that takes too long lets the process crash."""
+    """Read photos from stdin, and write scaled-down images to stdout. A photo that takes too long ends the process."""
     _prepare()
     requests, answers = sys.stdin.buffer, sys.stdout.buffer
     for form, size in filter(None, map(bytes.split, requests)):

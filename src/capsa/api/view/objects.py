@@ -134,7 +134,7 @@ class ObjectView:
         return layers
 
     async def open(self, version: VersionEntry) -> AsyncStoredFile:
-        """Open a version of a file that `layers` returned."""
+        """Open a version of an object for reading. It must come from `layers`, which checks the permissions."""
         connection = self.sight.connection
         reader = connection.reader(listed=True, workers=connection.file_workers)
         return AsyncStoredFile(reader, await reader.inlined(await reader.open(version.cap)), connection.room)
@@ -211,7 +211,10 @@ class ObjectView:
         return replace_fields(to, retain_until=int(self.now) + 1 + seconds) if seconds and not to.retain_until else to
 
     async def arrive(self, name: str, intake: Intake, to: Destination, content: Content, labels: Labels) -> NewVersion:
-        """Check the permissions again, and build the uncommitted version of a fully received object."""
+        """Turn a fully received S3 upload into a file version that is ready to be committed to the catalog.
+
+        The permission to write is checked again first.
+        """
         if _is_folder(name) and content.size:
             raise UsageError("A name that ends with a slash is a folder, and can have no content.")
         await self.refresh()

@@ -96,7 +96,11 @@ class CatalogView:
         """
 
     async def drive(self, steps: Steps[T]) -> T:
-        """Run a generator of `capsa.core.catalog`, and fetch the pages that it asks for."""
+        """Run an operation on the catalog's trees, such as a lookup, and return its result.
+
+        `steps` is a generator of `capsa.core.catalog` that does no I/O. It asks for tree pages, which this method
+        fetches for it.
+        """
         try:
             wanted = next(steps)
             while True:

@@ -22,7 +22,7 @@ from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, Unr
 from capsa.runtime import in_parallel
 
 Question: TypeAlias = Callable[[tuple[BlockId, ...]], Message]
-"""Make a request about some blocks whose reply is a `HoldersReply`."""
+"""A function that builds the request which asks who stores the given blocks. The reply is a `HoldersReply`."""
 
 
 class RemainingCopies(Struct, frozen=True):
@@ -38,7 +38,7 @@ class RemainingCopies(Struct, frozen=True):
     targets: tuple[str, ...] = ()
     """The names of the independent targets that were counted for the version."""
     further_copies: int = 0
-    """How many copies on these targets are not included in `copies`."""
+    """The number of copies of the file version on backup targets, beyond those counted in `copies`."""
 
 
 class _Proof(Struct):
@@ -53,7 +53,10 @@ class _Proof(Struct):
     silent: set[str] = field(default_factory=set)
 
     def remains(self, rule: CopyRule, watched: VersionCopies | None) -> RemainingCopies:
-        """Return the copies that would remain, counting even those beyond the wanted number."""
+        """Return the forecast for this file version: the proven copies that would remain if certain nodes left.
+
+        Copies beyond the wanted number count too. `rule` and `watched` only determine that number.
+        """
         wanted = count_proven(self.version, self.left, rule, watched).wanted
         copies = VersionCopies(self.version, self.left, wanted)
         return RemainingCopies(copies, self.now > 0, self.is_lost, frozenset(self.silent))
@@ -83,7 +86,10 @@ async def forecast(
 
 
 async def _find_fully_counted(link: ControlClient, own: Sequence[VersionEntry], home: NodeId) -> set[ClaimId]:
-    """Return the claims of the versions whose copy counts include all known holders, even long-absent holders."""
+    """Find the file versions whose copy counts include every node known to store them, even long-absent nodes.
+
+    Returns the claim id of each such version in `own`.
+    """
     receipts = await ask_replication(link, (version.claim for version in own))
     return {
         one.version.claim

@@ -88,7 +88,7 @@ class _Portion(Struct, frozen=True):
 
 
 class _PackedFile(Struct, frozen=True):
-    """A file whose pieces are all in packs, which may still be open."""
+    """A file whose chunks and Merkle tree are all written into packs, though these packs may not be finished yet."""
 
     task: Task
     claim: PackClaim
@@ -296,7 +296,9 @@ class _Batch:
         }
 
     def _needs_chunk(self, file: _SmallFile, twins: dict[bytes, _Twin]) -> bool:
-        """Whether a file's content is too long for its root page, and no stored file has it as a chunk."""
+        """Whether a small file needs a new chunk: it is too long to inline, and no duplicate in `twins` has that
+        chunk.
+        """
         is_stored = file.name in twins and bool(twins[file.name][1].entries)
         return not is_stored and file.content.size > min(_INLINE_SIZE_MAX, self._shape.inline_max // 2)
 
@@ -306,9 +308,10 @@ class _Batch:
         twins: dict[bytes, _Twin],
         contents: dict[bytes, bytes],
     ) -> list[tuple[Piece, list[Piece]]]:
-        """Add files to their packers and claims; return the root of each, and its pieces that are new.
+        """Write small files into packs, reusing stored duplicates, and add each file's blobs to its claim.
 
-        `contents` has their compressed chunks, by digest.
+        Returns for each file the blob with the root of its Merkle tree, and the blobs that were newly written. `twins`
+        has the roots of stored files with the same content. `contents` has the compressed chunks, by digest.
         """
         added = []
         for one, packer, claim in work:
@@ -442,7 +445,7 @@ class _Batch:
     async def _add_root(
         self, task: Task, opened: OpenedSource, last: _Portion, metadata: Metadata, digest: bytes
     ) -> None:
-        """Finish a file by writing its root page, after its last chunks were added."""
+        """Finish packing a file after its last chunks, by writing the root of its Merkle tree with its metadata."""
         root = last.tree.finish(metadata, digest)
         await last.claim.add_tree(last.tree, self._packer(task))
         describe = opened.seal_options.describer(opened.source, metadata, last.tree.size, digest)
@@ -522,9 +525,10 @@ def _name_chunk(plain: memoryview, index: PieceIndex) -> _Chunk:
 def _add_chunks(
     portion: _Portion, packer: Packer, known: dict[bytes, Piece], contents: dict[bytes, bytes]
 ) -> dict[bytes, Piece]:
-    """Add chunks to their file's tree, and pack those that are not in `known`; return the new pieces.
+    """Append chunks to their file's Merkle tree, and write those that are not stored yet into packs.
 
-    The new pieces are also added to `known`.
+    `known` has the locations of stored chunks, and `contents` the compressed new chunks, both by keyed hash. The
+    locations of the new chunks are returned, and also added to `known`.
     """
     new: dict[bytes, Piece] = {}
     for plain, digest, name in portion.chunks:

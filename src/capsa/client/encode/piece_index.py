@@ -92,7 +92,10 @@ class PieceIndex:
     # --- rows
 
     async def find(self, names: Iterable[bytes]) -> dict[bytes, Piece]:
-        """Look up names in the index, and return the pieces found. The pieces lack their length and digest."""
+        """Look up keyed hashes in the deduplication index, and return where each known blob is stored.
+
+        The results lack their length and digest.
+        """
         found: dict[bytes, Piece] = {}
         for some in batched(dict.fromkeys(names), LIST_MAX):
             reply = await self._link.ask(FindPieces(tuple(some)), PiecesFound)
@@ -102,7 +105,10 @@ class PieceIndex:
         return found
 
     async def note(self, rows: Iterable[Row]) -> None:
-        """Write rows to the index, replacing rows with the same names. The pieces' packs must be finished."""
+        """Record in the deduplication index where blobs are stored, replacing entries with the same keyed hash.
+
+        The packs that contain these blobs must be finished.
+        """
         for some in batched(rows, LIST_MAX):
             random = self._entropy.take(_NONCE_SIZE * len(some))
             values = [self._seal(*row, random[_NONCE_SIZE * at :][:_NONCE_SIZE]) for at, row in enumerate(some)]

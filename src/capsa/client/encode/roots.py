@@ -1,4 +1,8 @@
-"""Read the root pages of stored files, detect private files, and encrypt new root pages with the same privacy."""
+"""Read and encrypt root pages: the top nodes of stored files' Merkle trees, which hold their metadata.
+
+A root page also shows whether its file is private, that is, encrypted with a random secret. A new root page keeps that
+privacy.
+"""
 
 from __future__ import annotations
 
@@ -59,11 +63,17 @@ class RootReader:
         return roots
 
     async def fetch(self, version: VersionEntry) -> Root:
-        """Fetch and decrypt a version's root page from any node. Raises the errors of `ControlClient.fetch`."""
+        """Fetch the root of a file version's Merkle tree from any node, and decrypt it.
+
+        Raises the errors of `ControlClient.fetch`.
+        """
         return self._parse(version, await self._link.fetch(BlockId(version.root)))
 
     async def search(self, versions: Sequence[VersionEntry]) -> dict[bytes, Root]:
-        """Return the versions' root pages by claim, asking all nodes for missing pages until a batch finds none."""
+        """Return the roots of file versions' Merkle trees by claim id, asking all nodes for those not at hand.
+
+        Roots that are not found are omitted. The search stops as soon as a whole batch of requests fails.
+        """
         roots = await self.read(versions)
 
         async def add(version: VersionEntry) -> None:
@@ -120,8 +130,9 @@ def is_private(convergence: bytes, root: Root, cap: Cap) -> bool:
 
 
 def seal_like(convergence: bytes, entropy: Entropy, root: Root, before: Root, cap: Cap) -> SealedPage:
-    """Encrypt a file's new root page, with a random secret if its previous root page was private.
+    """Encrypt the new root of a file's Merkle tree, keeping the file as private as it was.
 
-    `before` is the previous root page, and `cap` is its cap.
+    If the previous root `before`, which `cap` decrypts, had a random secret, the new root gets one too. Otherwise the
+    owner's `convergence` secret is used.
     """
     return seal_page(entropy.take(SECRET_SIZE) if is_private(convergence, before, cap) else convergence, root)

@@ -86,7 +86,7 @@ class Task(Struct, frozen=True):
 
 
 PackSend: TypeAlias = Callable[[Sequence[Task], PutOptions, Progress], Awaitable[Sequence[Draft | Stored]]]
-"""Sends files in packs (`capsa.client.encode.pack_writer`)."""
+"""A function that stores files in shared packs, and returns each file's uncommitted version or its error."""
 
 
 class OpenedSource(Struct, frozen=True):

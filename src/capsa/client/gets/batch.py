@@ -98,11 +98,14 @@ class BatchWriter:
         _for_each((file for file in files if file.place.folders not in new), self._look)
 
     def open_all(self, files: Sequence[PendingFile], blocks: Mapping[BlockId, memoryview]) -> None:
-        """Decrypt the root pages in these blocks, make hard links, and prepare the other files for their content."""
+        """Begin to restore a batch of files: make the hard links, and prepare the other files for their content.
+
+        `blocks` has the fetched roots of the files' Merkle trees, which are decrypted here.
+        """
         _for_each(files, lambda file: self._open(file, blocks))
 
     def commit_all(self, files: Sequence[PendingFile]) -> None:
-        """Write the files, and give them their names, durably."""
+        """Decrypt the files that are being restored, write and sync them, and give them their final names."""
         _for_each(files, _decrypt)
         for some in batched(files, self._synced_together):
             self._commit(some)

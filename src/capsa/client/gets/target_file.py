@@ -188,7 +188,7 @@ def part_name(target: str, root: BlockId, tag: str = "") -> str:
 
 
 def part_path(target: Path, root: BlockId, tag: str = "") -> Path:
-    """Return the path of the part file of `target`."""
+    """Return the path of the temporary file, beside `target`, that holds its partial download."""
     return target.parent / part_name(target.name, root, tag)
 
 
@@ -328,11 +328,11 @@ class PartFile(OpenTarget):
                 remove(self._name, folder=self._folder)
 
     def _there(self) -> Status:
-        """Return the status of the file that has the part file's name."""
+        """Return the `stat` result of whichever file is at the partial download's path now."""
         return read_status(self._name, follow=False, folder=self._folder)
 
     def _open_locked(self) -> int:
-        """Open and lock the file that has the part file's name *now*.
+        """Open and lock the partial download, retrying if it was renamed meanwhile, and return its descriptor.
 
         Between opening and locking, another get may have finished and renamed that very file, and a crash in the middle
         of `take_name` leaves it with both names. Writing to it would damage a finished file.
@@ -352,7 +352,10 @@ class PartFile(OpenTarget):
         )
 
     def _open_writable(self) -> int:
-        """Open or make the part file. A get that stopped just before `take_name` may have left it read-only."""
+        """Open or create the partial download for writing, and return its descriptor.
+
+        A download that stopped just before its final rename may have left the file read-only.
+        """
         flags = os.O_RDWR | os.O_CREAT
         with contextlib.suppress(PermissionError):
             return open_file(self._name, flags, _PRIVATE_MODE, follow=False, folder=self._folder)

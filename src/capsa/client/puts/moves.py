@@ -96,11 +96,14 @@ class _MovedVersion(Struct):
     new: VersionEntry
     claim: OpenClaim
     formers: Sequence[BlockId] = ()
-    """The root blocks that the file had before this and earlier moves. They are claimed too, so old caps still work."""
+    """The blocks with the Merkle roots that the file had before this and earlier moves.
+
+    They are kept too, so that read capabilities from before a move still work.
+    """
     roots: dict[BlockId, int] = field(default_factory=dict)
-    """The sizes of the new root block and of the former root blocks that still exist."""
+    """The size of each block with a root of the file's Merkle tree: the new root, and any left from before moves."""
     shared: bool = False
-    """Whether the version's cap was handed out."""
+    """Whether the file version was shared, by handing out its read capability."""
 
 
 class Mover:
@@ -298,7 +301,10 @@ class Mover:
     # --- root pages
 
     async def _write_roots(self, route: Route, carried: Sequence[_MovedVersion]) -> None:
-        """Store the versions' new root pages on the local node. For a move, also fetch their former root pages."""
+        """Store the new Merkle roots of copied or moved files, which contain their new names, on the local node.
+
+        For a move, the files' former roots are fetched too.
+        """
         for some in batched(carried, size_max=ROOTS_SIZE, size=_root_size):
             await self._fetch_pages(route, [(one, BlockId(one.old.root)) for one in some])
             found = await self._roots.read([one.old for one in some])
@@ -309,7 +315,10 @@ class Mover:
             await self._find_kept(route, sorted(kept, key=lambda pair: pair[1]))
 
     def _seal(self, carried: Sequence[_MovedVersion], roots: Sequence[Root]) -> list[Block]:
-        """Return the blocks with new root pages for the versions whose name or time changes."""
+        """Encrypt new Merkle roots for the copied or moved files whose name or time changes; return their blocks.
+
+        A root contains its file's name and time. `roots` has the old root of each version in `carried`.
+        """
         pages, packed = list[Block](), list[tuple[_MovedVersion, PackedRoot]]()
         for one, before in zip(carried, roots, strict=True):
             name, media_type = last_part(one.new.key), before.media_type
@@ -339,9 +348,10 @@ class Mover:
         return [Block(pack.id, memoryview(data)) for pack, data in packer.take_sealed()]
 
     async def _find_kept(self, route: Route, kept: Sequence[tuple[_MovedVersion, BlockId]]) -> None:
-        """Fetch the existing root blocks that the new claims keep, and record their sizes.
+        """Fetch the existing Merkle roots that copied or moved files will keep, and record their blocks' sizes.
 
-        Former root pages that no longer exist, as after the file was in the bin, are skipped.
+        `kept` pairs each version with such a block. Roots from before a move are skipped if they no longer exist, as
+        after the file was in the bin.
         """
         for some in batched(kept, LIST_MAX):
             gone = await self._fetch_pages(route, some, optional=True)
@@ -359,9 +369,9 @@ class Mover:
     async def _fetch_pages(
         self, route: Route, pages: Sequence[tuple[_MovedVersion, BlockId]], *, optional: bool = False
     ) -> set[BlockId]:
-        """Fetch pages to the local node, and raise an error if any is missing.
+        """Fetch the Merkle tree blocks that a copy or move needs to the local node; raise an error if any is missing.
 
-        With `optional`, former root pages that are gone are returned instead.
+        With `optional`, the root blocks that files had before a move may be gone. Their ids are returned instead.
         """
         gone: set[BlockId] = set()
         claim = pages[0][0].new.claim

@@ -81,7 +81,10 @@ async def find_recorded(contents: CatalogView, devices: Collection[NodeId], kind
 async def is_record_released(
     link: ControlClient, contents: CatalogView, device: NodeId, kind: type = SettingsRecord
 ) -> bool:
-    """Whether the claim on a device's settings or targets record was released, as after restoring an old disk image."""
+    """Whether a device's stored record of settings or targets is still in the catalog, but was released for deletion.
+
+    That can happen after an old disk image was restored.
+    """
     claims = [entry.claim for entry in (await contents.look_up(_path_of(device, kind))).snapshots[:1]]
     return any(one.released for one in (await ask_replication(link, claims)).values())
 

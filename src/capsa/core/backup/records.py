@@ -59,7 +59,7 @@ class FolderRecord(msgspec.Struct, frozen=True, array_like=True):
     exclude: tuple[str, ...] = ()
     one_file_system: bool = False
     mirror_max: Annotated[str, Meta(max_length=20)] = ""
-    """The setting `mirror_max`; empty if deletions are not mirrored."""
+    """The limit on the deletions that a run mirrors, as a count or a percentage; empty if none are mirrored."""
     kept: Count = 0
     """When the last run began that stored the folder, in Unix seconds; 0 if there was none."""
     failed: bool = False
@@ -151,7 +151,7 @@ def mark_of(device: bytes, path: str) -> bytes:
 
 
 def restored_mark_of(device: bytes, path: str) -> bytes:
-    """Return the mark with which a computer records that it has taken over a folder without a schedule.
+    """Return a short hash by which a computer records that it took over an unscheduled backup from `device`.
 
     Until that computer backs up the folder, nothing else tells its replacement that the folder is to be restored.
     """
@@ -182,7 +182,7 @@ class Candidate(msgspec.Struct, frozen=True):
 
     path: str
     is_paused: bool
-    """Whether this computer replaces the folder's computer."""
+    """Whether the folder's backup waits to be resumed here, because this computer replaces the one that made it."""
     is_online: bool
     """Whether the folder's computer answers."""
     time: float
@@ -228,11 +228,12 @@ def describe_backup(
     place: str = "",
     warning: str = "",
 ) -> str:
-    """Say how a folder is or was backed up, and what to do; `state` as in `capsa.api.Backup`.
+    """Return a sentence on how and where a folder is or was backed up, and how to continue if that has stopped.
 
-    Without a record, schedule and path are not `known`. `successor` names another computer that replaced that one.
-    `place` is the argument of `--folder`, if the command that resumes the backup needs one. A `warning` from
-    `describe_pinned` comes before that command. A folder that `is_restored` is on this computer already.
+    `state` is `here`, `elsewhere`, `paused` or `stopped`, as in `capsa.api.Backup`. `known` is false if no schedule and
+    path were recorded. `successor` names another computer that has replaced `computer`. `place` is the argument of
+    `--folder`, if the command that resumes the backup needs one, and `warning` is put before that command.
+    `is_restored` says that the folder is on this computer already.
     """
     source = "the output of a command" if folder.is_output else folder.folder
     how = f"backed up {describe_schedule(folder)} from {source}" if known else "in snapshots made"

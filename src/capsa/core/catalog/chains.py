@@ -25,7 +25,10 @@ from capsa.core.messages import Blob, Blobs, Count, Id, Ids, Message
 from capsa.core.signatures import encode_signed
 
 CLOSED: Final = 2**62
-"""The lowest sequence number of a catalog head that closes its chain. Older nodes treat such a head as ordinary."""
+"""The sequence number from which a catalog head (signed root pointer) marks the end of a forked history.
+
+Older nodes treat such a head as ordinary.
+"""
 BRANCHES_MAX: Final = 16
 """The maximum number of branch tips that a computer remembers of its forked chain of catalog heads."""
 
@@ -49,7 +52,7 @@ def new_chain(
 
 
 def first_number(device: NodeId) -> int:
-    """Return the sequence number after which the catalog heads of a new chain start.
+    """Derive from a device id the sequence number after which its catalog history, begun after a fork, starts.
 
     Entry ids still contain the id of the real node, which has their files. Since each chain has its own range of
     numbers, two copies of a data directory no longer generate the same entry id.
@@ -58,7 +61,7 @@ def first_number(device: NodeId) -> int:
 
 
 def closing_heads(keys: OwnerKeys, network: NetworkId, device: NodeId) -> tuple[Head, Head]:
-    """Sign the two empty catalog heads that close a device's chain.
+    """Sign the two empty catalog heads (root pointers) that mark a device's forked catalog history as ended.
 
     The second marks the first as fully replicated, so that members discard all earlier heads.
     """
@@ -84,31 +87,44 @@ def _empty_head(keys: OwnerKeys, network: NetworkId, device: NodeId, previous: H
 
 
 def is_closed(head: Head) -> bool:
-    """Whether a catalog head closes its chain, or was signed after the closing by an older capsa that ignores it."""
+    """Whether a catalog head (signed root pointer) marks its history as ended after a fork.
+
+    This is also true of later heads from an older capsa that ignores the ending.
+    """
     return head.sequence >= CLOSED
 
 
 class OwnChain(Struct, frozen=True):
-    """The state of the chain of catalog heads that this computer writes, including branches that are not merged yet."""
+    """Tracks the history of this computer's catalog, in order to detect forks and merge their branches.
+
+    The history is a chain of heads, the signed pointers to each state of the catalog. It can fork if the data directory
+    is copied or rolled back.
+    """
 
     device: NodeId
     statements: tuple[bytes, ...] = ()
-    """The signed statements that certify the chain's device, if that is a virtual device created after a fork."""
+    """The signed membership records that certify `device`, if that id was created to continue a forked catalog."""
     tip: Head | None = None
     """The catalog head that this computer signed last."""
     others: tuple[Head, ...] = ()
-    """The heads of other branches of this chain, whose entries may still be missing from the local catalog."""
+    """The heads of the branches that forked from this computer's catalog history, and may have unmerged entries."""
     ended: tuple[NodeId, ...] = ()
-    """The chains that this computer has abandoned after a fork, but not closed yet."""
+    """The device ids of the catalog histories that this computer abandoned after a fork, and has yet to close."""
     left: tuple[Head, ...] = ()
-    """The catalog heads of abandoned chains whose entries must still be merged."""
+    """The heads of the catalog histories that were abandoned after a fork, whose entries must still be merged."""
     since: int = 0
-    """The sequence number up to which an unknown head may be this computer's own, and so is no sign of a fork."""
+    """The sequence number up to which unknown catalog heads are no sign that the catalog's history has forked.
+
+    This computer may have signed them itself.
+    """
     joined: int = 0
-    """The Unix time at which this computer last finished merging a fork; 0 for never."""
+    """The Unix time at which this computer last finished merging a fork of its catalog's history; 0 for never."""
 
     def hear(self, heads: Iterable[Head]) -> OwnChain:
-        """Return the state after receiving catalog heads that were signed elsewhere, which may reveal a fork."""
+        """Return the state with any forks of this computer's catalog history that the received heads reveal.
+
+        `heads` are root pointers of catalogs that were signed elsewhere, perhaps by a copy of this data directory.
+        """
         news = [head for head in heads if not is_closed(head)]
         own = [head for head in news if head.device == self.device and head.sequence > self.since]
         left = [head for head in news if head.device in self.ended]
@@ -117,7 +133,7 @@ class OwnChain(Struct, frozen=True):
         return replace(self, others=tuple(others), left=_branch_heads((*self.left, *left)) if left else self.left)
 
     def publish(self, head: Head, has: Callable[[Head], bool]) -> OwnChain:
-        """Return the state after this computer has signed a new catalog head.
+        """Return the state after this computer has committed its catalog, with `head` as the tip of its history.
 
         `has` tells whether the new catalog contains all entries of another head. Such heads are no longer tracked.
         """
@@ -129,7 +145,11 @@ class OwnChain(Struct, frozen=True):
         return replace(self, tip=head, others=_branch_heads(others), left=tuple(left))
 
     def move(self, device: NodeId, statements: tuple[bytes, ...]) -> OwnChain:
-        """Return the state after this computer has left its forked chain for a new chain with this device id."""
+        """Return the state after this computer has abandoned its forked catalog history for a new history.
+
+        `device` is the new history's device id, which `statements` certify. The old branches are remembered for
+        merging.
+        """
         tips = () if self.tip is None else (self.tip,)
         return OwnChain(
             device,
@@ -140,24 +160,33 @@ class OwnChain(Struct, frozen=True):
         )
 
     def close(self, devices: Collection[NodeId], now: int) -> OwnChain:
-        """Return the state after the closing heads of the given abandoned chains were published."""
+        """Return the state after a fork of the catalog is resolved, without the abandoned histories of `devices`.
+
+        Call this once the heads that mark these histories as ended were published.
+        """
         ended = tuple(device for device in self.ended if device not in devices)
         left = tuple(head for head in self.left if head.device not in devices)
         return replace(self, ended=ended, left=left, joined=now)
 
     @property
     def unsettled(self) -> bool:
-        """Whether a fork is unresolved: a branch may have unmerged entries, or an abandoned chain is not closed yet."""
+        """Whether a fork of this computer's catalog history is unresolved.
+
+        It is while a branch may have unmerged entries, or an abandoned history is not marked as ended yet.
+        """
         return bool(self.others or self.ended)
 
     @property
     def branches(self) -> tuple[Head, ...]:
-        """Return the heads of all known branches, whose catalogs may have entries that the newest heads lack."""
+        """Return the heads of all known branches of this computer's catalog history.
+
+        Their catalogs may have entries that the newest heads lack.
+        """
         return (*(() if self.tip is None else (self.tip,)), *self.others, *self.left)
 
 
 def leaves(heads: Iterable[Head]) -> list[Head]:
-    """Return the branch tips, which are the catalog heads without a child: newest first, at most `BRANCHES_MAX`."""
+    """Return the branch tips of a catalog's history: heads without a child, newest first, at most `BRANCHES_MAX`."""
     known = {head.digest: head for head in heads}
     named = {head.previous for head in known.values()}
     tips = [head for digest, head in known.items() if digest not in named]
@@ -165,7 +194,7 @@ def leaves(heads: Iterable[Head]) -> list[Head]:
 
 
 def _branch_heads(heads: Sequence[Head]) -> tuple[Head, ...]:
-    """Return the branch tips among the catalog heads, followed by their last fully replicated ancestors.
+    """Select the heads to remember of a forked catalog: the branch tips, then their last fully replicated ancestors.
 
     The ancestors are a fallback: a tip's pages may have existed only on an overwritten disk, for example if all holders
     were full.
@@ -176,20 +205,23 @@ def _branch_heads(heads: Sequence[Head]) -> tuple[Head, ...]:
 
 
 class TellChain(Message, frozen=True, array_like=True):
-    """Ask the local node which chain of catalog heads this computer writes. The reply is `ChainReply`."""
+    """Ask the local node for the device id under which this computer publishes its catalog.
+
+    That id changes after the catalog's history has forked. The reply is `ChainReply`.
+    """
 
     code = 225
 
 
 class ChainReply(Message, frozen=True, array_like=True):
-    """The reply to `TellChain`: the device id under which this computer signs its catalog heads."""
+    """The local node's reply to `TellChain`: the device id under which this computer publishes its catalog."""
 
     code = 226
     device: Id
     ended: Ids = ()
-    """The chains that this computer has abandoned after a fork, but not closed yet."""
+    """The device ids of the catalog histories that this computer abandoned after a fork, and has yet to close."""
     joined: Count = 0
-    """The Unix time at which this computer last finished merging a fork; 0 for never."""
+    """The Unix time at which this computer last finished merging a fork of its catalog's history; 0 for never."""
 
 
 class ChangeChain(Message, frozen=True, array_like=True):
@@ -201,13 +233,13 @@ class ChangeChain(Message, frozen=True, array_like=True):
     code = 227
     device: Annotated[bytes, Meta(max_length=32)] = b""
     statements: Annotated[tuple[Blob, ...], Meta(max_length=2)] = ()
-    """The signed statements that certify the new chain's device."""
+    """The signed membership records that certify the new device id under which the catalog continues."""
     ends: Blobs = ()
-    """The signed catalog heads that close the abandoned chains."""
+    """The signed, empty catalog heads to publish, which mark the histories abandoned after a fork as ended."""
 
 
 class StoredChain(msgspec.Struct, frozen=True, array_like=True):
-    """The serialized form of `OwnChain`, as it is stored in `state.db`."""
+    """The state of this computer's catalog history and its forks (`OwnChain`), serialized for `state.db`."""
 
     device: Id
     statements: tuple[bytes, ...]
@@ -220,7 +252,7 @@ class StoredChain(msgspec.Struct, frozen=True, array_like=True):
 
     @classmethod
     def of(cls, own: OwnChain) -> StoredChain:
-        """Convert a chain's state to the form in which it is stored."""
+        """Convert the state of this computer's catalog history to the form that is saved in `state.db`."""
         return cls(
             own.device,
             own.statements,
@@ -233,7 +265,7 @@ class StoredChain(msgspec.Struct, frozen=True, array_like=True):
         )
 
     def open(self, network: NetworkId) -> OwnChain:
-        """Convert the stored form back to an `OwnChain`. Raises the errors of `Head.parse`."""
+        """Parse the saved state of this computer's catalog history. Raises the errors of `Head.parse`."""
         return OwnChain(
             NodeId(self.device),
             self.statements,

@@ -28,7 +28,7 @@ class AllowedFormats(Message, frozen=True, array_like=True):
 
 
 class FindPieces(Message, frozen=True, array_like=True):
-    """Look up pieces by keyed hash in the local deduplication index. The reply is `PiecesFound`."""
+    """Ask the local deduplication index where the blobs with these keyed hashes are. The reply is `PiecesFound`."""
 
     code = 197
     names: _Names

@@ -15,13 +15,16 @@ REMEMBERED: Final = 65_536
 Beyond this, blocks are sampled by id, so that either all copies of a block are in the sample or none is.
 """
 READ_MAX: Final = 1 << 20
-"""The number of block copies to examine before the result is extrapolated to the remaining claim parts."""
+"""The number of block copies to examine before the bytes that each node stores are extrapolated from them."""
 _REPEATS_PER_COPY: Final = 8
-"""How many repeated references to a block in one claim part count as one copy towards the work limit `READ_MAX`."""
+"""The discount for repeated blocks in the work limit (`READ_MAX`) of estimating each node's stored bytes.
+
+This many references to the same block in one list count as examining one copy.
+"""
 
 
 class HeldSizes:
-    """Estimates the bytes that each node stores for this computer, from claim parts that are added one by one.
+    """Estimates the bytes that each node stores for this computer, from its signed lists of blocks (claim parts).
 
     `receipts` is the number of blocks, over all claim parts, for which each node gave a receipt.
     """
@@ -37,11 +40,14 @@ class HeldSizes:
 
     @property
     def has_enough(self) -> bool:
-        """Whether enough claim parts were added to extrapolate the result."""
+        """Whether enough blocks were examined to extrapolate how many bytes each node stores."""
         return self._work >= self._read_max
 
     def add(self, part: ClaimPart, held: Mapping[NodeId, int], released: Container[ClaimId]) -> None:
-        """Add a claim part to the estimate. `held` has each node's blocks of that part, as a bit mask."""
+        """Add a signed list of blocks to the estimate of how many bytes each node stores.
+
+        `held` has a bit mask of the listed blocks that each node has. Blocks of the claims in `released` add no bytes.
+        """
         places = dict.fromkeys(part.sizes, 0)
         for index, (block, _, item) in enumerate(part.blocks):
             places[block] |= (item.claim not in released) << index

@@ -20,7 +20,7 @@ UNFINISHED: Final = 0o1700
 PART_SUFFIX: Final = ".capsa-part"
 """The end of the name of a file that is being fetched; such names begin with a dot."""
 UNFINISHED_MARK: Final = PART_SUFFIX
-"""The name of the empty file that marks a folder as `UNFINISHED` on Windows, which has no modes."""
+"""The name of the empty file that marks a folder as not fully restored on Windows. Elsewhere, a mode bit does."""
 
 _HERE: Final = "."
 _ABOVE: Final = ".."
@@ -95,7 +95,7 @@ def check_part(part: str, path: str) -> None:
 
 
 def names_drive(target: str) -> bool:
-    """Whether Windows takes a link's target for an absolute path, on a drive or on a server."""
+    """Whether a symbolic link's target is an absolute path on Windows, on a drive or on a server."""
     return _DRIVE.match(target) is not None
 
 

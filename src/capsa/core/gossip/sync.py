@@ -49,7 +49,10 @@ def within(name: bytes, shard: int, shards: int) -> bool:
 
 
 def with_head_request(news: Sync, head: Head) -> Sync:
-    """Make a gossip message also request the smallest shard with a catalog head, to learn whether the peer kept it."""
+    """Extend a gossip message so that the reply shows whether the peer has accepted a catalog's root pointer.
+
+    The message asks for the peer's ids in the smallest shard that contains `head`.
+    """
     return replace(news, shard=int.from_bytes(head.digest[:2], "big"), shards=_SHARDS_MAX)
 
 
@@ -121,13 +124,16 @@ class Learned(Struct, frozen=True):
     records: tuple[Record, ...] = ()
     heads: tuple[Head, ...] = ()
     others: tuple[bytes, ...] = ()
-    """The new values of unknown format that must not be forwarded as statements."""
+    """The new gossip values of unknown format that must be forwarded separately from the membership statements."""
     outdone: tuple[Head, ...] = ()
     """The incoming catalog heads that were not kept, for example because newer heads are known."""
     gone: tuple[bytes, ...] = ()
     """The ids of the values that were evicted to meet a quota: digests, or node ids for records."""
     doubtful: tuple[Head, ...] = ()
-    """The replaced catalog heads that no known head builds on. A copy of the data directory may have signed them."""
+    """The dropped catalog heads (root pointers) that may reveal a fork, because no known head builds on them.
+
+    A copy of the data directory may have signed them.
+    """
     replaced: tuple[Head, ...] = ()
     """The catalog heads that were kept before, and have now been dropped."""
 
@@ -165,7 +171,7 @@ class Gossip(Generic[R]):
 
     @property
     def roster(self) -> R:
-        """Return the members according to the statements; evaluated again only after new ones came."""
+        """Return the network's members, derived from the signed membership records and cached until more arrive."""
         return self._statements.roster
 
     def flooding(self) -> frozenset[OwnerId]:
@@ -173,7 +179,10 @@ class Gossip(Generic[R]):
         return self._statements.flooding() | {owner for owner in self._crowding if self.roster.is_member(owner)}
 
     def statements(self) -> list[Signed]:
-        """Return all statements, in the order of their digests; of unknown kinds only what present members signed."""
+        """Return all signed membership records, such as invites and revocations, sorted by digest.
+
+        Records of unknown kinds are included only if a present member signed them.
+        """
         return [value.signed for _, value in self._listing().said if _is_statement(value)]
 
     def statements_after(self, digest: bytes, count: int) -> list[bytes]:
@@ -187,15 +196,15 @@ class Gossip(Generic[R]):
         return [value.blob for _, value in self._listing().said if not _is_statement(value)]
 
     def records(self) -> list[Record]:
-        """Return the newest record of each member's device, by node id."""
+        """Return the newest self-description (addresses, name and space) of each member's node, sorted by node id."""
         return list(self._listing().records)
 
     def heads(self) -> list[Head]:
-        """Return the kept catalog heads of all members, sorted by digest."""
+        """Return the signed root pointers of all members' catalogs that this node has, sorted by digest."""
         return list(self._listing().heads)
 
     def keeps(self, digest: bytes) -> bool:
-        """Whether a value is kept, given its digest or, for a node record, its node id."""
+        """Whether this node's gossip state has a signed value, given its digest or, for a node record, its node id."""
         return digest in self._statements or digest in self._heads or NodeId(digest) in self._records
 
     def learn(
@@ -246,7 +255,10 @@ class Gossip(Generic[R]):
         )
 
     def offer(self) -> Sync:
-        """Return a message that lists the ids of this node's values. Large sets are listed one shard for each call."""
+        """Return a gossip message with the ids of this node's values, so that a peer can send the missing ones.
+
+        If the ids do not fit into one message, each call lists the next shard of them.
+        """
         shards = self._listing().shards
         shard, self._turn = self._turn % shards, self._turn + 1
         return self._marks(shard, shards)
@@ -267,7 +279,10 @@ class Gossip(Generic[R]):
         return replace(self._marks(self._turn % _SHARDS_MAX, _SHARDS_MAX), sums=self._listing().sums)
 
     def offers(self, reply: Sync) -> list[Sync]:
-        """Return the messages to send, in order, after a peer's reply to `compare`; none if both states are equal."""
+        """Return the gossip messages that list this node's values wherever a peer's state differs; none if it is equal.
+
+        `reply` is the peer's answer to `compare`, with the hashes of its state. Send the messages in order.
+        """
         listing = self._listing()
         if len(reply.sums) != len(listing.sums):
             return [self.offer()]
@@ -382,7 +397,7 @@ class Gossip(Generic[R]):
         return self.roster.owner_of(record.node) == record.values.owner
 
     def _statements_beyond(self, sync: Sync) -> tuple[list[bytes], list[bytes]]:
-        """Return the statements that the sender of `sync` lacks, and the other values that are not understood."""
+        """Return what a gossip message's sender lacks: the membership statements, and the values of unknown format."""
         has = set(sync.statement_marks)
         beyond = [value for digest, value in self._listing().said if digest not in has and _asked(digest, sync)]
         statements = [value.blob for value in beyond if _is_statement(value)]

@@ -46,11 +46,12 @@ Its nodes reject a whole list if a value of such a kind has an unknown form. The
 
 
 class Statement(Struct, frozen=True):
-    """A verified statement, its verbatim bytes, and the owner and device that it certifies, if any."""
+    """A verified membership record in gossip, such as an invite or a device certificate, with its original bytes."""
 
     signed: Signed
     blob: bytes
     certifies: tuple[bytes, bytes] | None
+    """The ids of the owner and the device, if this is a device certificate."""
     created: int = 0
     """The Unix time at which the statement was signed, by its signer's clock."""
     enables: bytes = b""

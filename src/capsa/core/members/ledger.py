@@ -49,7 +49,7 @@ class Ledger(Struct, frozen=True):
     """The invites, keyed by their one-time public key."""
     joins: list[SignedBody[Grant]]
     admissions: Mapping[bytes, list[SignedBody[Admission]]]
-    """The admissions, keyed by the digest of the join that they countersign."""
+    """The signed approvals of new members, keyed by the digest of the request to join that each countersigns."""
     certificates: Mapping[NodeId, list[SignedBody[Certificate]]]
     """The device certificates, keyed by the device's id."""
     revocations: Mapping[tuple[bytes, bytes], SignedBody[Revocation]]
@@ -139,17 +139,26 @@ class Ledger(Struct, frozen=True):
         return owner in self.succession.leaders
 
     def owner_scope(self, inviter: bytes, owner: bytes) -> Scope:
-        """Return an owner's statements that survive its revocation by the leader or inviter; None if unrevoked."""
+        """Return the digests of a revoked member's signed records, such as invites, that stay valid.
+
+        Returns None if neither the network's leader nor `inviter` has revoked that member.
+        """
         bearing = self.revocations.get((self.leader, owner)) or self.revocations.get((inviter, owner))
         return None if bearing is None else frozenset(bearing.body.keeps)
 
     def founder_scope(self) -> Scope:
-        """Return the founder's statements that survive its revocation by a later leader; None if unrevoked."""
+        """Return the digests of the founder's membership records that stay valid after the founder's revocation.
+
+        Returns None unless a later leader of the network has revoked the founder.
+        """
         bearing = self.revocations.get((self.leader, self.founder))
         return None if bearing is None else frozenset(bearing.body.keeps)
 
     def device_scope(self, owner: bytes, device: bytes) -> Scope:
-        """Return a device's admissions that survive its revocation by its owner; None if it is not revoked."""
+        """Return the digests of a device's approvals of new members that stay valid although its owner revoked it.
+
+        Returns None if the device is not revoked.
+        """
         bearing = self.revocations.get((owner, device))
         return None if bearing is None else frozenset(bearing.body.keeps)
 

@@ -37,7 +37,10 @@ KIND_RENAMING: Final = "renaming"
 KIND_RECORD: Final = "record"
 
 CHAIN_NAME: Final = "(list of files)"
-"""The reserved name of a virtual device that only identifies catalog heads (`capsa.core.catalog.chains`)."""
+"""The reserved name of a virtual device: an id without a node, under which a computer continues a forked catalog.
+
+See `capsa.core.catalog.chains`.
+"""
 
 VERSION: Final = 1
 NAME_LENGTH_MAX: Final = 64
@@ -128,7 +131,10 @@ class Features(msgspec.Struct, frozen=True, array_like=True):
     names: Annotated[tuple[Name, ...], Meta(max_length=FEATURES_MAX)]
     created: Seconds
     home: Annotated[bytes, Meta(max_length=32)] = b""
-    """For a virtual device (`capsa.core.catalog.chains`), the computer that writes it; empty in capsa 0.3.0."""
+    """The id of the real computer, if the signer is only a virtual device under which it continues a forked catalog.
+
+    It is empty in capsa 0.3.0. See `capsa.core.catalog.chains`.
+    """
 
 
 class Naming(msgspec.Struct, frozen=True, array_like=True):
@@ -252,7 +258,7 @@ def network_id(founding: Signed) -> NetworkId:
 
 
 def is_statement_kind(kind: str) -> bool:
-    """Whether statements, of a later version too, may be of this kind."""
+    """Whether a signed value with this type name can be a membership record, in this or a later version of capsa."""
     return _KIND.fullmatch(kind) is not None and kind not in _SIGNED_BUT_NO_STATEMENT
 
 
@@ -297,7 +303,7 @@ def verify_statement(signed: Signed, network: NetworkId) -> None:
 
 
 def verify_record(signed: Signed, network: NetworkId) -> NodeRecord:
-    """Return the record of the node `signed.signer`; `FormatError` or `SignatureError` if it is invalid."""
+    """Verify and decode a node's signed description of itself; `FormatError` or `SignatureError` if it is invalid."""
     if signed.kind != KIND_RECORD:
         raise FormatError("This is not a node record.")
     if signed.network != network:
@@ -360,14 +366,20 @@ def invite(
 
 
 def join(one_time: SigningKey, owner: SigningKey, network: NetworkId, *, created: int, name: str = "") -> Signed:
-    """Sign, with the one-time key, a grant to the joiner's owner key, with that owner's consent."""
+    """Sign the record that redeems an invite: its one-time key passes the membership on to the new member's key.
+
+    The new member's key, `owner`, signs too, to show its consent.
+    """
     body = Grant(owner.public, False, True, 0, created, check_name(name))
     message = _consent_message(KIND_GRANT, network, one_time.public, body)
     return sign(one_time, KIND_GRANT, network, encode(replace(body, consent=owner.sign(message))))
 
 
 def admit(device: SigningKey, network: NetworkId, *, join_digest: bytes, owner: OwnerId, admitted: int) -> Signed:
-    """Sign, with a member's device, the admission of the owner that the join grant of this digest names."""
+    """Sign the record that admits `owner` to the network, with the device key of an existing member.
+
+    `join_digest` identifies the new member's signed request to join.
+    """
     return sign(device, KIND_ADMISSION, network, encode(Admission(join_digest, owner, admitted)))
 
 
@@ -388,9 +400,10 @@ def sign_features(
 def revoke(
     key: SigningKey, network: NetworkId, *, subject: bytes, created: int, keeps: tuple[bytes, ...] = ()
 ) -> Signed:
-    """Revoke an owner or a device; `keeps` are digests of its statements that stay (see `Roster.statements_to_keep`).
+    """Sign the record that excludes a member or a device, `subject`, from the network.
 
-    Raises `UsageError` if there are more of them than `KEEPS_MAX`.
+    `keeps` has the digests of the subject's own signed records that stay valid (see `Roster.statements_to_keep`).
+    Raises `UsageError` if there are more than `KEEPS_MAX`.
     """
     if len(keeps) > KEEPS_MAX:
         raise UsageError(
@@ -414,7 +427,7 @@ def take_over(
 
 
 def confirm(device: SigningKey, network: NetworkId, *, takeover: bytes, created: int) -> Signed:
-    """Countersign, with a witness's device, the takeover of this digest."""
+    """Sign a witness's approval of a change of the network's leader. `takeover` is the digest of that change."""
     return sign(device, KIND_CONFIRMATION, network, encode(Confirmation(takeover, created)))
 
 

@@ -1,4 +1,4 @@
-"""Select lines of the index: by name, type, date, size, and whether they are still in the catalog's current view."""
+"""Run a file search against the search index: filter by name, type, date, size, and whether a file is deleted."""
 
 from __future__ import annotations
 
@@ -92,7 +92,9 @@ class Selector:
         """The last path whose parent folders were matched, which prevents reporting a folder twice."""
 
     def select(self, part: Part, types: Sequence[str]) -> list[Hit]:
-        """Return the hits in a part; `types` are the media types that its rows refer to."""
+        """Return the query's results in one section of the search index, whose rows refer to the media types in
+        `types`.
+        """
         if self._types is not None:
             wanted = self._query.type
             for place in range(self._types_known, len(types)):
@@ -146,7 +148,11 @@ class Selector:
         return found
 
     def _hit(self, part: Part, types: Sequence[str], path: str, line: int, rank: int) -> tuple[Hit, ...]:
-        """Return the search result for a line of the index if it passes the query's filters; otherwise nothing."""
+        """Return the search result for one file version if it passes the query's filters; otherwise an empty tuple.
+
+        `line` is the version's row in this section of the search index, and `rank` its position among its path's
+        versions.
+        """
         state, kind, _, place, size, time = part.facts(line)
         scope = self._query.scope
         if (
@@ -192,7 +198,10 @@ def _candidates(text: str, literal: str) -> Iterator[tuple[int, int, int, int]]:
 
 
 def _repeats(text: str, end: int) -> int:
-    """Count the empty lines after the line that ends at an offset. They are more versions of the same path."""
+    """Count the further versions of the path that ends at offset `end` in the search index's text.
+
+    Each of them is an empty line after the path.
+    """
     place = end
     while place < len(text) and text[place] == "\n":
         place += 1

@@ -13,7 +13,10 @@ PINNED: Final = "before a large change"
 """The name that pins a snapshot. This works in every release, because keep rules never forget a named snapshot."""
 _LIST_SIZE_MAX: Final = 12 * 1024
 CHANGING_SIZE_MAX: Final = 6 * 1024
-"""The maximum bytes of the list `RunRecord.changing`. All lists of a record together must fit into one page."""
+"""The maximum bytes of a snapshot's list of the files that changed while they were read.
+
+All lists of a `RunRecord` together must fit into one page.
+"""
 CONTINUED_MAX: Final = 32
 """The maximum number of replaced computers in a backup's version vector (`RunRecord.continues`)."""
 _MASS_CHANGE_FILES: Final = 20
@@ -36,12 +39,15 @@ class RunFilters(Struct, frozen=True, array_like=True):
 
 
 class RunMark(Struct, frozen=True, array_like=True):
-    """One entry of a folder's version vector (`capsa.core.snapshots.lineage`)."""
+    """Identifies the last backup of a replaced computer from which a folder's backups on its replacement continue.
+
+    It is one entry of the folder's version vector (`capsa.core.snapshots.lineage`).
+    """
 
     device: Device
     """A computer that was replaced."""
     lamport: Count
-    """The Lamport time of the last run of that computer that the folder continues; 0 if it continues none."""
+    """The Lamport time of the replaced computer's last backup that this folder is based on; 0 if there is none."""
 
 
 class RunRecord(Struct, frozen=True, array_like=True):
@@ -55,7 +61,7 @@ class RunRecord(Struct, frozen=True, array_like=True):
     lamport: Count = 0
     """The catalog's Lamport time at the run. It orders runs regardless of clocks, and survives rewriting."""
     owns: bool = False
-    """Whether the run was a backup, which owns its stored folder, rather than just a put."""
+    """Whether `capsa backup` made the snapshot, and so manages the stored folder, rather than a plain upload."""
     failed: Count = 0
     """The number of files and folders that could not be backed up."""
     unread: tuple[str, ...] = ()
@@ -76,7 +82,7 @@ class RunRecord(Struct, frozen=True, array_like=True):
     Its files were never current, and its Lamport time is 0.
     """
     filters: RunFilters | None = None
-    """The run's further exclusions; set only if all exclusions fitted into the record.
+    """The backup's exclude files, tag files and size limit; set only if all exclusions fitted into the record.
 
     Such a record is not marked as `whole`, since older releases do not know these filters.
     """
@@ -85,7 +91,7 @@ class RunRecord(Struct, frozen=True, array_like=True):
     in_cloud: bool = False
     """Whether some of the `unread` files are cloud placeholders that are not backed up."""
     continues: Annotated[tuple[RunMark, ...], Meta(max_length=CONTINUED_MAX)] = ()
-    """For each computer that the run's computer replaces, the last backup that was restored or acknowledged."""
+    """The backups that this run builds on: for each replaced computer, the last one restored or acknowledged."""
 
     @property
     def knows_exclusions(self) -> bool:
@@ -134,7 +140,7 @@ class Tally(Struct):
     touched: int = 0
     """The number of files with the same content, but different attributes or a different time."""
     unshown: int = 0
-    """The number of versions that are current in the catalog, but will not be in the next snapshot."""
+    """The number of files that the catalog still lists as current, but that the next snapshot will not contain."""
     changes: dict[str, str] | None = None
     """For each differing path, whether it is `new`, `changed` or `gone`; None unless this was requested."""
 

@@ -126,7 +126,10 @@ def find_other_targets(
     living: Collection[NodeId],
     successors: Mapping[NodeId, NodeId],
 ) -> Iterator[tuple[RecordedTarget, NodeId, str]]:
-    """Yield each target that this computer does not use, with its computer and a state as in `capsa.api.OtherTarget`.
+    """Yield the backup targets that only the owner's other computers have used, each with its computer and state.
+
+    The state is `elsewhere` if that computer is still in use (`living`), `paused` if this computer has replaced it, and
+    otherwise `stopped`.
 
     `own` has the ids of this computer's targets. `successors` has the last replacement of each recorded computer, or
     that computer itself.

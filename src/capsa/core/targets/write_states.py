@@ -1,4 +1,7 @@
-"""Thin the state files that S3 and WebDAV writes leave on a target, without waiting for garbage collection."""
+"""Thin out the state files (manifests) that pile up on a backup target when programs write by S3 or WebDAV.
+
+This frees their space without waiting for garbage collection.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,9 @@ _KEPT_EVERY_SECONDS: Final = 3600
 
 
 def replaced_write_states(states: Sequence[StateName]) -> list[StateName]:
-    """Select the state files to delete, given oldest first: all but the newest two and the last of each hour.
+    """Select which of a backup target's state files (manifests), given oldest first, can be deleted.
+
+    The newest two and the last of each hour are kept.
 
     Each commit of a program's writes adds a state that lists all claim parts, so keeping these until the next
     collection would take space that grows with the square of the number of writes.

@@ -42,7 +42,9 @@ class _Attached(Struct, frozen=True, array_like=True, tag=-2):
 
 
 def write_pointer(pointer: Pointer, dot: Dot, lamport: int) -> RemovalEntry:
-    """Encode the pointer to a thumbnail index as a catalog note.
+    """Build the hidden catalog entry that tells readers where a device's thumbnail index is.
+
+    `dot` and `lamport` are the entry's unique id and logical time.
 
     Entries are never deleted, so its path is chosen to sort before those of the device's earlier pointers.
     """
@@ -70,7 +72,7 @@ def attach(version: VersionEntry, thumbnail: Cap | None) -> VersionEntry:
 
 
 def attached_to(version: VersionEntry) -> Cap | None:
-    """Return the cap that an album gives for the thumbnail of a version."""
+    """Return the read capability of the thumbnail that comes with a photo in a published folder, if there is one."""
     return _decode_cap(attributes_of(version))
 
 
@@ -80,12 +82,19 @@ def foreign_note_path(digest: bytes) -> str:
 
 
 def write_foreign(digest: bytes, thumbnail: Cap | None, dot: Dot, lamport: int) -> RemovalEntry:
-    """Return the catalog note that marks content as copied from another member, with that member's thumbnail."""
+    """Build the hidden catalog entry that marks a photo as copied from another member, so that it is never decoded.
+
+    `digest` is the hash of the photo, and `thumbnail` is that member's thumbnail of it. `dot` and `lamport` are the
+    entry's unique id and logical time.
+    """
     return make_note(foreign_note_path(digest), _FOREIGN_MARK, _encode_cap(thumbnail), dot, lamport)
 
 
 def foreign_thumbnail(note: RemovalEntry) -> Cap | None:
-    """Return the cap of the thumbnail in a note of `write_foreign`, if it has one that can be read."""
+    """Return the read capability of the thumbnail that came with a photo copied from another member.
+
+    `note` is the hidden catalog entry from `write_foreign`. Returns None if it has no valid capability.
+    """
     return _decode_cap(data_in(note, _FOREIGN_MARK) or b"")
 
 

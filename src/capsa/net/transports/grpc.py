@@ -149,7 +149,7 @@ def parse_address(address: str, scheme: str) -> Url:
 
 
 def encode(data: bytes | memoryview) -> bytes:
-    """Return the message `Bytes` of `node.proto` with this data."""
+    """Wrap data for gRPC in a protobuf message with a single field (`Bytes` in `node.proto`)."""
     size, head = len(data), bytearray((_FIELD,))
     while size > 0x7F:
         head.append(size & 0x7F | 0x80)
@@ -159,7 +159,7 @@ def encode(data: bytes | memoryview) -> bytes:
 
 
 def decode(message: bytes) -> memoryview:
-    """Return the data of a message `Bytes`; raises `ProtocolError` if it has anything else."""
+    """Extract the data from the protobuf message `Bytes`; raises `ProtocolError` if it contains anything else."""
     if not message:
         return memoryview(b"")
     size = shift = 0

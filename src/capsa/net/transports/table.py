@@ -127,7 +127,10 @@ def parse_url(url: str, schemes: Collection[str] | None = None) -> Url:
 
 
 def make_transports(tls: TlsFiles, secret: bytes = b"", given: Iterable[Transport] = ()) -> Mapping[str, Transport]:
-    """Return a `TransportTable`. Raises `UsageError` if one of the `given` transports cannot be used."""
+    """Return all network transports by URL scheme: the built-in ones, those in `given`, and installed plug-ins.
+
+    Raises `UsageError` if a given transport cannot be used.
+    """
     return TransportTable(tls, secret, given)
 
 

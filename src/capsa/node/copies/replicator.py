@@ -71,24 +71,32 @@ class Replicator(Component):
         )
         self._replicating: set[bytes] = set()
         self._asked: dict[bytes, set[NodeId]] = {}
-        """For each claim part, the nodes that its last attempt used without failure. A retry waits for a new node."""
+        """For each list of blocks (claim part), the nodes that the last attempt to replicate it used without failure.
+
+        A retry waits until a further node is available.
+        """
         self._receipt_signers: dict[bytes, set[NodeId]] = {}
-        """For each claim part, the nodes that signed any receipt for it. They are asked again even if they are full."""
+        """For each list of blocks (claim part), the nodes that have confirmed storing any of them.
+
+        These nodes are asked again even if they are full.
+        """
         self._of_pages = set[bytes]()
-        """The digests of the under-replicated claim parts that cover catalog pages, which even full nodes accept."""
+        """The digests of the under-replicated block lists that cover the catalog itself, which even full nodes
+        accept.
+        """
         self._gave_up = BackoffList(_GAVE_UP_SECONDS)
-        """For each claim part, the nodes that chose to delete its blocks, and would delete them again if resent."""
+        """The nodes to avoid when repairing each list of blocks: they chose to delete it, and would do so again."""
         self._deliveries: dict[bytes, Delivery] = {}
         """For each claim part, the running upload whose receipts have not been recorded yet."""
         self._urgent_repair_finished = asyncio.Event()
         self._urgent: dict[bytes, int] = {}
         """The claim parts that await an urgent repair, each with the number of times that it was requested."""
         self._revisited = set[bytes]()
-        """The claim parts that get one more repair attempt, even if no new node is available."""
+        """The digests of the block lists that get one more repair attempt, even if no new node is available."""
         self.returning = deque[bytes](maxlen=LIST_MAX)
-        """The claims most recently restored from the bin.
+        """The claim ids of the files that were most recently restored from the bin.
 
-        Full nodes are asked too, as they may still have the blocks.
+        Even full nodes are asked to store their copies, as they may still have the blocks.
         """
         self.progress = CopyProgress()
         """The progress of background repairs. Uploads for running puts are not included."""
@@ -101,7 +109,7 @@ class Replicator(Component):
         self._worker.wake()
 
     def check(self, parts: Iterable[bytes], *, at_once: bool = True) -> None:
-        """Schedule claim parts for a new repair attempt, because their copy counts have changed.
+        """Schedule a new repair attempt for lists of blocks, given by digest, whose copy counts have changed.
 
         If `at_once` is false, the attempt waits for the next periodic round.
         """
@@ -112,18 +120,22 @@ class Replicator(Component):
             self.wake()
 
     def revisit(self, parts: Iterable[bytes]) -> None:
-        """Try these parts once more if they are under-replicated, even if no other node takes blocks."""
+        """Schedule one more repair of these block lists if they lack copies, even if no other node takes blocks."""
         self._revisited.update(parts)
         self.wake()
 
     def replace(self, node: NodeId, digest: bytes) -> None:
-        """Schedule a claim part for repair, avoiding a node that has just deleted its blocks."""
+        """Schedule new copies on other nodes for a list of blocks, given by digest, that `node` has just deleted."""
         self._gave_up.add(node, digest)
         self._asked.pop(digest, None)
         self.wake()
 
     def retract_receipts(self, node: NodeId, digest: bytes, indexes: Iterable[int]) -> bool:
-        """Remove blocks from a node's receipts in a running upload of a claim part; return whether one is running."""
+        """Stop a running upload from counting copies that a node had confirmed, but turned out to lack.
+
+        `digest` identifies a list of blocks, and `indexes` are positions in it. Returns whether that list is being
+        uploaded.
+        """
         if (delivery := self._deliveries.get(digest)) is None:
             return False
         if taken_back := delivery.held[node] & bits_of(indexes):
@@ -132,7 +144,7 @@ class Replicator(Component):
         return True
 
     def repair_urgently(self, parts: Iterable[bytes]) -> None:
-        """Repair the given claim parts before all others, and without throttling."""
+        """Have the missing copies of these block lists, given by digest, made first and without throttling."""
         parts = tuple(parts)
         for node in self._blocks.refusing() if parts and not self._urgent else ():
             # Full nodes are tried again, because the owner may have started the repair after they freed space.
@@ -143,7 +155,7 @@ class Replicator(Component):
         self.check(parts)
 
     async def repair_all(self) -> None:
-        """Repair all under-replicated claim parts urgently, and wait for the result. Does nothing during a pause."""
+        """Make all missing copies urgently, and wait for the result. Does nothing while transfers are paused."""
         if self._blocks.is_background_paused:
             return
         self.repair_urgently(await self._on_disk(self._copies.under_replicated_parts))
@@ -158,11 +170,17 @@ class Replicator(Component):
         return bool(self._urgent)
 
     def is_repair_stuck(self, part: bytes) -> bool:
-        """Whether a claim part's last repair left copies missing, and no new node is available to take them."""
+        """Whether the last repair of a list of blocks left copies missing, and no new node is available to take
+        them.
+        """
         return part in self._asked and part not in self._replicating and not self._is_worth_retrying(part)
 
     async def claims_without_local_copy(self, digest: bytes) -> set[ClaimId]:
-        """Return the claims of a claim part that have no local copy, and need no extra remote copy in its place."""
+        """Return the claims (requests to keep blocks) whose data is deliberately stored without a local copy.
+
+        They need no extra remote copy in its place. Only the claims in the signed block list with this digest are
+        considered.
+        """
         return (
             await self._on_disk(self._offloaded.without_local_copy, digest)
             if self._offloaded.drops_local_copies
@@ -172,7 +190,7 @@ class Replicator(Component):
     # --- when a part is signed
 
     async def replicate(self, part: ClaimPart, elsewhere: Collection[ClaimId] = ()) -> list[int]:
-        """Send a locally stored claim part and its blocks to their holders, and collect the receipts.
+        """Copy a locally stored, signed list of blocks and these blocks to other nodes, and collect their receipts.
 
         Returns each claim's number of durable copies, including the local one. `run` later makes any missing copies.
         The claims in `elsewhere` are offloaded from the start, so their blocks need not be stored locally.
@@ -193,7 +211,11 @@ class Replicator(Component):
             self._replicating.discard(part.digest)
 
     async def replicate_later(self, part: ClaimPart, elsewhere: Collection[ClaimId] = ()) -> list[int]:
-        """Queue a stored claim part durably for background replication; return each claim's current copies."""
+        """Durably queue a signed list of blocks to be copied to other nodes in the background.
+
+        Returns the current number of copies for each claim in the list: 1, or 0 for the claims in `elsewhere`, which
+        have no local copy.
+        """
         await self._on_disk(self._offloaded.expect, part, elsewhere, self._liveness.holders())
         self.wake()
         return [int(item.claim not in elsewhere) for item in part.items]
@@ -255,10 +277,11 @@ class Replicator(Component):
         return {item.claim: copies.get(item.claim) or Redundancy(item.copies).status(0, 0) for item in part.items}
 
     async def _drop_like_their_files(self, part: ClaimPart, copies: Mapping[ClaimId, CopyStatus]) -> bool:
-        """Stop wanting a further copy for snapshots of files that another computer stored without a local copy.
+        """Stop counting snapshots as under-replicated if their files were deliberately stored without a local copy.
 
-        These claims are recognised once all members were asked: other owners have their copies, and no node has or
-        takes one more. Returns whether there were any.
+        This concerns files that another computer stored. The snapshots' claims in `part` are recognised once all
+        members were asked: other owners have their copies, and no node has or takes one more. Returns whether there
+        were any.
         """
         short = {claim for claim, status in copies.items() if status.under_replicated}
         if not short or self._members.is_inherited(part):
@@ -396,7 +419,7 @@ class Replicator(Component):
             self.progress.begin(0)
 
     async def _missing_size(self, digest: bytes, seen: set[BlockId]) -> int:
-        """Return the bytes to upload to repair a claim part, or 0 if it is unreadable.
+        """Return the bytes to upload for the missing copies of a list of blocks (claim part); 0 if it is unreadable.
 
         `seen` collects the packs already counted, so that a pack shared between claim parts counts once.
         """
@@ -410,13 +433,19 @@ class Replicator(Component):
         )
 
     def _finish_urgent_repair(self, digest: bytes, times: int) -> None:
-        """Mark a claim part's urgent repair as done, unless it was requested again after the count `times` was read."""
+        """Take a list of blocks off the queue of urgent repairs, unless its repair was requested again meanwhile.
+
+        `times` is the number of requests that it had before the repair.
+        """
         if self._urgent.get(digest) == times:
             del self._urgent[digest]
             self._urgent_repair_finished.set()
 
     def _has_to_wait(self, digest: bytes) -> bool:
-        """Whether an automatic pause holds a part back. It does not if the owner has asked for its repair."""
+        """Whether the repair of a list of blocks must wait because background transfers are paused automatically.
+
+        A repair that the owner has asked for does not wait.
+        """
         return self._blocks.is_background_paused and not self._blocks.is_paused and digest not in self._urgent
 
     def _is_worth_retrying(self, digest: bytes) -> bool:
@@ -453,7 +482,7 @@ class Replicator(Component):
             await self._inheritance.fetch_local_copies(part, set(claims))
 
     async def _complete_inherited(self, part: ClaimPart) -> None:
-        """Repair a revoked computer's claim part, preferably by making a local copy, which needs no upload.
+        """Make the missing copies of a revoked computer's blocks, preferably on this node, which needs no upload.
 
         If all missing copies together would take over half of the free disk space, other nodes are preferred, and only
         the blocks that none of them accepts are downloaded.

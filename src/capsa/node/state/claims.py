@@ -56,15 +56,20 @@ CREATE TABLE IF NOT EXISTS withheld(digest BLOB PRIMARY KEY, signed BLOB NOT NUL
 NEWEST: Final = "head of the pages"
 """The `state.db` key for the digest of the catalog head that this node published last."""
 RELEASED_ELSEWHERE: Final = "released elsewhere"
-"""The `state.db` key for the digest of the last release by another computer that ended a claim tracked here."""
+"""The `state.db` key that records that another computer has released data of this node for deletion.
+
+Its value is the digest of the last such release.
+"""
 REMOVED_ELSEWHERE: Final = "removed elsewhere "
-"""The prefix of the `state.db` keys for claims that another computer released. The release's digest follows it.
+"""The prefix of the `state.db` keys that list the claim ids of data which another computer has deleted.
+
+The digest of that computer's signed release follows the prefix.
 
 Each entry is kept until this node's catalog records the deletions.
 """
 _COMPLETE: Final = "complete head"
 _DUE: Final = -1.0
-"""The sentinel timestamp of a stale claim that was handed to a command, which may release it at any moment."""
+"""The sentinel timestamp of an abandoned or replaced upload whose blocks a command may now free at any moment."""
 
 _OPEN = "SELECT name, claim FROM carray(?1) AS asked CROSS JOIN puts ON name = asked.value"
 _STILL_OPEN = "SELECT claim FROM carray(?1) AS asked CROSS JOIN puts ON claim = asked.value"
@@ -90,14 +95,17 @@ SELECT claim FROM replaced_pages WHERE NOT complete
 
 @dataclass(frozen=True, slots=True)
 class PutSecret:
-    """The sealed encryption secret of a private put, with the claim id of its first attempt, which unseals it."""
+    """The random encryption secret of a private upload, saved in encrypted form so that a retry can reuse it.
+
+    Decrypting it needs `claim`, the claim id of the first attempt.
+    """
 
     claim: ClaimId
     sealed: bytes = field(repr=False)
 
 
 class PageChange(Struct, frozen=True):
-    """The catalog pages that a new catalog head adds and replaces, identified by their claims."""
+    """The pages of the catalog's tree that one commit adds and replaces, identified by their claim ids."""
 
     previous: bytes
     """The digest of the catalog head that the new head builds on."""
@@ -105,7 +113,7 @@ class PageChange(Struct, frozen=True):
     """Whether all pages of the new catalog have their wanted copies."""
     written: Sequence[bytes]
     replaced: Sequence[bytes]
-    """The claims of the superseded pages that are not released together with the new head."""
+    """The claim ids of the catalog pages that this commit supersedes, but does not free yet."""
 
 
 class PageStatus(Struct, frozen=True):
@@ -114,11 +122,14 @@ class PageStatus(Struct, frozen=True):
     complete: bytes
     """The digest of the newest fully replicated catalog head; empty if there is none."""
     due: list[ClaimId]
-    """The claims of the superseded pages that no catalog needs any more."""
+    """The claim ids of the superseded catalog pages that can be freed, because no catalog needs them any more."""
 
 
 class ClaimRecords:
-    """The tables of `state.db` that track the life cycle of this node's claims, from the put to the release."""
+    """The tables of `state.db` that track this node's claims, its signed requests that nodes keep certain blocks.
+
+    A claim is tracked from the upload that creates it to the release that lets nodes delete the blocks.
+    """
 
     def __init__(self, database: Database, copies: CopyRecords) -> None:
         self.database = database
@@ -130,11 +141,11 @@ class ClaimRecords:
     def open(
         self, names: Sequence[bytes], claims: Sequence[bytes], now: float, secrets: Sequence[bytes] = ()
     ) -> list[PutSecret]:
-        """Record the start of puts, each with a name and a fresh claim id; return the secrets for the private ones.
+        """Record the start of uploads, each with a name and a fresh claim id; return the secrets of the private ones.
 
-        An earlier put with the same name, perhaps from a crashed command, becomes stale, but its secret is reused. Its
-        claim id is not reused, because it may have been released if the data directory was restored from an old copy.
-        The earlier put's blocks are kept until the new put has claimed them.
+        An earlier upload with the same name, perhaps from a crashed command, is abandoned, but its encryption secret is
+        reused. Its claim id is not reused, because it may have been released if the data directory was restored from an
+        old copy. Its blocks are kept until the new upload has claimed them.
         """
         successors = dict(zip(names, claims, strict=True))
         for name, earlier in self.database.among(_OPEN, names):
@@ -153,7 +164,9 @@ class ClaimRecords:
 
     @durably
     def touch(self, claims: Sequence[bytes], now: float) -> None:
-        """Refresh the timestamps of running puts so that they do not expire, even if a later put made them stale."""
+        """Refresh the timestamps of running uploads so that they do not expire, even if later uploads superseded
+        them.
+        """
         self.database.among("UPDATE puts SET touched=?2 WHERE claim IN carray(?1)", claims, now)
         self.database.among("UPDATE stale SET since=?2 WHERE claim IN carray(?1) AND since<>?3", claims, now, _DUE)
 
@@ -180,7 +193,7 @@ class ClaimRecords:
 
     @durably
     def suspend(self, claims: Sequence[bytes]) -> None:
-        """Abandon the unfinished puts with the given claims, which are released only after the usual waiting period."""
+        """Abandon the unfinished uploads with these claim ids, but keep their blocks for the usual waiting period."""
         self._give_up(claims)
 
     @durably
@@ -196,7 +209,7 @@ class ClaimRecords:
 
     @durably
     def keep(self, claims: Sequence[bytes]) -> None:
-        """Cancel the scheduled release of the given claims."""
+        """Keep the blocks of the given claims stored, by cancelling their scheduled release for deletion."""
         self._delete(claims, "stale", "replaced")
 
     def _give_up(self, claims: Sequence[bytes], since: float | None = None) -> None:
@@ -216,14 +229,18 @@ class ClaimRecords:
 
     @durably
     def hand_out(self, claims: Sequence[bytes]) -> list[ClaimId]:
-        """Abandon the unfinished puts among the given claims, and return their claims for the caller to release."""
+        """Abandon the unfinished uploads among these claim ids, and return their ids for the caller to free the
+        blocks.
+        """
         found = [ClaimId(claim) for (claim,) in self.database.among(_STILL_OPEN, claims) if isinstance(claim, bytes)]
         self._give_up(found, _DUE)
         return found
 
     @durably
     def take_due(self, before: float) -> list[ClaimId]:
-        """Hand out for release up to 1,024 abandoned or replaced claims that have been idle since the time `before`.
+        """Return up to 1,024 claims of abandoned or replaced uploads, whose blocks the caller should now free.
+
+        They have been idle since the time `before`, and are marked so that no catalog can use them any more.
 
         Younger claims are kept, because another command may still work on the put. A replaced claim is also kept while
         its replacement is unfinished or under-replicated, because the old claim may protect more.
@@ -238,10 +255,14 @@ class ClaimRecords:
     def publish(
         self, head: bytes, recorded: Sequence[bytes], withheld: Sequence[ReleaseNote], change: PageChange | None
     ) -> None:
-        """Update the states of claims for a new catalog head, within the transaction that commits the head.
+        """Record which claims (requests to keep blocks) a commit of the catalog makes permanent, and which it ends.
 
-        `head` is the head's digest, and `recorded` lists the claims that it adds. Raises `ChangedError` if one of those
-        is neither open nor stale, because its blocks would not be kept.
+        Call this within the commit's transaction. `head` is the digest of the new catalog head. `recorded` lists the
+        claims that it adds, `withheld` the releases to send once it is replicated, and `change` its new and replaced
+        catalog pages.
+
+        Raises `ChangedError` if another command has finished or cancelled the upload of an added claim, because its
+        blocks would not be kept.
         """
         if self.database.among(_GONE, recorded, _DUE):
             raise ChangedError(
@@ -305,7 +326,9 @@ class ClaimRecords:
 
     @durably
     def release(self, note: ReleaseNote, nodes: Collection[NodeId]) -> None:
-        """Delete the records of released claims, and queue the release for delivery to the given nodes."""
+        """Queue a signed notice that blocks may be deleted for the given nodes, and stop tracking the claims it
+        ends.
+        """
         lines = [(note.digest, node, note.signed) for node in nodes]
         self.database.each("INSERT OR IGNORE INTO releases VALUES(?,?,?)", lines)
         self.database.rows("DELETE FROM withheld WHERE digest=?", note.digest)
@@ -320,7 +343,7 @@ class ClaimRecords:
 
     @durably
     def end_from_elsewhere(self, note: ReleaseNote, *, has_targets: bool = False) -> None:
-        """Delete the records of claims that another computer released, and remember that this has happened.
+        """Stop tracking claims whose blocks another computer released for deletion, and record that this happened.
 
         That computer may not have known about everything that needs the claims.
         """
@@ -331,26 +354,35 @@ class ClaimRecords:
         self.end(note.claims)
 
     def in_progress(self, claims: Sequence[bytes]) -> set[bytes]:
-        """Return the given claims that belong to unfinished puts, or whose release is already scheduled."""
+        """Return those of the claim ids whose upload is unfinished, or whose blocks are already scheduled to be
+        freed.
+        """
         tables = (f"SELECT claim FROM {one} WHERE claim IN carray(?1)" for one in ("puts", "stale", "replaced_pages"))
         return {claim for (claim,) in self.database.among(" UNION ".join(tables), claims) if isinstance(claim, bytes)}
 
     def withheld(self) -> list[bytes]:
-        """Return up to 64 signed releases that are held back until the newest catalog is replicated."""
+        """Return up to 64 releases (signed notices to delete blocks) that wait until the newest catalog is
+        replicated.
+        """
         return self.database.blobs("SELECT signed FROM withheld LIMIT 64")
 
     def owed_releases(self) -> set[bytes]:
-        """Return the nodes that have not confirmed all releases meant for them."""
+        """Return the ids of the nodes that have yet to confirm a release, the notice that they may delete blocks."""
         return set(self.database.blobs("SELECT DISTINCT node FROM releases"))
 
     def queued_releases(self, node: NodeId) -> list[tuple[bytes, bytes]]:
-        """Return up to 1,024 releases that the given node has not confirmed, as pairs of digest and signed release."""
+        """Return up to 1,024 releases (notices that blocks may be deleted) that a node has yet to confirm.
+
+        Each is a pair of the digest and the signed bytes.
+        """
         rows = self.database.rows("SELECT digest, signed FROM releases WHERE node=? LIMIT 1024", node)
         return [(bytes(a), bytes(b)) for a, b in rows if isinstance(a, bytes) and isinstance(b, bytes)]
 
     @durably
     def release_sent(self, digest: bytes, node: NodeId) -> None:
-        """Note that a node has confirmed a release."""
+        """Remove a release (a notice that blocks may be deleted) from a node's queue, once the node has confirmed
+        it.
+        """
         self.database.rows("DELETE FROM releases WHERE digest=? AND node=?", digest, node)
 
     def _delete(self, claims: Sequence[bytes], *tables: str) -> None:

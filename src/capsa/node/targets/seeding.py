@@ -70,7 +70,10 @@ class Seeder(Component):
     async def _take_store(
         self, connection: TargetConnection, prefix: str, owner: OwnerId, unread: set[BlockId], progress: Progress
     ) -> None:
-        """Import the store below a prefix, and add the blocks that it cannot give to `unread`."""
+        """Import this node's share of the blocks in the folder `prefix` of another member's backup target.
+
+        The ids of the blocks that cannot be read are added to `unread`.
+        """
         if not await connection.requests.page(f"{prefix}/{OBJECTS}"):
             progress.skipped.add(f"{prefix}/{OBJECTS}")
             return
@@ -95,7 +98,10 @@ class Seeder(Component):
         return owner
 
     async def _take(self, store: TargetStore, digest: bytes, owner: OwnerId, progress: Progress) -> list[BlockId]:
-        """Import a claim part; return the blocks that could not be read. A digest stands for an unreadable part."""
+        """Import this node's share of one signed list of blocks from another member's backup target.
+
+        Returns the ids of the blocks that could not be read, or the list's `digest` if the list itself is unreadable.
+        """
         try:
             part = self._storage.parse_part(await store.part(digest))
         except (IntegrityError, NotFoundError):

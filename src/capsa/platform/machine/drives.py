@@ -25,7 +25,10 @@ They are ERROR_NOT_READY, BAD_NETPATH, DEV_NOT_EXIST, NETNAME_DELETED, BAD_NET_N
 DEVICE_NOT_CONNECTED, NETWORK_UNREACHABLE and HOST_UNREACHABLE.
 """
 _WINDOWS_MEDIA_ERRORS: Final = frozenset({23, 27, 30, 483, 1117, 1392})
-"""ERROR_CRC, SECTOR_NOT_FOUND, READ_FAULT, DEVICE_HARDWARE_ERROR, IO_DEVICE and FILE_CORRUPT."""
+"""The error codes with which Windows may report a bad sector.
+
+They are ERROR_CRC, SECTOR_NOT_FOUND, READ_FAULT, DEVICE_HARDWARE_ERROR, IO_DEVICE and FILE_CORRUPT.
+"""
 _MEDIA_ERRORS: Final = frozenset({"EIO", "ENODATA", "EILSEQ", "EBADMSG", "EUCLEAN", "EBADE"})
 """Errors of the device, and those by which file systems report a wrong checksum. Not every system has all of them."""
 _FAT_NAMES: Final = frozenset({"vfat", "msdos", "FAT", "FAT32"})

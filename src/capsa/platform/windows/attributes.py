@@ -31,9 +31,9 @@ _ALWAYS_LOCKED: Final = re.compile(
 These files are hidden, but not all of them have the system attribute.
 """
 _RECORD: Final = struct.Struct("<I20xqqq8xIII28xQ")
-"""FILE_ID_BOTH_DIR_INFO up to the name."""
+"""The binary layout of an entry in a Windows folder listing (FILE_ID_BOTH_DIR_INFO), up to the file name."""
 _RECORD_WITHOUT_ID: Final = struct.Struct("<I20xqqq8xIII")
-"""FILE_FULL_DIR_INFO up to the name."""
+"""The binary layout of an entry in a folder listing without file ids (FILE_FULL_DIR_INFO), up to the file name."""
 
 
 class Record(NamedTuple):

@@ -97,7 +97,7 @@ def _join_surrogates(units: str) -> str:
 
 
 class ConsoleDialogue:
-    """A `capsa.platform.terminal.Dialogue` at the console."""
+    """A `Dialogue` that prompts the user at the Windows console, even if the standard streams are redirected."""
 
     def __init__(self) -> None:
         self._input = os.open("CONIN$", os.O_RDWR)
@@ -152,7 +152,10 @@ class ConsoleDialogue:
 
 @contextmanager
 def watch_keys(pressed: Callable[[bytes], None]) -> Iterator[None]:
-    """See `capsa.platform.terminal.watch_keys`."""
+    """Within the context, call `pressed` with the keys typed at the console, including Ctrl-C.
+
+    It is called with no bytes when the console is closed.
+    """
     handle, before = handle_of(sys.stdin.fileno()), wintypes.DWORD()
 
     def look() -> None:
@@ -173,7 +176,7 @@ def watch_keys(pressed: Callable[[bytes], None]) -> Iterator[None]:
 
 
 def watch_size(resized: Callable[[], None]) -> closing[_Poller]:
-    """See `capsa.platform.terminal.watch_size`."""
+    """Return a context within which `resized` is called whenever the console's window has changed its size."""
     size = shutil.get_terminal_size()
 
     def look() -> None:

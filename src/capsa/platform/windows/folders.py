@@ -50,7 +50,7 @@ def _opened(name: str, folder: int | None, access: int) -> AbstractContextManage
 
 
 def has_name(name: str, folder: int) -> bool:
-    """See `capsa.platform.folders.has_name`."""
+    """Whether an open folder has an entry with this name. A dangling link counts."""
     with suppress(OSError), _opened(name, folder, 0):
         return True
     return False
@@ -69,7 +69,7 @@ def listed_name(name: str, folder: int) -> str:
 
 
 def listed_last_name(path: str) -> str:
-    """Return the `listed_name` of the entry that a path ends with; `OSError` if there is none."""
+    """Return a path's last component as its folder lists it, in full and in its true case; `OSError` if missing."""
     parent, name = os.path.split(path)
     folder = handles.open_folder(parent or ".", follow=True, folder=None)
     try:
@@ -81,18 +81,21 @@ def listed_last_name(path: str) -> str:
 
 
 def read_link(name: str, folder: int) -> str:
-    """See `capsa.platform.folders.read_link`."""
+    """Return the target of a symbolic link in an open folder, with `/` as its separator."""
     return portable_target(os.readlink(handles.path_of(name, folder)))  # noqa: PTH115 - a Path is normalised
 
 
 def make_folder(name: str, folder: int) -> None:
-    """See `capsa.platform.folders.make_folder`."""
+    """Create a subfolder in an open folder. Raises EEXIST if it exists."""
     options = handles.FILE_DIRECTORY_FILE | handles.FILE_OPEN_REPARSE_POINT
     close_handle(handles.open_handle(name, 0, folder=folder, disposition=handles.FILE_CREATE, options=options))
 
 
 def make_link(name: str, target: str, folder: int, *, replace: bool) -> None:
-    """See `capsa.platform.folders.make_link`. CreateSymbolicLinkW deals with the privilege and with Developer Mode."""
+    """Create a symbolic link in an open folder. With `replace`, it takes the place of an existing file or link.
+
+    CreateSymbolicLinkW deals with the privilege and with Developer Mode. Raises ENOTSUP if links cannot be made.
+    """
     first_name = _SPARE_LINK.format(os.getpid()) if replace else name
     path, target = handles.path_of(first_name, folder), target.replace("/", "\\")
     # Windows must be told whether the link leads to a folder. A target on a share is not checked, because that would
@@ -118,14 +121,14 @@ def make_link(name: str, target: str, folder: int, *, replace: bool) -> None:
 
 
 def make_hard_link(name: str, first_name: str, folder: int, first_folder: int) -> None:
-    """See `capsa.platform.folders.make_hard_link`."""
+    """Create `name` in `folder` as a hard link to the file `first_name` in `first_folder`."""
     # CreateHardLinkW requests the same access right.
     with _opened(first_name, first_folder, handles.FILE_WRITE_ATTRIBUTES) as handle:
         durable_files.set_name(handle, _LINK, name, folder)
 
 
 def rename(old: str, new: str, folder: int, *, replace: bool) -> None:
-    """See `capsa.platform.folders.rename`."""
+    """Rename a file within an open folder, retrying while another program holds it. `replace` allows overwriting."""
 
     def attempt() -> None:
         if replace:
@@ -138,7 +141,10 @@ def rename(old: str, new: str, folder: int, *, replace: bool) -> None:
 
 
 def remove(name: str, folder: int, *, is_folder: bool) -> None:
-    """See `capsa.platform.folders.remove`. For Windows, a junction and a link to a folder are folders themselves."""
+    """Remove a file, a link or an empty subfolder from an open folder.
+
+    For Windows, a junction and a link to a folder are folders themselves.
+    """
     with _opened(name, folder, 0) as handle:
         attributes, tag = handles.read_attributes(handle)
     is_folder |= bool(attributes & stat.FILE_ATTRIBUTE_DIRECTORY) and handles.is_link_tag(tag)
@@ -146,14 +152,14 @@ def remove(name: str, folder: int, *, is_folder: bool) -> None:
 
 
 def set_time(target: int | str, mtime_ns: int) -> None:
-    """See `capsa.platform.folders.set_time`."""
+    """Set the modification and access times of a file, given by descriptor or path."""
     # Zero and negative times have special meanings for Windows, such as "leave unchanged".
     ticks = max(1, mtime_ns // 100 + UNIX_EPOCH_TICKS)
     _set_basic(target, struct.pack("<8xqq16x", ticks, ticks))
 
 
 def set_read_only(target: int | str, *, is_read_only: bool) -> None:
-    """See `capsa.platform.folders.set_mode`."""
+    """Set or clear the read-only attribute of a file, given by descriptor or path. A folder stays as it is."""
     before = read_status(target, follow=False, folder=None).st_file_attributes
     if not before & stat.FILE_ATTRIBUTE_DIRECTORY and bool(before & stat.FILE_ATTRIBUTE_READONLY) != is_read_only:
         after = before & _SETTABLE_ATTRIBUTES ^ stat.FILE_ATTRIBUTE_READONLY

@@ -21,7 +21,10 @@ _FILE_FULL_DIRECTORY_INFO: Final = 14
 _WITHOUT_IDS: Final = (1, 50, 87, 124)
 """How file systems without file ids, such as some network drives, refuse a listing that has them."""
 _END_OF_LISTING: Final = (2, 18)
-"""ERROR_FILE_NOT_FOUND for the empty root of a drive, which has no `.` either; else ERROR_NO_MORE_FILES."""
+"""The error codes with which Windows reports that a folder's listing has no further entries.
+
+They are ERROR_FILE_NOT_FOUND, for the empty root of a drive, which has no `.` either, and ERROR_NO_MORE_FILES.
+"""
 _BUFFER_SIZE: Final = 64 * 1024
 """The size of the buffer for listing a folder. Older SMB servers refuse larger requests."""
 
@@ -52,7 +55,7 @@ class WindowsEntry:
 
 
 def list_folder(folder: int) -> dict[str, WindowsEntry]:
-    """See `capsa.platform.folders.list_folder`."""
+    """Return the entries of an open folder by their names, with file ids if the file system has them."""
     try:
         return _list(folder, has_ids=True)
     except OSError as error:

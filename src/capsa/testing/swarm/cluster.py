@@ -139,7 +139,7 @@ class Cluster:
         self.disk_records.forget(self.host(name))
 
     def rot(self, name: str, file: str, offset: int, mask: int) -> None:
-        """Flip bits of one byte of a segment."""
+        """Simulate bit rot: flip the bits in `mask` in one byte of a file in a node's block store."""
         disk = self.host(name).disk
         if record := record_at(disk, file, offset):
             if offset < record.offset + RECORD_HEADER_SIZE:
@@ -155,7 +155,10 @@ class Cluster:
         self.unsure.add(name)
 
     def expected_copies(self) -> Iterator[tuple[Promise, BlockId, int]]:
-        """Return each claimed block of each promise, and the number of disks that must have it after healing."""
+        """Return how many disks must have each block once all faults have ended.
+
+        Each tuple has a node's acknowledgement that it stored the block, the block's id, and that number.
+        """
         # A lost write is only forgotten after a power failure. Until then, the index still lists its block.
         failed = sum(self.host(name).disk is not disk for name, disk in self._losing_writes.items())
         promises = self.promises.claimed()
@@ -205,7 +208,7 @@ class Cluster:
 
 
 def _with_wrapper(wrap: TransportWrapper, member: Member) -> Member:
-    """Return a member whose node wraps its transports."""
+    """Return a copy of a simulated member whose node passes each of its network transports through `wrap`."""
 
     def make_node(config: NodeConfig, *, transports: Mapping[str, Transport], **more: Any) -> Node:
         wrapped = {scheme: wrap(transport) for scheme, transport in transports.items()}

@@ -17,7 +17,7 @@ def remembered_signatures() -> AbstractContextManager[object]:
 
 
 class _Signatures:
-    """Replaces the class of public keys for `keys.verify`, and remembers valid signatures."""
+    """A stand-in for `Ed25519PublicKey` that speeds up simulations by verifying each valid signature only once."""
 
     def __init__(self) -> None:
         self._held: set[tuple[bytes, bytes, bytes]] = set()

@@ -66,7 +66,10 @@ class Deletions:
             self.error = error
 
     async def retry(self) -> None:
-        """Try again after snapshots were forgotten, if the deletions waited for the copies of snapshots."""
+        """Retry removing deleted files from the catalog, if that was postponed because snapshots lacked copies.
+
+        Call this after snapshots were forgotten.
+        """
         if isinstance(self.error, CopiesPendingError):
             await self.follow(may_snapshot=False)
 

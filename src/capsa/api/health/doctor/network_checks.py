@@ -133,7 +133,11 @@ async def _without_secret(link: ControlClient) -> Sequence[NamedNode]:
 
 
 async def _successions(connection: CommandContext) -> list[Finding]:
-    """Check that a leader has named a member to take over, and that this computer's replacements still hold."""
+    """Return the doctor's findings about who takes over from the network's leader, and from lost computers.
+
+    If this owner is the leader, a member should be named to take over. Each lost computer that this computer was
+    declared to replace should still have it as its replacement.
+    """
     try:
         roster = await read_roster(connection.link, connection.home.network)
     except UnknownKindError:  # the running node is too old to tell

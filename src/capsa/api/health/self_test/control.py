@@ -10,7 +10,7 @@ from capsa.platform.control import dial_control, enlarge_send_buffer, listen_con
 
 
 class Greeter(asyncio.Protocol):
-    """Says hello, and closes the connection."""
+    """A server for the control socket's self-test, which sends `hello` and closes the connection."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.WriteTransport)

@@ -18,7 +18,9 @@ _CHECK_NAME: Final = "roads"
 
 
 def check_routes(members: Sequence[ProbedNode]) -> list[Finding]:
-    """Return a finding for each member that some address does not lead to, and one for all others."""
+    """Return the doctor's findings on the peers that have unreachable addresses, and one finding for all other
+    peers.
+    """
     troubled = [member for member in members if _has_trouble(member)]
     well = [member for member in members if not _has_trouble(member)]
     findings = [

@@ -136,7 +136,7 @@ class Cluster:
         return not self._missing_without(lost, {self.owner(home) for home in self.homes if home not in lost})
 
     def only_on(self, home: str) -> int:
-        """Count the members' acknowledged records that no other computer has.
+        """Count the records, such as blocks, that were confirmed as stored and would be lost with the computer `home`.
 
         A revoked computer's copies count while this node still regards it as a member, because the revocation may not
         have reached anybody.

@@ -22,7 +22,7 @@ from capsa.testing.world.members import SHAPE, SimulatedClient
 
 
 class Share(Struct, frozen=True):
-    """A cap that was shared, and all paths that its version has had since."""
+    """A read capability that the simulation has shared, with all paths that its file version has had since."""
 
     cap: Cap
     digest: bytes
@@ -31,7 +31,7 @@ class Share(Struct, frozen=True):
 
 
 class _Claimed(Struct, frozen=True):
-    """A `BlockSource` with the blocks of one claim."""
+    """Serves only the blocks that one claim asks nodes to keep, to test that they suffice to read the file."""
 
     blocks: Mapping[BlockId, bytes]
 
@@ -84,7 +84,10 @@ class Model:
             violated(Invariant.PLACES_KEPT, f"{what} has changed")
 
     def _check_copies(self, version: VersionEntry, before: list[VersionEntry]) -> None:
-        """Check, when a rewritten version is first seen, that it has not lost copies with its old claim."""
+        """Check that a repacked file version had enough new copies before its old packs were released for deletion.
+
+        `before` has its earlier catalog entries. The check runs only when the repacked version is first seen.
+        """
         promises = self._cluster.promises
         if not before or (version.claim, version.cap) in self._checked or self._cluster.restored:
             return

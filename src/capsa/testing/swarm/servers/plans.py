@@ -42,7 +42,7 @@ class ServersPlan(Struct, frozen=True):
     """The number of remote copies of each file."""
     actions: tuple[Action, ...]
     repairs_soon: bool
-    """Whether absent nodes count as lost before the nodes are compared, or never."""
+    """Whether offline nodes count as lost, which starts repairs, before the run's comparison of nodes, or never."""
 
 
 def draw_servers(seed: int) -> ServersPlan:

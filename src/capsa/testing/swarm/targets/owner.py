@@ -163,7 +163,10 @@ class Owner:
         return done
 
     async def _check_is_on_a_target(self, done: BackupSummary, observation: Observation) -> None:
-        """Check a successful backup that names no target. A disk may have been pulled just after it got the state."""
+        """Check that some target has the snapshot of a backup that succeeded without reporting an updated target.
+
+        A disk may have been unplugged just after it received the snapshot.
+        """
         if done.snapshot is None or not await self._statements.is_on_any_target(observation, done.snapshot.id):
             violated(Invariant.GREEN_IS_TRUE, f"the backup of {observation.home} exits with 0, but no target has it")
 
@@ -196,7 +199,7 @@ class Owner:
         return report
 
     async def drill(self, how: Command, medium: Medium, rng: random.Random) -> bool:
-        """Run a drill."""
+        """Run a test restore (`capsa drill`), and return whether it passed."""
         done = await self.run_drill(how)
         return done is not None and done.outcome is Outcome.PASSED
 

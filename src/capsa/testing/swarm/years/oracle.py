@@ -27,7 +27,7 @@ _PATHS_MAX: Final = 10_000
 
 
 class NodeData(Struct, frozen=True):
-    """What one computer has: blocks that its node would serve, and heads of the owner's catalogs."""
+    """One simulated computer's data: the blocks that it would serve, and the root pointers of the owner's catalogs."""
 
     blocks: frozenset[bytes] = frozenset()
     heads: tuple[Head, ...] = ()
@@ -66,7 +66,7 @@ class Oracle:
         return self._pages[ref.id]
 
     def root(self, version: VersionEntry) -> Root:
-        """Return the root page of a file."""
+        """Return the decrypted root of a file version's Merkle tree."""
         if (cap := version.cap) not in self._roots:
             self._roots[cap] = open_root_page(cap, self._payloads[cap.root], DEFAULT_SHAPE)
         return self._roots[cap]
@@ -107,7 +107,7 @@ class DataView:
         return [view.current for view in self.views.values() if view.current is not None]
 
     def catalog_pages(self) -> set[bytes]:
-        """Return the ids of the pages of these catalogs."""
+        """Return the ids of the blocks that make up each device's newest readable catalog."""
         roots = self.roots
         self._read = set()
         for root in roots:
@@ -115,7 +115,7 @@ class DataView:
         return set(self._read)
 
     def has_catalog(self, head: Head) -> bool:
-        """Whether all pages of a head's catalog are there."""
+        """Whether this view has all blocks of the catalog (the list of files) to which `head` points."""
         return self._scan([open_root(head, self._oracle.keys)]) is not None
 
     def view(self, path: str) -> PathView:
@@ -145,7 +145,7 @@ class DataView:
         return None if views is None else [one for view in views for one in view.readable]
 
     def _scan(self, roots: Iterable[PageRef | None]) -> list[PathView] | None:
-        """Return the union of some trees; None if a page is missing."""
+        """Return the merged entries of the file trees with these roots, path by path; None if a tree lacks a block."""
         try:
             return self._drive(UnionCursor(roots, PathRange.under("")).next_paths(_PATHS_MAX))
         except _MissingError:
