@@ -139,7 +139,7 @@ async def _count_short_elsewhere(connection: CommandContext) -> int:
 
 
 async def _does_catalog_lack_copies(connection: CommandContext) -> bool:
-    """Whether any block of another computer's catalog (its list of files) has too few copies.
+    """Whether any block of another computer's catalog has too few copies.
 
     Even a catalog without files matters, because it records removals.
     """

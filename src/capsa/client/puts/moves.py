@@ -161,7 +161,9 @@ class Mover:
     async def carry(
         self, route: Route, expected: Expected | None = None, make_way: MakeWay | None = None
     ) -> AsyncIterator[Moved]:
-        """Copy or move the files that `route` describes, and yield each in path order once it is committed.
+        """Copy or move stored files from the route's source to its destination, without uploading them again.
+
+        Yields the outcome for each file, in path order, once it is committed.
 
         Before anything is changed, this raises the errors of `check`, and `SurpriseError` if the destination does not
         satisfy `expected`. After a later error or a crash, each file is under one of its two names. `make_way` is
@@ -228,8 +230,9 @@ class Mover:
     ) -> tuple[list[Step], list[_MovedVersion], int | None, bool] | None:
         """Copy or move as many files from the path ranges as fit into one commit; return None if none are left.
 
-        Returns the steps, the versions, the number of nodes that have the commit, and whether the paths are finished.
-        If they are not, only the older versions of one path have moved, and the next call must pass `begun`.
+        Returns the plan for each path, the copied or moved versions, the number of nodes that have the commit, and
+        whether these paths are finished. If they are not, only the older versions of one path have moved, and the next
+        call must set `begun`.
         """
         if begun:
             route, expected = replace(route, new_version=True), None

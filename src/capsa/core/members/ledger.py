@@ -166,7 +166,7 @@ class Ledger(Struct, frozen=True):
 def _newest(
     revocations: list[SignedBody[Revocation]], succession: Succession
 ) -> dict[tuple[bytes, bytes], SignedBody[Revocation]]:
-    """Return the newest valid revocation for each pair of a signer and a subject.
+    """Return the revocations in force: the newest valid one for each pair of signer and revoked member or device.
 
     If the leader has revoked a signer, that signer's revocations only count if the leader has kept them. Otherwise, a
     revoked owner could revoke the members that it had invited. The leader's own revocations take precedence over those

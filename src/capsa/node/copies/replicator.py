@@ -239,7 +239,9 @@ class Replicator(Component):
         held: Mapping[NodeId, int],
         offloaded: Collection[ClaimId] = (),
     ) -> dict[ClaimId, CopyStatus]:
-        """Upload the blocks of the given claims to their holders, record the receipts, and return the copy counts.
+        """Upload the blocks that `part` lists for these claims to other nodes, and record their receipts.
+
+        Returns the resulting copy counts of each claim.
 
         `held` has a bitmask of the blocks that each node confirmed earlier. Copies on offline nodes count, and are not
         replaced, because personal computers are often switched off. Claims in `offloaded` get one extra remote copy.

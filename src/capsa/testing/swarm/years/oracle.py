@@ -115,7 +115,7 @@ class DataView:
         return set(self._read)
 
     def has_catalog(self, head: Head) -> bool:
-        """Whether this view has all blocks of the catalog (the list of files) to which `head` points."""
+        """Whether this view has all blocks of the catalog to which the signed root pointer `head` leads."""
         return self._scan([open_root(head, self._oracle.keys)]) is not None
 
     def view(self, path: str) -> PathView:
