@@ -24,7 +24,7 @@ OwnerId = NewType("OwnerId", bytes)
 NodeId = NewType("NodeId", bytes)
 """A device's Ed25519 public key: 32 bytes."""
 NetworkId = NewType("NetworkId", bytes)
-"""BLAKE3-256 of the founding statement: 32 bytes."""
+"""The id of a network: the 32-byte BLAKE3 hash of the signed record with which it was founded."""
 ClaimId = NewType("ClaimId", bytes)
 """The id of a claim: 16 random bytes. Each stored version gets its own, which is never reused."""
 

@@ -17,7 +17,10 @@ _M_ARENA_MAX: Final = -8
 if sys.platform == "win32":
     _ABORTED: Final = 3
     _CRASHES: Final = (_ABORTED, 0xC0000005, 0xC000001D, 0xC0000094, 0xC00000FD, 0xC0000374, 0xC0000409)
-    """`abort`, an access violation, an illegal instruction, a division by zero, and a damaged stack or heap."""
+    """The exit statuses with which Windows reports that a process has crashed.
+
+    They mean `abort`, an access violation, an illegal instruction, a division by zero, and a damaged stack or heap.
+    """
 else:
     import resource
 

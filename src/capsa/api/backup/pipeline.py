@@ -1,7 +1,7 @@
-"""One pass of a backup: scan → changes → encode batch → claim → commit → patch listing.
+"""Run one backup of a folder: find the changed files, store them, commit them to the catalog, and make a snapshot.
 
-Each step leaves what the next run needs, if the process dies: a snapshot is pinned before the one that replaces it is
-made, and no version leaves the catalog before a snapshot shows it, with as many copies as it has.
+The order of the steps makes a crash harmless. A snapshot that must be kept is pinned before its replacement is made. A
+file version leaves the catalog only once a snapshot contains it, with the same number of copies.
 """
 
 from __future__ import annotations
@@ -108,9 +108,11 @@ class _FinalSteps(Struct):
     losses: Losses
 
     async def note_checkpoint(self) -> None:
-        """Finish a watched folder's run with a checkpoint, so that a restore adds the run's files to the last snapshot.
+        """Make the files of a watched folder's backup run restorable, without making a regular snapshot.
 
-        If that would give a wrong result, as after a deletion, make an interim snapshot instead.
+        This writes a checkpoint: a catalog entry that tells a restore to add the files stored so far to the last
+        snapshot. If that would give a wrong result, as after a deletion, a temporary (interim) snapshot is made
+        instead.
         """
         snapshot = self.snapshot
         if snapshot.before and snapshot.is_needed_at_once(await snapshot.compare()):
@@ -154,7 +156,10 @@ class _FinalSteps(Struct):
                 summary.failed, summary.failure = 1, DAMAGED.text
 
     async def fetch_local_copy(self) -> None:
-        """Fetch the earlier files if the owner wants the local copy back. The backup is complete without them."""
+        """Download the folder's earlier backup data to the local store, if the owner wants a local copy again.
+
+        A failure only causes a warning, because the backup is complete without that copy.
+        """
         summary = self.summary
         try:
             if await fetch_local_copy(self.connection, summary.key, self.request.progress):
@@ -187,8 +192,9 @@ class _FinalSteps(Struct):
             self.request.on_waited(loop_time() - began)
 
     async def _repair(self) -> None:
-        """Repair damaged snapshots by renewing their claims (pins), now that lost content may have been stored
-        again.
+        """Repair damaged snapshots, now that this backup may have stored their lost content again.
+
+        This renews their claims, which are the signed requests to keep their blocks.
         """
         has_stored = self.summary.stored > 0
         if has_stored and self.losses == Losses():  # storing may have revealed a loss

@@ -96,7 +96,11 @@ async def with_unfinished_restores(
 
 
 async def _assume_restore(connection: CommandContext, settings: BackupSettings) -> UnfinishedRestore:
-    """Return a substitute for an unreadable restore record: an in-place restore of the folder's last backup."""
+    """Guess which restore was interrupted, because the record of unfinished restores cannot be read.
+
+    The guess is an in-place restore of the folder's last backup, so that a backup does not take missing files for
+    deleted.
+    """
     backups = newest_first(one for one in await find_recorded_snapshots(connection) if one.prefix == settings.key)
     target = os.fsencode(without_links(Path(settings.folder)))
     return UnfinishedRestore(settings.key, target, backups[0].id if backups else "", in_place=True)

@@ -78,9 +78,11 @@ async def sync_targets(
     drop_removed: bool = False,
     progress: Progress = ignore_progress,
 ) -> list[TargetUpdate]:
-    """Copy new data to the targets. If the keys are unlocked, also delete expired data from their bins.
+    """Copy new data to the named backup targets, by default to all, and return the result for each.
 
-    The arguments are the same as for `update_targets`.
+    If the keys are unlocked, expired data is also deleted from their bins. `check` first verifies this computer's data
+    on each target, and rewrites damaged data. `drop_removed` lets a full target delete the files that were removed
+    since its last update.
     """
     may_delete = None
     if connection.opened is not None:
@@ -106,9 +108,9 @@ async def sync_targets(
 
 
 async def _copy_removals(connection: CommandContext) -> None:
-    """Copy the removals that the owner's other computers have made of this one's files into its own catalog.
+    """Record in this computer's catalog which of its files the owner has deleted from other computers.
 
-    If that fails, the node keeps the content of these files on the targets.
+    Until this has succeeded, the node keeps the content of those files on the backup targets.
     """
     link = connection.link
     with suppress(CapsaError):
@@ -125,7 +127,11 @@ async def _copy_removals(connection: CommandContext) -> None:
 
 
 async def _claim_inherited(connection: CommandContext, updates: Sequence[TargetUpdate]) -> bool:
-    """Renew the claims of revoked computers that these updates may have lacked; return whether there were any."""
+    """Take over the data of the owner's revoked computers, if the given updates of backup targets may have missed it.
+
+    This renews the data's claims (requests to keep blocks), so that another update copies it. Returns whether any claim
+    was renewed.
+    """
     if any(one.state == "failed" or one.may_lack_inherited for one in updates):
         # An error can be ignored, because the updates' results already say that files may be missing.
         with suppress(CapsaError):

@@ -80,7 +80,10 @@ class Compaction(Struct, frozen=True):
 
 
 async def preview_compaction(connection: CommandContext, *, puts: bool = False) -> Compaction:
-    """Return what `compact` would do, assuming that there is enough disk space."""
+    """Report what rewriting the mostly unused pack files would move and free, without changing anything.
+
+    This assumes that there is enough disk space. `puts` includes the files that `put` stored, besides those of backups.
+    """
     return _preview(await _survey(connection, puts=puts))
 
 

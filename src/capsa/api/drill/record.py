@@ -32,7 +32,10 @@ def read_drills(root: Path) -> DrillHistory:
 
 
 def change_drills(root: Path, change: Callable[[DrillHistory], DrillHistory]) -> DrillHistory:
-    """Change the history, one process at a time, and return it. Raises `CapsaError` if the disk refuses."""
+    """Apply a function to the saved history of drills (test restores), under a lock, and return the new history.
+
+    Raises `CapsaError` if the history cannot be written.
+    """
     empty = DrillHistory()
 
     def change_stored(stored: DrillHistory | None) -> DrillHistory | None:
@@ -47,7 +50,10 @@ def change_drills(root: Path, change: Callable[[DrillHistory], DrillHistory]) ->
 
 
 def read_proven(root: Path, seed: bytes) -> set[bytes]:
-    """Return the ids of the data that earlier attempts of the drill with this seed have fetched successfully."""
+    """Return the ids of the data that an unfinished drill (test restore) has already fetched, and can now skip.
+
+    `seed` is the random seed that identifies the drill across its attempts.
+    """
     return unpack_proven(seed, read_note(root, _PROVEN, _PROVEN_SIZE_MAX))
 
 

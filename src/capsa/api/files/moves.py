@@ -45,7 +45,9 @@ async def copy_or_move(
 ) -> AsyncIterator[CopiedDetails]:
     """Copy or move a stored file or folder, and yield the result for each file.
 
-    See `resolve_source_and_target` for how the two paths are interpreted.
+    A destination that ends in a slash, or is `.`, is the folder to copy into. `new_version` allows an existing file
+    with other content as the destination, and `merge` an existing folder. `replaces` removes all that is there. With
+    `needs_holder`, nothing changes unless another node stores the first commit.
     """
     contents = await connection.contents()
     found, path = await resolve_source_and_target(contents, source, target)

@@ -78,13 +78,16 @@ class RunSnapshot:
         self._last_change = 0
         """The Lamport time of the folder's newest entry."""
         self._checkpoint: int | None = None
-        """The Lamport time of the folder's last checkpoint, when the run began."""
+        """The Lamport time up to which the folder's stored files belong to finished backups, if that is recorded.
+
+        It is read when the run begins.
+        """
         self._continues: tuple[RunMark, ...] = ()
         """The folder's version vector when the run began."""
         self.away: list[str] = []
         """The stored paths of mount points in the folder whose disks are absent. Their files stay in the snapshot."""
         self.interims: list[StoredSnapshot] = []
-        """The interim snapshots that this one replaces."""
+        """The temporary snapshots, made between regular ones, that the new snapshot replaces."""
         self._is_interim = self._is_acknowledged = self._follows_interim = self._lacks_later = False
 
     @classmethod
@@ -251,7 +254,10 @@ class RunSnapshot:
             return Snapshot.of(await service.make(self.stored_path, PINNED, before))
 
     async def make(self, *, owns: bool = False) -> Snapshot:
-        """Make the snapshot, after `compare`."""
+        """Store and return a snapshot of the files that this run has found. Call `compare` first.
+
+        `owns` says that the run is a backup, which owns its stored folder, rather than just a put.
+        """
         stored_paths = self._findings.changed_paths
         since = (
             None
@@ -265,14 +271,20 @@ class RunSnapshot:
         return await check_snapshot(self._connection, Snapshot.of(made))
 
     async def checkpoint(self) -> None:
-        """Write the folder's first checkpoint or, after `compare`, another if anything was stored since the last."""
+        """Record in the catalog that all files stored in the folder so far belong to finished backups.
+
+        If the folder already has such a checkpoint, another is written only if `compare` has found later changes.
+        """
         connection = self._connection
         last = await read_checkpoint(await connection.contents(), connection.home.node, self.stored_path)
         if last is None or last < self._last_change:
             await write_checkpoint(connection.files().recorder, self.stored_path)
 
     def record(self, *, owns: bool) -> RunRecord:
-        """Return the snapshot's record of this backup run, such as its source folder, exclusions and unread files."""
+        """Return the metadata that the snapshot keeps about this run, such as its source, exclusions and unread files.
+
+        `owns` says that the run is a backup, which owns its stored folder, rather than just a put.
+        """
         findings, prefix = self._findings, self.stored_path + SEPARATOR
 
         def within(stored_paths: set[str]) -> list[str]:

@@ -45,7 +45,7 @@ class KeepSetting(Struct, frozen=True):
     It is None for a setting that `_parse_table` and `folder_table` have to convert.
     """
     about: str = ""
-    """The manual's text for a converted setting. For a copied one, the manual shows the docstring of its field."""
+    """The setting's description in the manual; empty if the docstring of its field in `BackupSettings` is shown."""
 
 
 def _is_flag(value: object) -> bool:

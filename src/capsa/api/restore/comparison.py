@@ -110,17 +110,26 @@ class DiskComparison:
         self.different: dict[str, Path] = {}
         """The existing files and links that differ from the backup or cannot be read, by stored path."""
         self.obstacles = set[str]()
-        """The different files that must be removed first: they have another type, or the wrong hard links."""
+        """The stored paths whose files on the disk must be deleted before they can be restored.
+
+        These files have another type than in the backup, or the wrong hard links.
+        """
         self.online_only = set[str]()
-        """The different files that are cloud placeholders, or behind a stub. They are neither read nor replaced."""
+        """The stored paths of files that differ from the backup, and are only cloud placeholders on the disk.
+
+        This includes files behind a stub. A restore neither reads nor replaces them.
+        """
         self.doubtful = set[str]()
-        """The different files whose stored version is from an earlier backup, or changed while it was read."""
+        """The stored paths of files that differ on the disk, and whose backed-up version is unreliable.
+
+        That version was carried over from an earlier backup, or the file changed while it was read.
+        """
         self.hidden: dict[str, CapsaError] = {}
         """The error for each file whose destination folder is inaccessible, by stored path."""
         self.blocked: dict[str, Blocked] = {}
         """The files and folders that cannot be written in the disk's current state, by stored path."""
         self.freed = set[Path]()
-        """The paths of the blocked files and folders that can be written once the extra files are deleted."""
+        """The destination paths that become writable once the restore deletes the files that the backup lacks."""
         self.extra: list[Job] = []
         """The files and folders at the destination that the backup lacks, except those that it excluded or skipped."""
         self.unlisted: dict[str, CapsaError] = {}

@@ -89,7 +89,10 @@ def _identity(folder: str) -> tuple[int, int] | None:
 
 
 class _WatchedTree:
-    """The watches on one tree. It knows no paths: whenever folders come, go or move, the tree is walked again."""
+    """The inotify watches that detect changes in a backup's folder and its subfolders.
+
+    No paths are kept: whenever folders are created, deleted or moved, the tree is walked again.
+    """
 
     def __init__(self, system: FolderWatches) -> None:
         self._system = system

@@ -90,7 +90,10 @@ async def _count_missing_roots(connection: CommandContext) -> int:
 async def find_other_store(
     address: TargetAddress, card: ContactCard | None, progress: Progress = ignore_progress
 ) -> OtherStore | None:
-    """Return the node's store at an address, or None if there is none; raises if it is of no use with this card."""
+    """Return a former node's data directory or bucket as a source for recovery; None if the address has neither.
+
+    Raises if the store cannot be used with the given contact card of the network, or if no card is given.
+    """
     place, kind = os.fsdecode(address.location), address.kind
     if not await (asyncio.to_thread(_has_home, Path(place), card) if kind.is_path else _has_bucket_store(address)):
         return None

@@ -45,7 +45,7 @@ class Placeholders:
         self.found[shorten(placeholder.path)] = placeholder
 
     async def compare(self, contents: CatalogView) -> None:
-        """Find the placeholders that differ from their stored versions, or have none."""
+        """Compare the online-only cloud files with the catalog, and record those whose content is not backed up."""
         self.not_backed_up = set(self.found)
         async for views in contents.views_of(self.found):
             self.not_backed_up -= {view.path for view in views if _is_stored(self.found[view.path], view.current)}
@@ -74,15 +74,18 @@ class Placeholders:
                 self._renamed_folders.add(view.path)
 
     def has_other_spelling(self, path: str) -> bool:
-        """Whether a path is at or below a placeholder that is not backed up, ignoring case and Unicode form."""
+        """Whether a path is at or below an online-only cloud file or folder that is not backed up.
+
+        Letter case and Unicode form are ignored.
+        """
         parts = _fold(path).split(SEPARATOR)
         return any(SEPARATOR.join(parts[: end + 1]) in self._folded_paths for end in range(len(parts)))
 
     def may_be_renamed(self, version: VersionEntry) -> bool:
-        """Whether a placeholder that is not backed up may be the new name of a file, or of a folder around it.
+        """Whether a missing file, or its folder, may have been renamed to an online-only item that is not backed up.
 
-        A file that was also edited in the cloud cannot be recognised, so any file may be meant until the owner has
-        acknowledged the placeholders. After that, a file is recognised by its size and its time.
+        A file that was also edited in the cloud cannot be recognised. So this is true for every file until the owner
+        has acknowledged those cloud placeholders. After that, a file is recognised by its size and its time.
         """
         if self._has_unacknowledged:
             return True

@@ -28,10 +28,15 @@ class Salvage:
         self._copied = Counter[BlockId]()
         self._done = set[NodeId]()
         self._skipped = set[NodeId]()
-        """Devices with entries that cannot be copied."""
+        """The revoked devices whose damaged catalogs have entries that could not be copied into this catalog."""
 
     async def next_shares(self, before: CurrentContents, taken: HeadLockTaken, chain: NodeId) -> list[MergeBatch]:
-        """Return the next salvaged entries to commit; none if all are copied, or the rest is unreadable now."""
+        """Return the next entries to copy from revoked devices' damaged catalogs into this computer's catalog.
+
+        The list is empty if all are copied, or the rest is unreadable now. `before` is the owner's current catalog,
+        `taken` lists the revoked devices and the progress so far, and `chain` is the device id under which this
+        computer writes.
+        """
         for device in before.remains:
             head = before.newest[device]
             if device in taken.revoked and device not in self._done and _is_due(head, before, taken):
@@ -53,9 +58,10 @@ class Salvage:
 
 
 def _is_due(head: Head, before: CurrentContents, taken: HeadLockTaken) -> bool:
-    """Whether a damaged catalog still has to be salvaged.
+    """Whether the readable entries of a revoked device's damaged catalog still have to be copied into this catalog.
 
-    While an offline member may have the missing pages, only a complete earlier tree is worth copying.
+    `head` identifies the damaged catalog, and `taken` has the progress of earlier merges. While an offline member may
+    have the missing data, only a complete earlier version of the catalog is worth copying.
     """
     if head.device in before.awaited:
         return bool(_whole_trees(head, before)) and MergeProgress(head.digest, NOT_MERGEABLE) not in taken.folds
@@ -63,7 +69,11 @@ def _is_due(head: Head, before: CurrentContents, taken: HeadLockTaken) -> bool:
 
 
 def _outcome(head: Head, before: CurrentContents, *, has_all: bool) -> list[MergeProgress]:
-    """Return the merge records to commit once a catalog is salvaged. A head recorded as merged is never read again."""
+    """Return the progress records to commit after the readable entries of a damaged catalog have been copied.
+
+    They say which versions of that catalog are merged, and so are never read again, or are given up. `head` identifies
+    the damaged version, and `has_all` says that no entry had to be skipped.
+    """
     if head.device in before.awaited:
         [whole] = _whole_trees(head, before)
         return [MergeProgress(whole.digest, whole.entries) if has_all else MergeProgress(head.digest, NOT_MERGEABLE)]

@@ -50,11 +50,11 @@ class CompactionRules(Struct, frozen=True):
 
 
 class PackedNeed(Struct, frozen=True):
-    """A packed version that the catalog or some snapshots still need."""
+    """A file version that is stored in pack files and still in use, with the facts that compaction needs about it."""
 
     version: VersionEntry
     series: Series | None
-    """The snapshots that need the version; None if the catalog does."""
+    """The device and folder whose snapshots contain the file version; None if the current catalog contains it."""
     movable: bool
     """Whether compaction may move the version: the rules allow it, and this computer can read it and owns its claim."""
     durable: int
@@ -79,7 +79,10 @@ class Survey:
         shape: Shape,
         earlier: Survey | None = None,
     ) -> None:
-        """Prepare a survey. It reuses the pages that the survey `earlier` has fetched from other nodes."""
+        """Prepare to measure how much of each pack file is still in use.
+
+        The chunk lists that an `earlier` survey has downloaded from other nodes are reused.
+        """
         self._fetched: dict[tuple[BlockId, int], list[_Piece]] = earlier._fetched if earlier else {}
         self._link = link
         self._contents = contents
@@ -92,7 +95,7 @@ class Survey:
         self.entries = Counter[Series | None]()
         """The number of packed versions in each snapshot series, and in the catalog (None)."""
         self.has_remote = False
-        """Whether any movable version has no local copy."""
+        """Whether any file version that compaction may repack has no copy on this computer."""
         self.has_unreadable = False
         """Whether the pages of any version could not be read."""
 
@@ -107,9 +110,9 @@ class Survey:
         await self._count_remote(remote)
 
     async def add(self, need: PackedNeed, remote: dict[PackedNeed, Footprint]) -> None:
-        """Count a version's use of packs.
+        """Count a file version's bytes as used in the pack files that contain them.
 
-        If that needs downloads, add it to `remote` instead, to be counted at the end.
+        If listing its chunks needs downloads, the version is added to `remote` instead, to be counted at the end.
         """
         self.entries[need.series] += 1
         self.has_remote |= need.remote and need.movable
@@ -123,9 +126,10 @@ class Survey:
             use.add_user(need.series, movable=need.movable)
 
     async def _count_remote(self, remote: Mapping[PackedNeed, Footprint]) -> None:
-        """Count versions that span packs on other nodes: exactly if a pack seems sparse, otherwise by an estimate.
+        """Add to the packs' usage the file versions that are spread over several pack files on other nodes.
 
-        Most packs contain a page of such a version, so reading all pages would download most of the backup.
+        Their chunk lists are downloaded only if a pack seems mostly unused; otherwise the usage is estimated. Most
+        packs contain some of these lists, so reading them all would download most of the backup.
         """
         sizes = {pack: size for one in remote.values() for pack, size in one.packs.items()}
         estimates = estimate_use(remote.values())
@@ -151,7 +155,10 @@ class Survey:
         return Footprint(version.key, version.packing.size, packs)
 
     async def users_of(self, packs: Collection[BlockId]) -> AsyncIterator[PackedNeed]:
-        """Yield each movable version in these packs once, those of the catalog first; only after `measure`."""
+        """Yield the file versions that compaction can move out of the given pack files. Call `measure` first.
+
+        Each is yielded once. Versions in the catalog come before those that only snapshots contain.
+        """
         uses, seen = {self.usage.packs[pack] for pack in packs}, set[Identity]()
         async for need in self.needs():
             name = identity_of(need.version)
@@ -197,7 +204,10 @@ class Survey:
     async def needs(
         self, needed: NeededData | None = None, within: Sequence[PathRange] | None = None
     ) -> AsyncIterator[PackedNeed]:
-        """Yield the packed versions of the catalog, then those of snapshots; the latter maybe repeatedly."""
+        """Yield the file versions that keep data in pack files alive: those in the catalog, then those in snapshots.
+
+        A version in snapshots may be yielded more than once. `within` restricts the paths.
+        """
         needed = needed or await NeededData.open(self._link, self._contents)
         async for some in abatched(self._found(needed, within), BATCH_MAX):
             counts = await ask_copies(self._link, [one[0] for one in some], home=self._home, prove=False)
@@ -223,7 +233,10 @@ class Survey:
                     yield version, series, is_free and version.root not in shared_roots(views[version.key].removals)
 
     async def _group_snapshots(self, needed: NeededData) -> Mapping[tuple[Series, bool], int]:
-        """Group the snapshots by series and by whether they can be rewritten. Each group is a bit mask of snapshots."""
+        """Group the snapshots by their device and folder, and by whether compaction can rewrite them.
+
+        Each group is a bitmask of indexes into `needed.snapshots`.
+        """
         groups: defaultdict[tuple[Series, bool], int] = defaultdict(int)
         for place, snapshot in enumerate(needed.snapshots):
             groups[(snapshot.device, snapshot.prefix), await self._can_follow(snapshot)] |= 1 << place

@@ -47,7 +47,10 @@ _NEW_COMPUTER: Final = NodeId(bytes(ID_SIZE))
 _MISSING: Final = (IntegrityError, NotFoundError, UnreachableError)
 
 _Piece: TypeAlias = tuple[VersionEntry, VersionEntry, Sequence[range]]
-"""A version, the entry of the catalog that keeps it, and the bytes to fetch."""
+"""One file to read in a test restore: its version, the catalog entry that keeps it stored, and the byte ranges.
+
+That entry is the version itself, or a snapshot that contains it.
+"""
 
 
 class DrillOptions(Struct, frozen=True):
@@ -97,15 +100,16 @@ class DrillAttempt:
         """The snapshots that the target is known to lack, because their content is only on other targets."""
         self._stored = self._files = self._size = self._missing = self._unlisted = 0
         self.suspects: dict[str, int] = {}
-        """For the first lost files, by the hex id of their root page, the offset at which reading failed.
+        """The offsets at which the first lost files failed to read, so that the next test restore tries them again.
 
-        See `Sample`.
+        The keys are the hexadecimal ids of the files' root blocks.
         """
 
     async def run(self, suspects: Mapping[str, int]) -> Drill:
         """Run the test restore, and return its result.
 
-        Errors of the local node and of an unreadable target are raised.
+        `suspects` has the offsets in files at which an earlier test failed, which are always tried again. Errors of the
+        local node and of an unreadable target are raised.
         """
         known = [Head.parse(signed, self._owner.network) for signed in await ask_heads(self._link)]
         question: Callable[[bytes], Message] = FetchRemoteHeads
@@ -154,7 +158,11 @@ class DrillAttempt:
     # --- the catalog and snapshots
 
     async def _read_catalog(self, known: list[Head], *, all_answered: bool) -> CurrentContents:
-        """Read the catalog from remote copies, and report the files that only the local heads (`known`) have."""
+        """Read the catalog from remote copies, as a recovery would, and report the files that it would not find.
+
+        `known` has the signed roots of the catalogs as this computer knows them, for comparison. `all_answered` says
+        whether every node has replied.
+        """
         came = self._others.heads
         # The known heads are added to the newest heads, so that both sides of a forked catalog are read.
         read = [*newest(came).values(), *(head for head in known if head in came)]
@@ -213,7 +221,11 @@ class DrillAttempt:
             yield piece
 
     async def _versions(self, there: CurrentContents) -> AsyncIterator[tuple[VersionEntry, VersionEntry]]:
-        """Yield the versions of the catalog, then those that only snapshots show, each with the entry that keeps it."""
+        """Yield the file versions that the test restore can choose from: those in the catalog, then in snapshots.
+
+        Each is paired with the catalog entry that keeps it stored: its own, or that of a snapshot which contains it.
+        `there` is the catalog as it was read from remote copies.
+        """
         records = [view.snapshots async for view in there.scan_all(INTERNAL_PREFIX) if view.snapshots]
         missing = await self._others.gather(BlockId(entry.root) for entries in records for entry in entries)
         # A fork may leave several records under one path, but a recovery reads only the newest schedule.

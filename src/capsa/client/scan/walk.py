@@ -474,7 +474,7 @@ def _job(path: str, stored_path: str, status: Status, reader: AttributeReader, p
 
 
 def _open_local(job: Job, scan_limits: ScanLimits) -> Source:
-    """Open a file, unless it has become a placeholder since it was listed."""
+    """Open a file to back it up. Raises `RefusedError` if it has become an online-only cloud file since the scan."""
     if (status := status_of(job.local_path, follow=False)) is not None and scan_limits.spares(status):
         raise RefusedError(f"{shown(job.local_path)} was moved to the cloud before it was read.", _DOWNLOAD_HINT)
     return job.open()

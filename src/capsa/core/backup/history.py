@@ -40,9 +40,9 @@ class FolderHistory(Struct, frozen=True):
     kept: float = 0.0
     """When the last run began that stored the folder; 0 if none did."""
     files: int = 0
-    """How many files that run backed up."""
+    """The number of files that the last completed run backed up."""
     failed: int = 0
-    """How many further files it could not store."""
+    """The number of files that the last completed run could not store."""
     problem: str = ""
     """Why the latest run stored nothing; empty if it succeeded."""
     locked: bool = False
@@ -54,7 +54,7 @@ class FolderHistory(Struct, frozen=True):
     snapshot: float = 0.0
     """When the last run began that made a snapshot."""
     changed: bool = False
-    """Whether files have been stored since that snapshot."""
+    """Whether files have been stored since the folder's last snapshot."""
     kept_back: str = ""
     """Why the last run made no snapshot, or left deleted files in the catalog."""
     inherited: float = 0.0
@@ -116,7 +116,7 @@ class Run(Struct, frozen=True):
     new_bytes: int = 0
     """The bytes that the run added, after deduplication."""
     lacks_targets: bool = False
-    """Whether targets take the place of members, and too few of them got this backup."""
+    """Whether the run reached too few backup targets, on a computer that has no other nodes to hold its copies."""
     advice: Advice = Advice()
     """What to do about the `problem`."""
 

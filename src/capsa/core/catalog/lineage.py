@@ -39,7 +39,10 @@ class Lineage:
                     self._ended[removal.dot].append(old.dot)
 
     def successors(self, dots: Iterable[Dot]) -> dict[Dot, VersionEntry]:
-        """Return the entries that replaced these, directly or in several steps."""
+        """Return, by id, the catalog entries that have directly or indirectly replaced the entries with the given ids.
+
+        An entry is replaced when the same file version is recorded again, as after repacking.
+        """
         found, ahead = dict[Dot, VersionEntry](), list(dots)
         while ahead:
             for one in self._successors.get(ahead.pop(), ()):
@@ -59,18 +62,20 @@ class Lineage:
 
 
 def _is_successor(new: VersionEntry, old: VersionEntry, removal: RemovalEntry) -> bool:
-    """Whether a replacement entry is the same version as the old entry, so that removing the old removes both.
+    """Whether a new catalog entry only records an old entry's file version again, as after repacking.
 
-    A replacement with a longer retention does not count, because it must survive the removal.
+    If so, removing the old entry removes both. `removal` is the tombstone that was written when the old entry was
+    replaced. A replacement with a longer retention does not count, because it must survive a removal.
     """
     has_more_copies = new.lamport == removal.lamport and new.mtime_ns == old.mtime_ns and new.copies > old.copies
     return (new.id == old.id or has_more_copies) and new.retain_until <= old.retain_until
 
 
 def _has_forked(versions: Collection[VersionEntry], removals: Collection[RemovalEntry]) -> bool:
-    """Whether two branches gave one dot to different entries, so that dots do not tell which head added an entry.
+    """Whether a path's entries show that two branches of a forked catalog gave one entry id (dot) to different entries.
 
-    Joining the branches removes such a dot at the Lamport time 0 (`capsa.core.catalog.branches`).
+    The ids then no longer tell which commit added an entry. Merging the branches removes such an id at the Lamport time
+    0 (`capsa.core.catalog.branches`).
     """
     dots = {one.dot for one in versions} | {one.dot for one in removals}
     return len(dots) < len(versions) + len(removals) or any(not one.lamport for one in removals)

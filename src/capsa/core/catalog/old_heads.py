@@ -55,11 +55,14 @@ def by_device(heads: Iterable[Head]) -> list[list[Head]]:
 def find_forgotten(
     old: Sequence[Head], current: Iterable[Head], added: Mapping[NodeId, int], *, before: float, ripe: float
 ) -> list[NodeId]:
-    """Return the devices whose catalog of an earlier time has since changed, and is not among the old heads.
+    """Return the devices whose catalogs can no longer be read as they were at the Unix time `before`.
+
+    `old` has the catalog heads (signed root pointers) that were found for that time, and `current` the newest ones.
+    `added` has the time at which each device was added, and `ripe` is the time up to which old heads have expired.
 
     A device without an old head may simply have stored nothing until then. That is ruled out if another old head has
     seen one of its heads. It is also not assumed if the device was added earlier and the heads of that time have
-    expired. `added` has the time at which each device was added, and `ripe` is the time up to which heads have expired.
+    expired.
     """
     known = {head.device for head in old}
     expected = {seen.device for head in old for seen in head.seen}

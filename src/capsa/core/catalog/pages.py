@@ -70,7 +70,10 @@ class PageRef(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Child(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """An inner page's pointer to a subtree, with the path and dot of its first entry, and its number of entries."""
+    """A pointer to a subtree of the catalog's B-tree, with the subtree's number of entries.
+
+    `key` and `dot` are the path and the id of the subtree's first entry.
+    """
 
     key: str
     dot: Dot

@@ -48,7 +48,10 @@ class PathView(Struct, frozen=True):
     """
     removed_snapshots: tuple[VersionEntry, ...] = ()
     notes: tuple[RemovalEntry, ...] = ()
-    """The path's raw notes (entries that carry metadata). Empty if the path has just one version and its attributes."""
+    """The catalog entries that attach attributes, such as a file's owner, to this path's versions.
+
+    They are encoded as removals. The tuple is empty if the path has just one version and its attributes.
+    """
 
     @classmethod
     def of(cls, path: str, entries: Iterable[StoredEntry]) -> PathView:
@@ -193,7 +196,7 @@ class UnionCursor:
 
 
 class _Source:
-    """One tree of a union: its cursor, and the entries that were read but not yet taken."""
+    """One input of a sorted merge of catalog trees: its cursor, and the entries that were read but not yet merged."""
 
     def __init__(self, cursor: Cursor) -> None:
         self._cursor = cursor

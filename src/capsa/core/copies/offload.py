@@ -52,9 +52,10 @@ class OffloadStep(IntEnum):
 
 
 class Offload(Message, frozen=True, array_like=True):
-    """Carry out an offloading step for the next claim part with blocks of these claims. The reply is `OffloadReply`.
+    """Ask the node to carry out a step in deleting or restoring the local copy of some stored files.
 
-    `part` is the number of the claim part at which to continue.
+    `claims` identifies the files. Each request handles one claim part (a batch of their blocks), and `part` is the
+    number at which to continue. The reply is `OffloadReply`.
     """
 
     code = 173
@@ -64,11 +65,11 @@ class Offload(Message, frozen=True, array_like=True):
 
 
 class OffloadReply(Message, frozen=True, array_like=True):
-    """The result of one offloading step for one claim part."""
+    """The node's report after a step in deleting or restoring the local copy of one batch of blocks."""
 
     code = 174
     part: Count = 0
-    """The number of the claim part at which the next request continues; 0 at the end."""
+    """The cursor for the next request, which is the number of a claim part (a batch of blocks); 0 at the end."""
     size: Count = 0
     """The number of bytes that were processed."""
     freed: Count = 0
@@ -93,7 +94,9 @@ class TellRoom(Message, frozen=True, array_like=True):
 
 
 class RoomReply(Message, frozen=True, array_like=True):
-    """The local store's free space, and whether any of the requested claims is stored without a local copy."""
+    """The node's reply on its free space, and on whether any of the files asked about is stored without a local
+    copy.
+    """
 
     code = 179
     room: Count
@@ -114,25 +117,36 @@ def window_size(room: int) -> int:
 
 
 def is_copy_of(blocks: Sequence[BlockId], others: Container[BlockId]) -> bool:
-    """Whether a file's blocks are all among the other blocks, except for one: a copy or move makes a new root page."""
+    """Whether a file is a copy of existing data, judging by whether its blocks are among the `others`.
+
+    One block may be new, because copying or moving a file rewrites the root block with its metadata.
+    """
     return sum(block in others for block in blocks) >= max(1, len(blocks) - 1)
 
 
 def freed_blocks(part: ClaimPart, offloaded: Set[ClaimId], page_size: int) -> dict[BlockId, int]:
-    """Return the ids and sizes of a claim part's offloaded blocks that are too large to be pages, and need not stay."""
+    """Return the ids and sizes of the blocks to delete locally when some files are kept only on other nodes.
+
+    `part` lists the blocks, and `offloaded` has the claim ids of those files. Blocks of up to `page_size` bytes stay,
+    because they may contain a file's metadata.
+    """
     return {block: size for block, size, item in part.blocks if item.claim in offloaded and size > page_size}
 
 
 def freed_sizes(part: ClaimPart, offloaded: Set[ClaimId], page_size: int) -> dict[ClaimId, list[int]]:
-    """Return, by claim, the sizes of the blocks that offloading frees. A shared block counts for its first claim."""
+    """Return the sizes of the blocks that deleting each file's local copy frees, by the file's claim id.
+
+    Only the blocks in `part` that are larger than `page_size` count. A shared block counts for its first claim.
+    """
     left, items = freed_blocks(part, offloaded, page_size), (item for item in part.items if item.claim in offloaded)
     return {item.claim: [left.pop(block) for block in item.ids if block in left] for item in items}
 
 
 def strictest(claims: Set[ClaimId], offloaded: Mapping[ClaimId, Redundancy]) -> Redundancy | None:
-    """Return the highest redundancy among a block's claims, which it must reach before its local copy is deleted.
+    """Return the redundancy that a shared block must reach on other nodes before its local copy may be deleted.
 
-    Return None if the local copy must stay, because one of the claims is not offloaded.
+    This is the highest that any of the block's claims (requests to keep it) asks for. Returns None if the local copy
+    must stay, because one of the claims is not in `offloaded`.
     """
     if not claims or not claims <= offloaded.keys():
         return None

@@ -1,6 +1,7 @@
-"""Decide when an orphaned claim, which nothing refers to, may be released: after two passes a week apart.
+"""Decide when garbage collection may release an orphaned claim: a request to keep blocks that nothing refers to.
 
-Members need not be online together. Each must have confirmed the catalog's head in one pass since the claim was found.
+Two passes, a week apart, must have found the claim unused. Each member must also have confirmed the catalog's newest
+state in some pass since the claim was found, so members need not be online together.
 """
 
 from __future__ import annotations
@@ -19,10 +20,10 @@ class Suspects(Struct, frozen=True, array_like=True):
     """The claims that appear to be orphaned, as remembered from one reconciliation pass to the next."""
 
     since: int = 0
-    """The Unix time since which no pass has found a use for these claims."""
+    """The Unix time since which garbage collection has found no use for the claims (requests to keep blocks)."""
     claims: tuple[ClaimId, ...] = ()
     silent: tuple[bytes, ...] = ()
-    """The members that have not answered in any pass since then."""
+    """The members that have not answered since the claims first seemed orphaned. Garbage collection waits for them."""
 
 
 def next_pass(

@@ -88,7 +88,7 @@ DEFAULT_SHAPE: Final = Shape()
 
 
 class Kind(IntEnum):
-    """The kind of thing that a root page describes."""
+    """The type of a stored item: a file, a symbolic link or a folder."""
 
     FILE = 1
     LINK = 2
@@ -138,7 +138,7 @@ class Page(msgspec.Struct, frozen=True, array_like=True):
 
 
 class PackedPage(Page, frozen=True, array_like=True):
-    """An inner page of a packed file."""
+    """An inner node of the Merkle tree of a file that is stored inside pack files."""
 
     entries: Pieces
 
@@ -170,7 +170,10 @@ class Root(msgspec.Struct, frozen=True, array_like=True):
 
 
 class PackedRoot(Root, frozen=True, array_like=True):
-    """The root page of a packed file. Even a small one may have a chunk, which other versions can share."""
+    """The metadata and the top of the Merkle tree of a file that is stored inside pack files.
+
+    Even a small file may keep its content in a separate chunk, which other versions can share.
+    """
 
     entries: Pieces
 
@@ -193,7 +196,7 @@ def nearest_mtime(mtime_ns: int) -> int:
 
 
 def encode_page(page: msgspec.Struct) -> bytes:
-    """Return the plaintext of a page, to be padded and sealed."""
+    """Serialise a node of a file's Merkle tree with a length prefix, ready to be padded and encrypted."""
     return frame(encode(page))
 
 
@@ -240,7 +243,10 @@ def parse_packed_root(encoded: Buffer, pack: BlockId, pack_size: int, shape: Sha
 
 
 def _completed(entries: Pieces, height: int, pack: BlockId, pack_size: int, digest: bytes = b"") -> Pieces:
-    """Fill in the pack id, pack size and digest that a stored page omits from its entries, and validate the entries."""
+    """Complete and validate the child references of a Merkle tree node that was read from a pack file.
+
+    The stored node omits the id and size of its own pack, and the digest of a file's only chunk.
+    """
     whole = tuple(
         replace(one, id=one.id or pack, pack_size=one.pack_size if one.id else pack_size, digest=one.digest or digest)
         for one in entries

@@ -12,7 +12,10 @@ from capsa.core.copies.grades import GradeSummary, ShortLine
 
 
 def total_status(status: StatusReply, summary: GradeSummary) -> StatusReply:
-    """Return a node's status with the missing and the offline copies of all the owner's computers."""
+    """Extend a node's status to all of the owner's computers, so that each of them reports the same totals.
+
+    `summary` has the other computers' counts of under-replicated data, and of blocks on offline nodes.
+    """
     away = {line.node: line for line in status.away}
     for line in summary.watched_away:
         own_blocks = away[line.node].blocks if line.node in away else 0
@@ -25,7 +28,11 @@ def total_status(status: StatusReply, summary: GradeSummary) -> StatusReply:
 
 
 def total_short(own: Iterable[ShortLine], summary: GradeSummary) -> tuple[ShortLine, ...]:
-    """Return the claims of all the owner's computers that lack copies, the worst first."""
+    """Add up the counts of under-replicated data of this computer (`own`) and of the owner's others (`summary`).
+
+    Each row counts the claims (stored items) with certain numbers of existing and wanted copies. The worst row is
+    first.
+    """
     claims = Counter[tuple[int, int]]()
     for line in (*own, *summary.watched_short):
         claims[line.durable, line.wanted] += line.claims

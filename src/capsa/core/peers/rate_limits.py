@@ -93,7 +93,7 @@ class MemberRateLimiter:
         return True
 
     def note(self, owner: OwnerId, work: Work, now: float) -> None:
-        """Note that an owner went beyond a limit."""
+        """Record that an owner has exceeded the rate limit for a kind of work, for display in the node's status."""
         self._slowed.pop((owner, work), None)
         self._slowed[owner, work] = now
         if len(self._slowed) > OWNERS_MAX:

@@ -1,4 +1,4 @@
-"""Add up what is stored in folders, from the lines of the index."""
+"""Add up the numbers and sizes of stored files by folder, like `du`, from the search index."""
 
 from __future__ import annotations
 

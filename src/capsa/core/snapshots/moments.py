@@ -67,7 +67,10 @@ class Period(Struct, frozen=True):
     """Whether the text names its year, so that its meaning does not depend on today's date."""
 
     def is_time_of(self, unix_seconds: float) -> bool:
-        """Whether a clock showed the named minute or second at this Unix time."""
+        """Whether a Unix time falls within the minute or second that the user has named.
+
+        If the clocks were put back, both occurrences of that local time count, but not the time between them.
+        """
         last = self.end - self.precision_s
         starts = (min(self.start, last), last) if self.start < self.end else ()
         return any(start <= unix_seconds < start + self.precision_s for start in starts)
@@ -89,7 +92,10 @@ def parse_period(text: str, now: float, zone: tzinfo | None = None) -> Period | 
 
 
 def parse_moment(text: str, now: float, zone: tzinfo | None = None) -> float | None:
-    """Return the Unix time at which the period of `parse_period` ends: for `yesterday`, the midnight after it."""
+    """Parse a date or time, and return the Unix time at which it ends: for `yesterday`, the midnight after it.
+
+    Returns None if the text is no date or time.
+    """
     period = parse_period(text, now, zone)
     return None if period is None else period.end
 
@@ -115,10 +121,11 @@ def parse_instant(text: str, now: float, zone: tzinfo | None = None) -> float:
 
 
 def parse_retention(text: str, now: float, zone: tzinfo | None = None) -> tuple[int, int]:
-    """Return the end of a retention in Unix seconds, and the seconds by which it may end earlier; `UsageError`.
+    """Parse how long a file is protected from removal. Return the end as a Unix time, and a tolerance in seconds.
 
-    Takes a duration, or a future day or time with its year. A day alone begins in UTC. A put that is repeated daily
-    with a duration need not extend the retention every day: a hundredth of it makes no difference.
+    The text is a duration, or a future day or time with its year; otherwise `UsageError` is raised. A day alone begins
+    in UTC. The protection may end earlier by the tolerance, which is a hundredth of a duration, so that a daily put
+    need not extend it every day.
     """
     if _YEAR.fullmatch(text.strip()):
         raise UsageError(f"{text!r} is a year, not a date.", f"Write {text.strip()}-12-31, or a duration such as 10y.")

@@ -30,7 +30,10 @@ Importing numpy takes as long as encoding 14 MB without it.
 
 
 def compute_parities(last_row_first: Iterable[Buffer], row_size: int) -> tuple[bytes, bytes]:
-    """Return P and Q, of `row_size` bytes each. The rows come in reverse order, as Horner's rule needs them."""
+    """Compute the two RAID-6 parity rows, P and Q, of `row_size` bytes each.
+
+    The data rows must come in reverse order, as Horner's rule needs them.
+    """
     if row_size >= _NUMPY_ROW_SIZE_MIN and _has_numpy():
         return _compute_with_numpy(last_row_first, row_size)
     p = q = 0

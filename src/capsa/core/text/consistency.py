@@ -27,12 +27,16 @@ def advise_on_conflict(path: str) -> Advice:
 
 
 def describe_silent(names: Sequence[str]) -> str:
-    """Say that these computers of the owner may have changes that an answer does not show."""
+    """Return a warning that a command's result may be outdated, because the named computers of the owner do not
+    answer.
+    """
     return f"This result may be outdated: there is no answer from {_name_computers(names)}."
 
 
 def describe_awaited(names: Sequence[str]) -> str:
-    """Say that missing copies may wait for these computers of the owner."""
+    """Return a warning that the named computers of the owner do not answer, and may be needed to make missing
+    copies.
+    """
     return f"There is no answer from {_name_computers(names)}, which the missing copies may need. See 'capsa status'."
 
 

@@ -61,7 +61,10 @@ class NoiseSealer:
         return end
 
     def switch_into(self, out: memoryview) -> int:
-        """Write the empty record after which large ones may follow; return its size."""
+        """Switch this direction of the encrypted session to large records, whose lengths take four bytes.
+
+        This writes an empty record to `out`, which signals the switch to the receiver, and returns its size.
+        """
         size = self.seal_into(out, memoryview(b""))
         self.length_size = LARGE_LENGTH_SIZE
         return size

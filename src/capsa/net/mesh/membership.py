@@ -67,7 +67,7 @@ class _NoAddressMemory(AddressMemory):
     """Remembers no address. Peers get a new id with each start, so the memory would grow without bound."""
 
     def worked(self, node: NodeId, address: str) -> None:
-        """Do nothing."""
+        """Ignore the report that a peer was reached at an address, instead of remembering the address."""
 
 
 class Membership(TaskOwner):

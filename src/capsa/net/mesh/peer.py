@@ -69,7 +69,7 @@ class Peer:
         tls: TlsFiles | None = None,
         entropy: Entropy | None = None,
     ) -> None:
-        """Raise `UsageError` if an argument is invalid.
+        """Configure a peer without starting it. Raises `UsageError` if an argument is invalid.
 
         - `secret`: At least 16 characters or bytes. Create it with `secrets.token_urlsafe()`: an attacker who records a
           connection can test guesses offline, so a password is not enough.

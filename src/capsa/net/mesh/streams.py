@@ -135,9 +135,9 @@ class StreamState:
         """The number of this stream's messages that were sent and not yet answered."""
 
         self._unsent: deque[Buffer] = deque()
-        """The pieces that wait for credit. Small writes are appended to the last one."""
+        """The written chunks that flow control does not allow to send yet. Small writes are appended to the last."""
         self._written = 0
-        """The number of pieces with data that were created so far, whether or not they were sent."""
+        """The number of data chunks that writes to this stream have produced so far, whether sent or still queued."""
         self._sent = 0
         self._read_there = 0
         self._has_written_end = False

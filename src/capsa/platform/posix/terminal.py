@@ -24,7 +24,7 @@ _KEYS_MAX: Final = 64
 
 
 class TtyDialogue(InterruptibleReader):
-    """A `capsa.platform.terminal.Dialogue` at the controlling terminal."""
+    """Prompts the user and reads the answers through `/dev/tty`, even if the standard streams are redirected."""
 
     def __init__(self) -> None:
         super().__init__(-1)
@@ -61,7 +61,7 @@ class TtyDialogue(InterruptibleReader):
 
 @contextmanager
 def watch_keys(pressed: Callable[[bytes], None]) -> Iterator[None]:
-    """See `capsa.platform.terminal.watch_keys`."""
+    """Within the context, pass each key press on stdin to `pressed`, including Ctrl-C, without echoing it."""
     keyboard = sys.stdin.fileno()
     loop = asyncio.get_running_loop()
 
@@ -89,7 +89,7 @@ def watch_keys(pressed: Callable[[bytes], None]) -> Iterator[None]:
 
 @contextmanager
 def watch_size(resized: Callable[[], None]) -> Iterator[None]:
-    """See `capsa.platform.terminal.watch_size`."""
+    """Within the context, call `resized` whenever the terminal's window changes its size."""
     loop = asyncio.get_running_loop()
     loop.add_signal_handler(signal.SIGWINCH, resized)
     try:

@@ -265,7 +265,10 @@ def read_basic_info(handle: int) -> tuple[FileBasicInfo, int]:
 
 
 def open_file(path: str, flags: int, *, follow: bool, folder: int | None) -> int:
-    """See `capsa.platform.files.open_file`."""
+    """Open a file with the flags of `os.open`, and return its descriptor.
+
+    A link is refused unless `follow` is set. `folder` is an open folder in which to look up the name, like `dir_fd`.
+    """
     disposition = FILE_OPEN if not flags & os.O_CREAT else FILE_CREATE if flags & os.O_EXCL else FILE_OPEN_IF
     access = _ACCESS[flags & (os.O_WRONLY | os.O_RDWR)]
     follow = follow and disposition != FILE_CREATE  # As in POSIX, a dangling link counts as an existing file.
@@ -283,7 +286,10 @@ def open_file(path: str, flags: int, *, follow: bool, folder: int | None) -> int
 
 
 def open_folder(path: str, *, follow: bool, folder: int | None) -> int:
-    """See `capsa.platform.files.open_folder`."""
+    """Open a folder for reading, and return its descriptor.
+
+    A link is refused unless `follow` is set. `folder` is an open folder in which to look up the name, like `dir_fd`.
+    """
     return _open(path, FILE_GENERIC_READ, FILE_OPEN, FILE_DIRECTORY_FILE, follow=follow, folder=folder)
 
 

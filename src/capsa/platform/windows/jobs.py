@@ -74,14 +74,17 @@ def adopt(owner: object, pid: int) -> None:
 
 
 def terminate(owner: object) -> None:
-    """End all processes of a job, unless the adopted one has ended with success."""
+    """Kill a child process and all its descendants, unless the child has already exited successfully.
+
+    `owner` is the object under which `adopt` has registered the child's job object.
+    """
     job, process = _jobs[owner]
     if _winapi.GetExitCodeProcess(process):
         _TerminateJobObject(job, 1)
 
 
 def peak_memory() -> int:
-    """See `capsa.platform.limits.peak_memory`."""
+    """Return the peak size of this process's working set, in bytes."""
     counters = (ctypes.c_size_t * 9)()  # PROCESS_MEMORY_COUNTERS: two DWORDs, PeakWorkingSetSize, and seven more sizes
     check(_GetProcessMemoryInfo(_winapi.GetCurrentProcess(), counters, ctypes.sizeof(counters)))
     return int(counters[1])
@@ -94,7 +97,7 @@ def confine(memory_max: int) -> None:
 
 
 def lower_priority() -> None:
-    """See `capsa.platform.limits.lower_priority`."""
+    """Set this process's CPU priority to "below normal"."""
     _SetPriorityClass(_winapi.GetCurrentProcess(), _winapi.BELOW_NORMAL_PRIORITY_CLASS)
 
 

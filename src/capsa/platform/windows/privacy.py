@@ -22,7 +22,7 @@ from capsa.platform.windows.bindings import check, close_handle, declare, descri
 _ADMINISTRATORS: Final = "S-1-5-32-544"
 _EVERYONE: Final = "S-1-1-0"
 _TRUSTED: Final = frozenset({_ADMINISTRATORS, "S-1-5-18", "S-1-3-0", "S-1-3-4"})
-"""Administrators, SYSTEM, CREATOR OWNER and OWNER RIGHTS."""
+"""The SIDs that may have access to a private file: Administrators, SYSTEM, CREATOR OWNER and OWNER RIGHTS."""
 _CURRENT_PROCESS: Final = -1
 _TOKEN_QUERY: Final = 0x8
 _TOKEN_USER: Final = 1
@@ -75,7 +75,7 @@ def _text_of(sid: int) -> str:
 
 
 def user_name(user: str) -> str:
-    """See `capsa.platform.privacy.user_name`."""
+    """Return the account name for a security identifier (SID), or the SID itself if it has no name."""
     sid, name, domain = LPVOID(), *(ctypes.create_unicode_buffer(_NAME_SIZE_MAX) for _ in range(2))
     check(_ConvertStringSidToSid(user, byref(sid)))
     is_known = _LookupAccountSid(
@@ -121,7 +121,7 @@ def owner_of_handle(handle: int) -> str:
 
 
 def is_private(path: str) -> bool:
-    """See `capsa.platform.privacy.is_private`."""
+    """Whether a file's ACL grants access only to its owner, the current user, administrators and the system."""
     owner, admitted = read_security(path)
     return _EVERYONE not in admitted and admitted <= {*_TRUSTED, owner, current_user()}
 
@@ -162,7 +162,10 @@ def parsed_security(text: str) -> Iterator[LPVOID]:
 
 
 def make_private(path: str) -> None:
-    """Replace the ACL. Windows passes the change on to the files in a folder that inherit their permissions."""
+    """Replace the ACL of a file or folder, to make it private to the current user.
+
+    Windows passes the change on to the files in a folder that inherit their permissions.
+    """
     with _private_security({current_user()}, is_folder=os.path.isdir(path)) as descriptor:  # noqa: PTH112
         acl, changed = LPVOID(), _DACL | _PROTECTED_DACL
         check(_GetSecurityDescriptorDacl(descriptor, byref(BOOL()), byref(acl), byref(BOOL())))

@@ -67,7 +67,7 @@ def register(name: str) -> None:
 
 
 def unregister(name: str) -> None:
-    """Undo `register`; a repeat does nothing."""
+    """Delete the registry entries that start a service at this user's logon, if they exist."""
     for path in (RUN_KEY, APPROVED_KEY):
         with suppress(FileNotFoundError), winreg.OpenKey(winreg.HKEY_CURRENT_USER, path, 0, winreg.KEY_WRITE) as key:
             winreg.DeleteValue(key, name)
@@ -147,7 +147,10 @@ def _command(name: str) -> list[str]:
 
 
 def _python(program: str, variant: str) -> str:
-    """Return python.exe, which has a console, or pythonw.exe, which has none; any other program stays."""
+    """Swap a Python interpreter's path for its `variant`: python.exe, with a console, or pythonw.exe, without one.
+
+    The path is returned unchanged if it is another program, or if the variant does not exist.
+    """
     path = Path(program)
     is_python = path.name.lower() in ("python.exe", "pythonw.exe") and path.with_name(variant).exists()
     return str(path.with_name(variant)) if is_python else program

@@ -67,7 +67,10 @@ _log = logging.getLogger(__name__)
 
 
 class BucketStore(SegmentStore):
-    """A `BlockStore` whose segments become objects. `run` raises `RefusedError` when another process has the prefix."""
+    """A block store that appends blocks to local segment files, and uploads each segment as an object to a bucket.
+
+    `run` raises `RefusedError` if another process holds the write lease on the same prefix of the bucket.
+    """
 
     reads_at_once = AT_ONCE
 
@@ -154,11 +157,13 @@ class BucketStore(SegmentStore):
 
     @property
     def has_prefix(self) -> bool:
-        """Whether this process has written its marker, and the bucket answers."""
+        """Whether this process holds the write lease on its prefix of the bucket, and the bucket is reachable."""
         return self._lease.since < math.inf and self._lease.refusal is None and self.outage is None
 
     async def hold(self) -> None:
-        """Raise unless this process may write to the prefix."""
+        """Acquire or renew the write lease on this store's prefix of the bucket; raise if this process may not
+        write.
+        """
         await self._lease.hold()
 
     @property
@@ -333,7 +338,10 @@ class BucketStore(SegmentStore):
                     await self._context.save_usage()
 
     async def _answer_alarms(self) -> None:
-        """List the bucket whenever the writer's marker is found missing, and retry until the listing succeeds."""
+        """Check the bucket for lost objects whenever this process's lease marker disappears from it, until cancelled.
+
+        The check lists the bucket, and is retried until it succeeds.
+        """
         lease, pause = self._lease, RENEW_SECONDS
         while True:
             await lease.alarm.triggered.wait()
@@ -411,7 +419,10 @@ class BucketStore(SegmentStore):
             await super()._submit(request)
 
     async def claim(self, part: ClaimPart) -> None:
-        """Store a claim part. If any of its blocks are stored, wait until they and the part are in the bucket."""
+        """Store a claim part, which is an owner's signed list of blocks to keep.
+
+        If this store has any of those blocks, wait until they and the list have been uploaded to the bucket.
+        """
         vouched = set[int]()
         # The steps are repeated if the claim part or its blocks turn out to be lost, or have moved to another segment.
         while True:
@@ -488,7 +499,11 @@ class BucketStore(SegmentStore):
         raise BucketError("The bucket has an object at one moment, and not at the next.", WAIT_HINT)
 
     def _locate(self, block: BlockId) -> tuple[Place, list[StoredObject]] | None:
-        """Return a block's location, and its object followed by the next ones; None if it is spooled or unknown."""
+        """Find a block in the bucket; return None if it is unknown or not uploaded yet.
+
+        Returns the block's position, and a list of the object that contains it and the next few objects, for
+        read-ahead.
+        """
         if (place := self._reading.index.place(block)) is None:
             return None
         objects = self._table.starting_at(place.segment, 1 + OBJECTS_AHEAD)

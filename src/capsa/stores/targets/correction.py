@@ -119,7 +119,10 @@ class CorrectingReader:
         return _cut(await self._read_patched(path, name, shards, examined.knowledge), start, stop)
 
     async def _read_patched(self, path: str, name: ObjectName, shards: range, known: _ParityInfo | None) -> _Found:
-        """Return whole shards: the recovered ones from memory, and the others from the disk."""
+        """Read a range of an object's fixed-size shards, substituting those that parity has repaired in memory.
+
+        `known` has the repaired shards. Returns the bytes and the object's metadata, or None if the object is gone.
+        """
         if known is None or not known.patches:
             return await self._requests.get(path, shards.start * SHARD_SIZE, min(name.size, shards.stop * SHARD_SIZE))
         # A read behind the end touches no sector. It shows that the disk and the file are still there.
@@ -180,7 +183,7 @@ class CorrectingReader:
         return ExaminedObject(knowledge, decoded.data, survey.info)
 
     def has_met_mismatch(self, path: str) -> bool:
-        """Whether a recent read has found that an object and its sidecar disagree."""
+        """Whether a recent read has found that an object does not match the checksums in its parity file."""
         known = self._cache.find(path)
         return known is not None and bool(known.patches or known.lost)
 

@@ -83,7 +83,7 @@ class SimFile:
         return self.read(offset, size)
 
     def forget(self, start: int, stop: int) -> None:
-        """Do nothing: `SimDisk.drop_caches` empties the whole cache."""
+        """Ignore the hint to drop a byte range from the page cache. `SimDisk.drop_caches` empties the whole cache."""
 
     def truncate(self, size: int) -> None:
         self._disk.check(Operation.WRITE, self._name)
@@ -258,7 +258,7 @@ class SimDisk:
             raise failed
 
     def committed(self, name: str) -> None:
-        """Note that a database that is not durable has committed a transaction."""
+        """Record a database's content after an unsynced commit, as a state that a power failure may leave."""
         self._do(partial(DiskState.commit, name=name))
 
     def checkpointed(self, name: str) -> None:

@@ -21,7 +21,7 @@ class Operation(StrEnum):
     OPEN = "open"
     READ = "read"
     WRITE = "write"
-    """Writing, cutting, allocating."""
+    """Writing to a file, truncating it, or allocating space for it."""
     SYNC = "sync"
     FOLDER = "folder"
     """Making, renaming and removing files, and the sync of a folder; the name is the file's, or the folder's."""
@@ -29,7 +29,7 @@ class Operation(StrEnum):
 
 @dataclass(slots=True)
 class _Trigger:
-    """The trigger of a fault."""
+    """Decides when an injected disk fault occurs: on which files, after how many operations, and how many times."""
 
     pattern: str
     after: int

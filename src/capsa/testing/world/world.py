@@ -131,7 +131,9 @@ class Host:
 
 
 class World:
-    """Hosts, network and trace of one run."""
+    """The environment of one deterministic simulation run: its simulated machines, their network, and an event
+    trace.
+    """
 
     def __init__(self, seed: int, owner: asyncio.TaskGroup) -> None:
         self.seed = seed

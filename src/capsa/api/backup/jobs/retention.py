@@ -25,7 +25,7 @@ class RetentionPreview(Struct, frozen=True):
     snapshots: tuple[str, ...] = ()
     """The ids of the snapshots that the backup may forget. It spares those with more copies than the newer ones."""
     warning: str = ""
-    """Sentences that name the keep rules and these snapshots; empty if no snapshot would be forgotten."""
+    """A warning that names the keep rules and the snapshots that they would forget; empty if there are none."""
 
 
 async def preview_retention(connection: CommandContext, settings: BackupSettings) -> RetentionPreview:

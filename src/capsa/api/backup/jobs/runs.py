@@ -38,7 +38,10 @@ def run_of(done: BackupSummary) -> Run:
 
 
 async def check_first_run(connection: CommandContext, settings: BackupSettings) -> None:
-    """Raise if a folder would replace a paused backup, or mix with another computer's."""
+    """Check that a backup job may use its stored path, before it first runs.
+
+    Raises if the path belongs to a paused backup, or if it is the default path and another computer stores files there.
+    """
     async with named_lock(connection.home.root, RESUME_LOCK):
         backups = await list_backups(connection)
     # A paused backup has a job on this computer only if the user has added it to `capsa.toml` by hand.

@@ -36,7 +36,7 @@ _DeviceIoControl = declare(
 
 
 def suppress_dialogs() -> None:
-    """See `capsa.platform.machine.drives.suppress_drive_dialogs`."""
+    """Make access to a drive without a medium fail at once, instead of showing a dialog that asks for a disk."""
     msvcrt.SetErrorMode(msvcrt.GetErrorMode() | msvcrt.SEM_FAILCRITICALERRORS)
 
 

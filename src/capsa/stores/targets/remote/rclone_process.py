@@ -27,7 +27,9 @@ from capsa.stores.targets.remote.http2 import Exchange, Http2Client
 from capsa.stores.targets.remote.rclone_log import CHECK_HINT, NOT_FOUND, RcloneLog, explain
 
 StartChild = Callable[[Sequence[str], Mapping[str, str | None], Callable[[bytes], None]], Awaitable[Child]]
-"""The signature of `Child.start`."""
+"""A function that starts a subprocess, given its command, changes to its environment, and a callback for stderr
+lines.
+"""
 
 _OPTIONS: Final = (
     "--stdio",

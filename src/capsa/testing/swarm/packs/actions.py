@@ -47,7 +47,10 @@ def _now() -> float:
 
 @contextmanager
 def _ending_versions(paths: Iterable[str], *times: MutableMapping[str, float]) -> Iterator[None]:
-    """On exit, record in each mapping the current time as the last moment at which the paths may have lost versions."""
+    """Wrap a simulated command that may replace or remove files, so that the test's model knows when it ended.
+
+    On exit, even after a failure, each mapping in `times` gets the current time for each path.
+    """
     try:
         yield
     finally:

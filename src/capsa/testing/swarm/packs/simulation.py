@@ -116,7 +116,11 @@ class PacksSimulation:
 
 
 async def _reconcile(client: SimulatedClient) -> None:
-    """Record the removals that crossed a compaction, and release the replaced claims, as `repair` does."""
+    """Clean up after compactions on a simulated device, as `capsa repair` does.
+
+    This records the removals of files that another device was repacking at the same time, and releases the claims that
+    still keep the old packs.
+    """
     await resolve_conflicts(client.files)
     await wait_for_census(client.link)
     await ClaimSweeper(client.files.recorder, MemoryNotes(), ()).run()

@@ -208,7 +208,10 @@ class FinalChecks:
     # --- what the plan destroyed
 
     async def _claim_again(self) -> str:
-        """Run a repair if a version has lost its claim but not its blocks. Describe that version; empty if none."""
+        """Run a repair if a file version's blocks still exist, but the claim that protects them from deletion is lost.
+
+        Returns a description of that version, or an empty string if there is none.
+        """
         cluster = self._cluster
         data_view, records = (
             cluster.data_view(cluster.members),
@@ -265,7 +268,10 @@ class FinalChecks:
         return f"{len(versions)} lost versions and {len(ids)} damaged snapshots cannot be removed: {outcome!r}"
 
     async def _renew_folders(self) -> str:
-        """Fetch the folders whose times and permissions were destroyed, and store them again; describe one of these."""
+        """Repair the stored folders whose times and permissions were lost, by fetching them and storing them again.
+
+        Returns a message about one such folder, or an empty string if none was damaged.
+        """
         cluster = self._cluster
         data_view = cluster.data_view(cluster.members)
         paths = [path for path, view in data_view.views.items() if not all(map(data_view.has, view.metadata[:1]))]
