@@ -52,7 +52,10 @@ _PACED_SECONDS = 0.05
 A fetch that takes longer is waiting for the network or a disk. This value allows at least a gigabit a second.
 """
 NO_CLAIM = ClaimId(bytes(CLAIM_ID_SIZE))
-"""A placeholder claim id for storing fetched blocks. Unless a local claim covers such a block, it expires."""
+"""The dummy claim id under which downloaded blocks are stored.
+
+Such a block expires, unless a real claim (a request to keep blocks) on this node covers it.
+"""
 _log = logging.getLogger(__name__)
 
 

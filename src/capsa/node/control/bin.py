@@ -112,10 +112,10 @@ class BinHandlers(Component):
         return OldHeads(fit_into_reply([head.signed for head in heads] for heads in devices), first), ()
 
     async def _check_past(self, session: Session, message: CheckExpiredHeads, payload: memoryview) -> Answer:
-        """Answer whether the catalog history is reliably known back to a given time.
+        """Answer whether the catalog's state at a time beyond the bin's retention period is still reliably known.
 
-        Only the catalogs' writers and the targets can confirm that. A holder may have been offline while later catalog
-        heads were published and expired.
+        Only the computers that wrote the catalogs, and the backup targets, can confirm that. Any other node may have
+        been offline while later states were published and expired.
         """
         me = self._config.node
         nodes = [me, *(node for node in self._links.within_reach() if not message.nodes or node in message.nodes)]

@@ -69,7 +69,7 @@ class PutHandlers(Component):
         }
 
     def closed(self, session: Session) -> None:
-        """Note that a command has ended."""
+        """Stop counting a command's uploads as in progress, because its connection to the node has closed."""
         self._active.closed(session)
 
     async def _offer(self, session: Session, message: c.Offer, payload: memoryview) -> Answer:

@@ -13,7 +13,10 @@ from capsa.node.targets.keeper import TargetKeeper
 
 
 class TargetBinHandlers:
-    """Examines a target's bin once for a command, and hands out the result page by page."""
+    """Answers a command's requests to preview what emptying a backup target's bin (trash) would delete.
+
+    The bin is examined once, and the result is returned in paginated replies.
+    """
 
     def __init__(self, keeper: TargetKeeper) -> None:
         self._keeper = keeper

@@ -56,7 +56,10 @@ class TargetsAsHolders(Protocol):
     def replace_holders(self) -> bool: ...
 
     async def evict(self, part: ClaimPart, claims: Set[ClaimId]) -> set[ClaimId]:
-        """Move the blocks of these claims to targets; return the claims that still have blocks here."""
+        """Free local space by moving the files with the given claim ids to backup targets.
+
+        This handles the blocks listed in `part`. Returns the claims that still have blocks in the local store.
+        """
         ...
 
 
@@ -99,15 +102,18 @@ class Offloader(Component):
         self._unproven = set[bytes]()
         """The digests of the claim parts whose local blocks cannot be deleted until more holders have proven them."""
         self._reviewed: dict[bytes, dict[NodeId, int]] = {}
-        """For each claim part, the block bitmasks of the holders that were online when it was last examined."""
+        """Which online nodes held which blocks at the last check, so that offloading is retried only after a change.
+
+        The keys are the digests of claim parts (lists of blocks), and each node has a bitmask of those blocks.
+        """
         self._present_holders: dict[NodeId, int] = {}
         self._staged_sizes: dict[bytes, int] = {}
         """For each claim part, the bytes that are staged locally until an offline node returns to receive a copy."""
         self._lock = context.storage.offloading
         self._relied_on: bytes = b""
-        """The digest of the claim part that is being offloaded right now.
+        """The digest of the claim part (list of blocks) whose local copies are being given up now; empty if none.
 
-        Holders may not delete its blocks meanwhile.
+        Other nodes may not delete their copies of these blocks meanwhile.
         """
         self.pending_deletion = frozenset[BlockId]()
         """Blocks that may be about to be deleted here: another computer of the owner must not rely on them now."""
@@ -225,7 +231,10 @@ class Offloader(Component):
         return offload.RoomReply(room, 0, await self._has_left_for_targets(message.claims), to_targets=True), ()
 
     async def _has_left_for_targets(self, claims: Sequence[bytes]) -> bool:
-        """Whether blocks of the given claims were moved to targets. Only their first claim part is examined."""
+        """Whether data of the files with the given claim ids was moved from the local store to backup targets.
+
+        Only their first claim part (batch of blocks) is examined.
+        """
         for digest in (await self._on_disk(self._copies.parts_with, claims))[:1] if claims else ():
             if part := await self._storage.readable_part(digest):
                 blocks = [block for block, _, item in part.blocks if item.claim in claims]
@@ -283,9 +292,10 @@ class Offloader(Component):
         part: ClaimPart,
         freed: int = 0,
     ) -> OffloadReply:
-        """Build the reply to an offload request, which lists the under-replicated claims.
+        """Build the reply to a request to delete local copies, which says which files have too few remote copies.
 
-        `found` maps the index of each under-replicated block to its number of proven copies.
+        `found` maps the index in `part` of each under-replicated block to its number of proven copies. `next_part` is
+        the cursor for the next request, and `size` and `freed` are the bytes processed and deleted.
         """
         places = {claim: place for place, claim in enumerate(message.claims)}
         short = {places[item.claim] for index in found if (item := part.blocks[index][2]).claim in places}
@@ -303,9 +313,10 @@ class Offloader(Component):
         )
 
     async def _spread(self, part: ClaimPart, ranges: Sequence[PartRange]) -> dict[int, int]:
-        """Make the remote copies that offloading needs, and mark the claims whose copies are proven as offloaded.
+        """Make the remote copies that files need before their local copy can be deleted.
 
-        Returns the number of proven copies of each block that still has too few, by index.
+        `ranges` selects the files' blocks in the list `part`. Files whose copies are proven are marked as offloaded.
+        Returns the number of proven copies of each block that still has too few, by its index in that list.
         """
         wanted = {one.blocks.claim for one in ranges if not one.blocks.offloaded}
         if not wanted:
@@ -324,9 +335,10 @@ class Offloader(Component):
         return short
 
     async def _drop_local_copies(self, part: ClaimPart) -> dict[int, int]:
-        """Mark the claims that wait to lose their local copy as having none, if their remote copies are proven.
+        """Mark files that are to keep no local copy as stored only remotely, once their holders prove enough copies.
 
-        Returns the number of proven copies of each block that still has too few, by index.
+        This handles the blocks listed in `part`, and deletes none yet. Returns the number of proven copies of each
+        block that still has too few, by its index in that list.
         """
         if not (waiting := await self._on_disk(self._offloaded.waiting, part.digest)):
             return {}
@@ -342,9 +354,10 @@ class Offloader(Component):
         return short
 
     async def _free(self, part: ClaimPart) -> tuple[int, dict[int, int]]:
-        """Delete a claim part's local blocks that only offloaded claims use, and whose remote copies are proven.
+        """Delete the local blocks of files that are to be kept only on other nodes, if those prove enough copies.
 
-        Returns the bytes freed, and the number of proven copies of each block that has too few, by index.
+        This handles the blocks listed in `part`, and spares those that other files need locally. Returns the bytes
+        freed, and the number of proven copies of each block that has too few, by its index in that list.
         """
         claims = await self._on_disk(self._offloaded.of_part, part.digest)
         sizes = freed_blocks(part, claims, self._config.page_size)
@@ -379,7 +392,11 @@ class Offloader(Component):
         return sum(sizes[block] for block in free), short
 
     async def _find_shared(self, part: ClaimPart, kept_by: Mapping[BlockId, Set[ClaimId]]) -> dict[BlockId, Redundancy]:
-        """Return the offloaded blocks that stay local only for other computers' claims that have enough copies."""
+        """Find the blocks that remain on this disk only for the owner's other computers, which have enough copies.
+
+        `kept_by` maps each candidate to the claims (requests to keep it). Returns each block with the redundancy that
+        it needs before it may be deleted here.
+        """
         if not kept_by or all(head.device == self._config.node for head in self._members.own_heads()):
             return {}
         surplus, their_claims = await self._rebalancer.find_surplus(part, kept_by.keys())
@@ -388,10 +405,11 @@ class Offloader(Component):
     async def _unneeded(
         self, kept_by: Mapping[BlockId, Set[ClaimId]], *, waiting: bool = False
     ) -> tuple[dict[BlockId, Redundancy], set[ClaimId]]:
-        """Return the blocks that only offloaded claims use, with their wanted redundancy, and those claims.
+        """Find the blocks that need no local copy, because all files that use them are offloaded to other nodes.
 
-        `kept_by` maps each block to its claims. If `waiting` is true, claims that still wait to lose their local copy
-        count as offloaded too.
+        `kept_by` maps each block to the claim ids of those files. If `waiting` is true, files that still wait to lose
+        their local copy count as offloaded too. Returns the blocks with their wanted redundancy, and the offloaded
+        claims.
         """
         claims = sorted(set[ClaimId]().union(*kept_by.values()))
         whole = await self._on_disk(self._offloaded.whole, claims)
@@ -411,9 +429,10 @@ class Offloader(Component):
         return {block for block, claim in covering if claim in dropping}
 
     async def follow(self, part: ClaimPart, absent: Set[ClaimId]) -> set[ClaimId]:
-        """Make new snapshot or move claims keep no local copy if the files that they refer to keep none.
+        """Let a new snapshot or moved file do without a local copy, if the data that it refers to has none.
 
-        Returns those of the affected claims that are in `absent`, the claims whose blocks are not stored locally.
+        `part` has the new claims (requests to keep blocks), and `absent` those whose blocks are not stored locally.
+        Returns the claims in `absent` that now need no local copy.
         """
         without_local_copy = await self.blocks_without_local_copy(part.ids)
         claims = {item.claim for item in part.items if item.copies and offload.is_copy_of(item.ids, without_local_copy)}
@@ -432,7 +451,10 @@ class Offloader(Component):
         return not await self._fetcher.fetch_into(self._store, blocks, at_once=_FETCHED_AT_ONCE, skipping=_NOT_GIVEN)
 
     async def take_back(self, part: ClaimPart, claims: set[ClaimId]) -> None:
-        """Restore the local copies of those given claims that were offloaded."""
+        """Download the files with the given claim ids back to the local store, if they are kept only on other nodes.
+
+        This handles the blocks listed in `part`.
+        """
         async with self._lock:
             if offloaded := claims & await self._on_disk(self._offloaded.of_part, part.digest):
                 await self._fetch_back(part, offloaded)
@@ -461,10 +483,11 @@ class Offloader(Component):
     # --- for other nodes
 
     async def given_up(self, node: NodeId, digest: bytes, indexes: Sequence[int]) -> None:
-        """Handle a holder's request to delete blocks of a claim part.
+        """Handle another node's request for permission to delete its copies of some of this node's blocks.
 
-        Raises `RefusedError` if blocks without a local copy would have too few copies. The holder may ask again later,
-        when another node has received a replacement copy, or when a lost local store has been refilled.
+        The blocks are those at `indexes` in the claim part (list of blocks) with the given digest. Raises
+        `RefusedError` if blocks without a local copy would have too few copies. The holder may ask again later, when
+        another node has received a replacement copy, or when a lost local store has been refilled.
         """
         refused = RefusedError("Too few other nodes have these blocks, which have no local copy.", "Ask again later.")
         if digest == self._relied_on or await self._on_disk(self._state.value, REFILLING) == EMPTIED:
@@ -512,7 +535,11 @@ class Offloader(Component):
         return {index: len(found.holders[index]) for index in indexes}
 
     async def _add_recent_proofs(self, part: ClaimPart, indexes: Sequence[int], found: Findings) -> None:
-        """Save the new proofs in `found`, and add to it the holders whose earlier proofs are still recent enough."""
+        """Let recent proofs of storage count as copies, so that a block's holders need not be online together.
+
+        `found` has the results of the current audit of the blocks at `indexes` in `part`. They are saved, and the
+        holders whose earlier proofs are still recent enough are added to it.
+        """
         passed = {(part.ids[index], node) for index in indexes for node in found.holders[index]}
         failed = {(part.ids[index], node) for node, lacking in found.lacking.items() for index in lacking}
         recent = await self._on_disk(self._state.proofs.update, list(part.sizes), passed, failed, self._clock.now())

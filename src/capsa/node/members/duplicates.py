@@ -93,7 +93,7 @@ class Duplicates:
             self._suspects.put_nowait((old, new))
 
     async def run(self) -> None:
-        """Ask the suspected duplicates, until cancelled."""
+        """Check each peer that is suspected of running twice with the same device key, until cancelled."""
         async with asyncio.TaskGroup() as group:
             while True:
                 group.create_task(self._check_suspect(*await self._suspects.get()))
@@ -111,7 +111,10 @@ class Duplicates:
             self._asked.discard(node)
 
     def _keep_beside(self, node: NodeId, old: Session) -> None:
-        """Keep a duplicate's old session open for a while, or the two processes would displace each other endlessly."""
+        """Keep the older session open for a while when two processes connect with the same device key.
+
+        Otherwise the two would displace each other endlessly.
+        """
         if node in self._beside:
             self._beside[node].retire()
         self._beside[node] = old

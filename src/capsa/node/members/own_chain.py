@@ -54,7 +54,11 @@ class CatalogChainStore(Component):
         self.own = OwnChain(own.device, tip=own.tip, others=own.others, since=since)
 
     async def hear(self, heads: Sequence[Head]) -> None:
-        """Record any received catalog heads that bear this node's device id, but that this node did not sign."""
+        """Detect and record forks of this node's catalog, such as a clone of its data directory causes.
+
+        A fork shows in a received catalog head (signed root pointer) that has this node's device id, but that this node
+        did not sign.
+        """
         chains = (self.own.device, *self.own.ended)
         mine = [head for head in heads if head.owner == self._config.owner and head.device in chains]
         if not mine:
@@ -75,20 +79,27 @@ class CatalogChainStore(Component):
     def values_after(
         self, head: Head, has: Callable[[Head], bool], offered: Iterable[bytes]
     ) -> tuple[OwnChain, Mapping[str, bytes]]:
-        """Return the chain's state after a new catalog head, and the `state.db` values to commit with that head.
+        """Return the state of this node's catalog history after a new commit, and the `state.db` values that save it.
 
-        `offered` lists the digests of further, uncommitted heads that this node has signed.
+        `head` is the commit's signed root pointer. `has` tells whether the new catalog contains all entries of another
+        head. `offered` lists the digests of further, uncommitted heads that this node has signed.
         """
         after = self.own.publish(head, has)
         values = {_name(digest): b"" for digest in (head.digest, head.previous, *offered)}
         return after, {_CHAIN: encode(StoredChain.of(after)), **values}
 
     async def move(self, device: NodeId, statements: tuple[bytes, ...]) -> None:
-        """Switch to signing catalog heads under another device id, and save that."""
+        """Continue this node's catalog under a new device id after a fork, and save that.
+
+        `statements` are the signed records that certify the new id.
+        """
         await self._change(lambda own: own.move(device, statements))
 
     async def close(self, devices: Sequence[NodeId], now: int) -> None:
-        """Save that the final catalog heads of this node's former device ids have been published."""
+        """Record that the catalog histories which this node abandoned after a fork have received their final commits.
+
+        `devices` are the device ids under which it wrote these histories.
+        """
         await self._change(lambda own: own.close(devices, now))
 
     async def _change(self, change: Callable[[OwnChain], OwnChain]) -> None:

@@ -136,7 +136,10 @@ class Listeners(Component):
             await asyncio.sleep(self._timing.announce)
 
     async def update(self) -> None:
-        """Announce now what has changed, if this node is a member's. A failure is logged, and tried again later."""
+        """Announce any change of this node's addresses or free space to the others, once the network has admitted it.
+
+        A failure is logged, and the announcement is tried again later.
+        """
         if not self._members.admitted:
             return
         try:

@@ -72,7 +72,7 @@ class Relays(TaskOwner):
         return tuple(map(str, choose_relays(self._here, node, able, self._failed_at)))
 
     async def answer(self, session: Session, message: Message, payload: memoryview) -> Answer:
-        """Answer one of `RELAY_MESSAGES`."""
+        """Dispatch a peer's request to open, accept, use or end a relayed connection, and return the reply."""
         return await self._handlers[type(message)](session, message, payload)
 
     def closed(self, session: Session) -> None:
@@ -84,7 +84,10 @@ class Relays(TaskOwner):
             self._spawn(self._replace(session.peer.node))
 
     async def _replace(self, node: NodeId) -> None:
-        """Connect to a node through another member at once: its own addresses may be silent, for seconds each."""
+        """Reconnect to a node through a relaying member, after a relayed connection to it was lost.
+
+        Its direct addresses are skipped, because each may take seconds to time out.
+        """
         if addresses := self.addresses(node):
             with suppress(CapsaError):
                 await self._pool().session(node, addresses)

@@ -39,7 +39,7 @@ class Reputations(Component):
         super().__init__(context)
         self._of: dict[NodeId, Reputation] = {}
         self._idle_since: dict[NodeId, float] = {}
-        """Since when nodes that are not trusted have held nothing."""
+        """The loop time since which each distrusted node has held no blocks. After a while, it gets another chance."""
         self._reports: dict[NodeId, tuple[float, int]] = {}
 
     async def open(self) -> None:

@@ -83,7 +83,10 @@ SELECT DISTINCT digest FROM carray(?1) AS asked CROSS JOIN receipts ON node = as
 
 
 class PendingQuery:
-    """Tracks the receipts that change while a query to holders is in flight, so that stale answers can be ignored."""
+    """A running query about which blocks other nodes hold.
+
+    It collects the blocks whose records change meanwhile, so that stale answers about them can be ignored.
+    """
 
     def __init__(self) -> None:
         self.noted: defaultdict[tuple[bytes, NodeId], int] = defaultdict(int)
@@ -91,21 +94,21 @@ class PendingQuery:
 
 
 class HeldBlocks(Struct, frozen=True):
-    """A node's answer about which blocks of a claim part it holds."""
+    """A node's answer about which blocks it holds, as bitmasks over a list of blocks (a claim part)."""
 
     asked: int
     """A bitmask of the blocks that the node was asked about, by their index in the claim part."""
     held: int
     """A bitmask of the blocks that the node has."""
     asking: PendingQuery | None = None
-    """The query that this answers.
+    """The query that this answers, which knows the blocks whose records have changed since it was sent.
 
-    Blocks whose records changed during it are ignored, as the node may have them now.
+    The answer is ignored for those blocks, because the node may have received them meanwhile.
     """
 
 
 class PartHolding(Struct, frozen=True):
-    """The record of which blocks of one claim part a node holds."""
+    """The record of which blocks in one signed list (a claim part) another node holds, and when it confirmed that."""
 
     digest: bytes
     held: int
@@ -115,7 +118,9 @@ class PartHolding(Struct, frozen=True):
 
 
 class PartRange(Struct, frozen=True):
-    """The range of blocks that one claim occupies in a claim part."""
+    """The position of one stored item's blocks within a claim part, a signed block list that several items may
+    share.
+    """
 
     part: int
     """The claim part's row number in `state.db`."""
@@ -138,16 +143,16 @@ class CopyRecords:
         return self.database.value(_COUNTED) is not None
 
     def set_counted(self) -> None:
-        """Record that all of this node's claims now have copy records."""
+        """Record that copy tracking now covers all of this node's data, including data that predates the tracking."""
         self.database.set_value(_COUNTED, b"yes")
 
     @durably
     def expect(
         self, part: ClaimPart, statuses: Mapping[NodeId, HolderStatus], without: Collection[ClaimId] = ()
     ) -> None:
-        """Start tracking the copies of a claim part, except for the already released claims in `without`.
+        """Start tracking which nodes hold copies of the blocks in a claim part (a signed list of blocks to keep).
 
-        A claim part that is already tracked keeps its recorded copies.
+        The released claims in `without` are skipped. A claim part that is already tracked keeps its recorded copies.
         """
         self.database.rows("INSERT OR IGNORE INTO parts(digest) VALUES(?)", part.digest)
         number, lines, first = self._number(part.digest), [], 0
@@ -166,30 +171,34 @@ class CopyRecords:
         assumed: Mapping[NodeId, int],
         statuses: Mapping[NodeId, HolderStatus],
     ) -> None:
-        """Start tracking a claim part that predates copy tracking.
+        """Start tracking the remote copies of a list of blocks that was stored before capsa tracked copies.
 
-        `assumed` has each presumed holder's block bitmask.
+        `assumed` has a bitmask of the blocks that each node presumably holds. The released claims in `without` are
+        skipped.
         """
         self.expect(part, statuses, without)
         self.note(part.digest, {node: HeldBlocks(bits, bits) for node, bits in assumed.items()}, statuses, 0.0)
 
     def known_parts(self) -> list[bytes]:
-        """Return the digests of all claim parts whose copies this node tracks."""
+        """Return the digests of all claim parts (signed lists of blocks) whose remote copies this node tracks."""
         return self.database.blobs("SELECT digest FROM parts")
 
     def counted_claims(self, digest: bytes) -> list[ClaimId]:
-        """Return the claims of a part whose copies are counted here."""
+        """Return the ids of the claims (requests to keep blocks) whose copies this node tracks, for one claim part.
+
+        A claim part is a signed list of blocks, and `digest` is its hash.
+        """
         return [_range(line).claim for line in self.database.rows(_CLAIMS_OF, self._number(digest))]
 
     def unknown(self, digests: Sequence[bytes]) -> list[bytes]:
-        """Return the given digests of claim parts whose copies this node does not track."""
+        """Filter digests of claim parts (lists of blocks) to those whose remote copies this node does not track."""
         sql = "SELECT digest FROM carray(?1) AS asked CROSS JOIN parts ON digest = asked.value"
         known = {digest for (digest,) in self.database.among(sql, digests)}
         return [digest for digest in digests if digest not in known]
 
     @durably
     def forget(self, digests: Sequence[bytes]) -> None:
-        """Delete all records of claim parts that are lost from the local store."""
+        """Stop tracking copies for the given claim parts (signed lists of blocks), which the local store has lost."""
         for digest in digests:
             number = self._number(digest)
             for table in ("claims", "receipts", "offloaded"):
@@ -199,7 +208,10 @@ class CopyRecords:
 
     @durably
     def end(self, claims: Sequence[bytes]) -> None:
-        """Stop counting the copies of claims that are released, and forget parts that have no others."""
+        """Stop tracking the copies of data that is no longer kept, given the ids of its released claims.
+
+        The records of a claim part (list of blocks) are deleted with its last claim.
+        """
         ended = self.database.among("SELECT DISTINCT part FROM claims WHERE claim IN carray(?1)", claims)
         for table in ("claims", "short", "offloaded"):
             self.database.among(f"DELETE FROM {table} WHERE claim IN carray(?1)", claims)
@@ -223,7 +235,10 @@ class CopyRecords:
 
     @durably
     def renew(self, parts: Iterable[ClaimPart], statuses: Mapping[NodeId, HolderStatus]) -> None:
-        """Update the wanted number of copies of tracked claim parts, and recount them."""
+        """Update how many copies the given claim parts (lists of blocks) need, and recompute which have too few.
+
+        This follows a change of the setting for the number of copies.
+        """
         for part in parts:
             number = self._number(part.digest)
             firsts = accumulate((len(item.ids) for item in part.items), initial=0)
@@ -232,24 +247,29 @@ class CopyRecords:
             self._recount(part.digest, number, statuses)
 
     def finish_rule(self) -> None:
-        """Record that all claim parts have been recounted for the new replication setting."""
+        """Record that a changed setting for the number of copies has been applied to all tracked data."""
         self.database.set_value(_RULE, _mark_of(self._rule))
 
     # --- holders and their receipts
 
     def held(self, digest: bytes) -> dict[NodeId, int]:
-        """Return the recorded holders of a claim part, each with a bitmask of the blocks that it holds."""
+        """Return the nodes recorded as holding blocks of a claim part (list of blocks), each with a bitmask of
+        these.
+        """
         return self._held(self._number(digest))
 
     def claims_of(self, digest: bytes) -> list[ClaimRange]:
-        """Return the live claims of a part; none if it is not counted here."""
+        """Return the unreleased claims (requests to keep blocks) in a signed list of blocks, with their index ranges.
+
+        `digest` identifies that list, a claim part. The result is empty if this node does not track its copies.
+        """
         return [_range(line) for line in self.database.rows(_CLAIMS_OF, self._number(digest))]
 
     @contextmanager
     def asking(self) -> Iterator[PendingQuery]:
-        """Track changes to receipts during a query to holders, so that `note` can ignore outdated answers.
+        """Guard a query about which blocks other nodes hold, so that late answers do not overwrite newer records.
 
-        Enter the context before sending the query.
+        Enter the context before sending the query, and pass the yielded object to `note` with each answer.
         """
         asking = PendingQuery()
         self._asking.add(asking)
@@ -262,9 +282,10 @@ class CopyRecords:
     def note(
         self, digest: bytes, answers: Mapping[NodeId, HeldBlocks], statuses: Mapping[NodeId, HolderStatus], now: float
     ) -> dict[ClaimId, CopyStatus]:
-        """Record which blocks of a claim part nodes hold or lack, and return the new copy counts of its claims.
+        """Record nodes' answers about which blocks they hold, and return the new copy counts by claim id.
 
-        `now` is the Unix time of the answers, or 0 if they are only assumptions.
+        `digest` identifies the claim part (list of blocks) that they were asked about. `now` is the Unix time of the
+        answers, or 0 if they are only assumptions.
         """
         if not (number := self._number(digest)):
             # The claim part is no longer tracked, because its claims were released meanwhile.
@@ -286,7 +307,10 @@ class CopyRecords:
         return self._recount(digest, number, statuses)
 
     def _outdate(self, digest: bytes, node: NodeId, bits: int) -> None:
-        """Tell all queries in flight that their answers about these blocks on this node are outdated."""
+        """Make running queries ignore a node's answers about some blocks, because newer facts have been recorded.
+
+        `bits` is a bitmask of these blocks within the claim part (list of blocks) with the given digest.
+        """
         for asking in tuple(self._asking):
             asking.noted[digest, node] |= bits
 
@@ -299,7 +323,7 @@ class CopyRecords:
         digests: Iterable[bytes],
         statuses: Mapping[NodeId, HolderStatus],
     ) -> None:
-        """Record that a node has lost its blocks of the given claim parts.
+        """Record that a node has lost its copies of blocks in the given claim parts (lists of blocks).
 
         `held` has the bitmask of the lost blocks for each digest, and `asking` is the query that found the loss.
         """
@@ -308,7 +332,10 @@ class CopyRecords:
 
     @durably
     def recount(self, digests: Iterable[bytes], statuses: Mapping[NodeId, HolderStatus]) -> None:
-        """Recompute which claims of the given claim parts are under-replicated, using the nodes' current statuses."""
+        """Recompute which data in the given claim parts (lists of blocks) has too few copies.
+
+        `statuses` has each node's current status, which decides whether its copies count.
+        """
         for digest in digests:
             self._recount(digest, self._number(digest), statuses)
 
@@ -318,7 +345,7 @@ class CopyRecords:
         return {NodeId(node): int(str(blocks)) for node, blocks in rows if isinstance(node, bytes)}
 
     def parts_of(self, node: NodeId) -> list[PartHolding]:
-        """Return the parts of which a node has blocks."""
+        """Return which of this node's blocks another node holds, as one record for each claim part (list of blocks)."""
         sql = "SELECT digest, held, confirmed FROM receipts JOIN parts ON number=part WHERE node=? ORDER BY number"
         rows = self.database.rows(sql, node)
         return [PartHolding(bytes(a), unpack_bits(b), float(str(c))) for a, b, c in rows if isinstance(a, bytes)]
@@ -355,7 +382,7 @@ class CopyRecords:
         return [found.get(ClaimId(claim)) for claim in claims], offline
 
     def parts_with(self, claims: Sequence[bytes]) -> list[bytes]:
-        """Return the digests of the tracked claim parts that contain any of the given claims."""
+        """Return the digests of the signed block lists (claim parts) that cover the data with the given claim ids."""
         sql = "SELECT digest FROM parts WHERE number IN (SELECT part FROM claims WHERE claim IN carray(?1))"
         return [digest for (digest,) in self.database.among(sql, claims) if isinstance(digest, bytes)]
 
@@ -366,7 +393,11 @@ class CopyRecords:
         return [counts.get(claim, 0) for claim in claims]
 
     def ranges(self, claims: Sequence[bytes], part: int, index: int, limit: int) -> list[PartRange]:
-        """Return up to `limit` block ranges of the given claims, starting at a claim part number and a block index."""
+        """Find where the blocks of the given claims (stored items) are listed, as index ranges in signed block lists.
+
+        At most `limit` ranges are returned. They start at the list with the row number `part`, and at its block
+        `index`.
+        """
         rows = self.database.among(_RANGES, claims, part, index, limit)
         return [
             PartRange(int(str(number)), digest, _range(line))
@@ -377,16 +408,18 @@ class CopyRecords:
     # --- what is under-replicated
 
     def under_replicated_parts(self) -> list[bytes]:
-        """Return the digests of the parts that have under-replicated claims, those with the rarest blocks first."""
+        """Return the digests of the claim parts (lists of blocks) that need more copies, those with the fewest
+        first.
+        """
         return self.database.blobs("SELECT part FROM short GROUP BY part ORDER BY min(durable)")
 
     def under_replicated_pages(self) -> set[bytes]:
-        """Return the digests of the under-replicated claim parts that cover catalog pages."""
+        """Return the digests of the claim parts (lists of blocks) in which the catalog's own blocks lack copies."""
         sql = "SELECT DISTINCT part FROM short WHERE claim BETWEEN ? AND ?"
         return set(self.database.blobs(sql, PAGE_MARK, PAGE_MARK + b"\xff" * CLAIM_ID_SIZE))
 
     def parts_that_can_wait(self, statuses: Mapping[NodeId, HolderStatus]) -> set[bytes]:
-        """Return the claim parts whose repair can wait during a suspected network partition.
+        """Return the claim parts (lists of blocks) that need no new copies yet during a suspected network partition.
 
         They have copies on nodes that count as lost, which still exist if this node is the one cut off. Claim parts
         with a block of which only the local copy remains are excluded.
@@ -396,13 +429,17 @@ class CopyRecords:
         return {digest for (digest,) in self.database.among(_HELD_BY, lost) if isinstance(digest, bytes)} - last
 
     def under_replicated_claims(self, part: bytes) -> list[ClaimId]:
-        """Return the under-replicated claims of a part."""
+        """Return the ids of the claims (stored items) that have too few copies, within one signed list of blocks.
+
+        `part` is the digest of that list.
+        """
         return [ClaimId(claim) for claim in self.database.blobs("SELECT claim FROM short WHERE part=?", part)]
 
     def without_copies(self, after: bytes) -> tuple[bytes, list[bytes]]:
-        """Return the next claim part after a digest that has claims with no known copy of some block, and those claims.
+        """Return the next batch of possibly lost data: the claims (stored items) with a block that has no known copy.
 
-        The returned digest is empty if there is no such claim part.
+        Returns the digest of their claim part (list of blocks), and their ids. Pass that digest as `after` to continue.
+        It is empty at the end.
         """
         sql = "SELECT part FROM short WHERE part>? AND durable=0 ORDER BY part LIMIT 1"
         [part] = self.database.blobs(sql, after) or [b""]
@@ -427,7 +464,7 @@ class CopyRecords:
         return len(found)
 
     def under_replicated_lines(self, rule: CopyRule = _AS_CLAIMED) -> list[tuple[int, ...]]:
-        """Return a summary row for each claim part with under-replicated claims.
+        """Summarise the claims (stored items) that have too few copies, in a row for each claim part (list of blocks).
 
         A row contains the claims' lowest number of copies, their highest wanted number, the number of claims, the sum
         of their copies, and the claim part's row number.

@@ -67,13 +67,19 @@ class OldHeads:
         return heads, devices[0][1][0] if devices else 0
 
     def of(self, owner: OwnerId) -> list[tuple[int, bytes]]:
-        """Return all heads of an owner with the Unix times of their arrival, each device's in their order."""
+        """Return the history of an owner's catalogs, as pairs of a Unix arrival time and a signed root pointer (head).
+
+        The pairs are grouped by device, oldest first.
+        """
         devices = self._arrivals(f"{_PREFIX}{owner.hex()} ").items()
         keys = ((at, key) for device, times in devices for at in times for key in reversed(_keys(device, at)))
         return [(at, signed) for at, key in keys if (signed := self._database.value(key))]
 
     def _last(self, device: str, times: list[int]) -> list[bytes]:
-        """Return up to `HEADS_PER_DEVICE_MAX` of a device's heads from the latest given arrivals, newest first."""
+        """Load a device's latest catalog heads (signed root pointers) among the given arrival times, newest first.
+
+        At most `HEADS_PER_DEVICE_MAX` are returned. `device` is the prefix of the device's keys in `state.db`.
+        """
         keys = [_keys(device, at)[0] for at in reversed(times[-HEADS_PER_DEVICE_MAX:])]
         # The second-last head is included only for the latest second. The remaining places go to older heads, whose
         # pages have had more time to reach the holders.
@@ -82,7 +88,11 @@ class OldHeads:
         return [signed for key in keys if (signed := self._database.value(key))][:HEADS_PER_DEVICE_MAX]
 
     def thin(self, now: float, ripe: float) -> None:
-        """Delete the heads that need not be kept any longer; writes nothing if there are none."""
+        """Thin out the history of catalog heads (signed root pointers), keeping fewer of them the older they are.
+
+        Heads that were superseded at or before the Unix time `ripe` have expired, and are all deleted. Nothing is
+        written if there is nothing to delete.
+        """
         devices = self._arrivals(_PREFIX).items()
         seconds = (_keys(device, at) for device, times in devices for at in thin_by_age(times, now=now, ripe=ripe))
         if gone := [(key,) for keys in seconds for key in keys]:
@@ -102,6 +112,6 @@ def _device(head: Head) -> str:
 
 
 def _keys(device: str, arrived: int) -> tuple[str, str]:
-    """Return the keys of the last head that came in a second, and of the head before it."""
+    """Return the `state.db` keys for a device's last and second-last catalog version that arrived in a given second."""
     time = f"{arrived:0{_DIGITS}}"
     return device + time, device.rstrip() + _PREVIOUS + time

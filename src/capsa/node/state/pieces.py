@@ -35,14 +35,17 @@ class PieceTable:
         self._table: BufferedTable | None = None
 
     def find(self, names: Sequence[bytes]) -> list[bytes]:
-        """Return the cached value of each name, or empty bytes for an unknown name."""
+        """Look up chunks by their keyed hashes in the deduplication cache.
+
+        Returns the encrypted entry for each, or empty bytes if there is none.
+        """
         found: dict[bytes, bytes] = {}
         with self._despite_errors():
             found = self._open().find(names)
         return [found.get(name, b"") for name in names]
 
     def note(self, rows: Sequence[tuple[bytes, bytes]]) -> None:
-        """Add pairs of a name and a value to the cache."""
+        """Add stored chunks to the deduplication cache, as pairs of a keyed hash and an encrypted entry."""
         with self._despite_errors():
             self._open().put(dict(rows))
 

@@ -224,7 +224,10 @@ class OwnerLimits(Component):
             self._check(part.owner, min(PAYLOAD_SIZE_MAX, sum(sizes[block] for block in set(missing))))
 
     def claimed(self, part: ClaimPart, sender: OwnerId, missing: Sequence[BlockId]) -> None:
-        """Note that a claim part was stored, and which blocks its sender was told are missing."""
+        """Charge uploaded blocks to their real owner's quota, now that the owner's signed list of them has been stored.
+
+        `missing` are the listed blocks that `sender` has yet to upload. They will be charged to that owner too.
+        """
         for block in part.sizes:
             if block in self._unclaimed:
                 before, size = self._unclaimed.pop(block)

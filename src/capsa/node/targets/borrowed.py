@@ -55,7 +55,7 @@ class BorrowedBlocks(Component):
         return borrowed
 
     async def keep_local_copies(self, blocks: Sequence[BlockId]) -> None:
-        """Stop relying on other computers' stores for those blocks that a put has stored here again.
+        """Forget that newly stored blocks are on a backup target, if they are only in another computer's store there.
 
         Otherwise a backup without a local copy would drop these blocks at once, because a target seems to have them.
         """
@@ -88,7 +88,11 @@ class BorrowedBlocks(Component):
                 await self._places.add(NOWHERE, {block: sizes[block]})
 
     async def _borrowing_parts(self) -> AsyncIterator[tuple[ClaimPart, set[BlockId]]]:
-        """Yield this computer's claim parts that no target has in full, each with its blocks in others' stores only."""
+        """Yield the blocks that this computer needs, but that are only in other computers' stores on backup targets.
+
+        They are grouped by this computer's claim parts (lists of blocks to keep). Lists that a target has in full are
+        skipped.
+        """
         if not self._may_have_any():
             return
         lacking = [await self._on_disk(self._rows.lacking, target) for target in list(self._registry.records)]
@@ -99,9 +103,10 @@ class BorrowedBlocks(Component):
     # --- whose store has a block
 
     def _may_have_any(self) -> bool:
-        """Whether any block has been left on a target, and the owner has a computer with stores of its own.
+        """Whether this computer could depend on blocks in another computer's store on a shared backup target.
 
-        That includes a revoked computer, which may never learn of its revocation.
+        This quick test requires that some block has been left on a target, and that the owner has another computer. A
+        revoked computer counts too, because it may never learn of its revocation.
         """
         computers = (self._members.home_of(head.device) for head, _ in self._members.own_newest())
         return self._places.exists and not self._own_computers().issuperset(computers)
@@ -111,7 +116,7 @@ class BorrowedBlocks(Component):
         return {self._config.node, *self._members.roster.predecessors(self._config.node)}
 
     async def _find_foreign(self, blocks: Collection[BlockId]) -> set[BlockId]:
-        """Return the blocks that another computer claims, unless a target has them under a claim of this computer."""
+        """Return the given blocks that the backup targets keep only on behalf of another of the owner's computers."""
         if not blocks:
             return set()
         covering = await self._segments.covering(sorted(blocks), self._config.owner)
@@ -123,7 +128,10 @@ class BorrowedBlocks(Component):
         return foreign - {block for block, claim in covering if own_claims.get(claim)}
 
     async def _is_for_own_store(self, digest: bytes) -> bool:
-        """Whether a claim part was signed by this computer, or by a computer that it replaces."""
+        """Whether a claim part (signed list of blocks) belongs in this computer's own store on a shared backup target.
+
+        It does if it was signed by this computer, or by a computer that this one replaces.
+        """
         if digest not in self._signers and (part := await self._storage.readable_part(digest)):
             self._signers[digest] = part.home
         return self._signers.get(digest) in self._own_computers()

@@ -213,10 +213,10 @@ class TargetKeeper(Component, TaskOwner):
         return record.lacks_recovered or not all(record.listing and record.listing.has(one) for one in marks_of(others))
 
     async def is_current(self, record: TargetRecord) -> bool:
-        """Whether a target is undamaged and up to date with this computer's catalogs.
+        """Whether a backup target is undamaged and up to date with this computer's catalogs.
 
-        After a recovery from the target, its record also has other computers' catalog heads. The target is outdated if
-        a member has reported revoked computers' claims since its last update, or has left and handed them on.
+        It may also have other computers' catalogs, as after a recovery from it. It is outdated if, since its last
+        update, a member has reported data of the owner's revoked computers, or has left and handed that data on.
         """
         if record.listing is None or record.listing.fault or record.is_damaged:
             return False
@@ -227,7 +227,10 @@ class TargetKeeper(Component, TaskOwner):
         return not has_answered and set(marks) <= set(record.heads) and all(map(record.listing.has, marks))
 
     async def _misses_discovery(self, record: TargetRecord) -> bool:
-        """Whether files of revoked computers were found after a target's last update. No catalog head shows this."""
+        """Whether a backup target is outdated because files of revoked computers were found after its last update.
+
+        Comparing the catalogs' versions would not show this.
+        """
         kept = await self._last_count.recall()
         return record.discoveries != kept.discoveries or await self._last_count.lacks_claims()
 
@@ -373,19 +376,28 @@ class TargetKeeper(Component, TaskOwner):
         await self.registry.change(target, lacks=snapshots, counted=marks_of(self._updater.heads()), excused=())
 
     async def note_removals_copied(self, marks: Collection[DeviceMark]) -> None:
-        """Let other computers' releases reach the targets, now that the local catalog records their deletions."""
+        """Allow the backup targets to free the files that the owner has deleted from other computers.
+
+        Call this once the deletions are copied into this computer's catalog. `marks` has the versions of the other
+        computers' catalogs from which they were copied.
+        """
         await self._updater.note_removals_copied(marks)
 
     async def held_back(self, target: str, after: bytes) -> HeldBack:
-        """Return a page of released claims that a target still keeps, and its catalogs that may need them."""
+        """List the removed data that a backup target still keeps, because the catalogs on the target may refer to it.
+
+        Returns those catalogs' signed roots, and one batch of the data's claim ids. `after` is the last id of the
+        previous batch.
+        """
         connection = self.connection(target)
         async with connection.write_lock:
             return await self.collector.held_back(connection, after)
 
     async def complete_heads(self, before: int) -> list[Head]:
-        """Return the catalog heads of the targets' last complete backups, where only incomplete ones have followed.
+        """Return the catalog roots of the last complete backups, from the targets whose newer backups are incomplete.
 
-        Only backups from before the Unix time `before` count. Targets keep these heads longer than a node does.
+        Only backups from before the Unix time `before` count. Targets keep these signed roots (heads) longer than a
+        node does.
         """
         heads = list[Head]()
         for connection in map(self.connection, list(self.registry.records)):
@@ -401,9 +413,10 @@ class TargetKeeper(Component, TaskOwner):
         return max((record.bin_days * DAY for record in self.registry.records.values()), default=0)
 
     async def check_history_reaches(self, before: int, ripe: int) -> list[bool]:
-        """Return, for each store on the targets, whether its history of states reaches back to the Unix time `before`.
+        """Return, for each computer's store on the targets, whether it still has its catalog of the Unix time `before`.
 
-        Stores that did not exist yet are omitted. An unreadable target counts as False.
+        Catalog states that were superseded by the Unix time `ripe` may have expired. Stores that did not exist yet are
+        omitted. An unreadable target counts as False.
         """
         kept = list[bool]()
         for connection in map(self.connection, list(self.registry.records)):
@@ -422,12 +435,15 @@ class TargetKeeper(Component, TaskOwner):
         await self._note(target, failure=failure[:512])
 
     async def find_sole_claims(self, target: str) -> list[ClaimId]:
-        """Return the claims that would be lost without a target, in order."""
+        """Find the data whose only copy is on the given backup target, and return the sorted ids of its claims."""
         await self._eviction.rely_on_targets(for_local_damage=True)
         return await self._eviction.find_sole_claims(self.registry.get(target).id)
 
     async def find_borrowing_claims(self) -> list[ClaimId]:
-        """Return this computer's claims that would be lost if another one deleted its data from a target, in order."""
+        """Find this computer's data that would be lost if another computer deleted its own from a shared backup target.
+
+        Returns the sorted ids of that data's claims.
+        """
         return await self._eviction.without_copy_at_members(await self.borrowed.find_claims())
 
     async def _check_before_removal(self, connection: TargetConnection) -> None:
@@ -470,7 +486,10 @@ class TargetKeeper(Component, TaskOwner):
         self._inheritance_search.wake()
 
     async def seed(self, address: TargetAddress, progress: Progress) -> None:
-        """Import another member's target."""
+        """Copy the blocks that this node should hold for another member from that member's backup disk.
+
+        The disk was carried here, so that the blocks need not be sent over the network.
+        """
         if (descriptor := await read_descriptor(self.places, address)) is None:
             raise NotFoundError(
                 "There is no target at this place.", "Give the folder that has the folder capsa-target."
@@ -547,7 +566,10 @@ class TargetKeeper(Component, TaskOwner):
         return self.locations.rule().replace_members
 
     async def evict(self, part: ClaimPart, claims: Set[ClaimId]) -> set[ClaimId]:
-        """Move the given claims' blocks to the targets; return the claims that still have a local copy."""
+        """Free local space by moving the files with the given claim ids to the backup targets.
+
+        This handles the blocks listed in `part`. Returns the claims that still have a local copy.
+        """
         return await self._eviction.evict([self.connection(target) for target in self.registry.records], part, claims)
 
     async def read(self, block: BlockId) -> Buffer | None:

@@ -39,9 +39,10 @@ class RecoveredComputers(Component):
         self._sequences = {mark.device: mark.sequence for mark in stored.heads}
 
     async def note(self, heads: Iterable[Head]) -> None:
-        """Record the catalog heads that a recovery is about to import.
+        """Record which versions of other computers' catalogs a recovery is about to import.
 
-        Call this before the import, or the heads would seem to show that their computers are still in use.
+        Call this before the import. Otherwise these versions would look like new activity, as if the lost computers
+        were still in use.
         """
         sequences = self._sequences.copy()
         for head in heads:
@@ -52,7 +53,7 @@ class RecoveredComputers(Component):
             self._sequences = sequences
 
     def carried(self) -> frozenset[NodeId]:
-        """Return the recovered, unrevoked devices whose catalogs and claims this computer copies to its own targets.
+        """Return the owner's lost but unrevoked computers whose recovered data this one copies to its backup targets.
 
         Only a recovery can have brought the catalog of a computer that has never joined the network with a node.
         """
