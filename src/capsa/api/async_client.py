@@ -557,7 +557,7 @@ class AsyncClient(OpenHome):
         return (await acknowledge(await self._unlocked(), topics=(Topic.BAD_SECTORS,))).bad_sectors
 
     async def meant(self, folder: str = "") -> int:
-        """Call `acknowledge`, which had this name in earlier releases."""
+        """Confirm that the deletions and changes so far were intended. This is the former name of `acknowledge`."""
         return await self.acknowledge(folder)
 
     async def empty_trash(self, *, preview: bool = False) -> EmptiedBin:

@@ -166,9 +166,15 @@ class Sync(Message, frozen=True, array_like=True):
     shard: Annotated[int, Meta(ge=0, lt=65536)] = 0
     shards: Annotated[int, Meta(ge=1, le=65536)] = 1
     others: Blobs | None = None
-    """Values whose format would make capsa 0.1.0 reject the whole message; None if the sender is such a node."""
+    """Gossiped values in newer formats, kept apart because capsa 0.1.0 would otherwise reject the whole message.
+
+    None means that the sender runs that version.
+    """
     sums: Annotated[bytes, Meta(max_length=4096)] = b""
-    """Hashes of the sender's shards, which tell whether two nodes have the same values (`capsa.core.gossip.sync`)."""
+    """A hash of each shard (subset) of the sender's gossiped values, to find where two nodes differ.
+
+    See `capsa.core.gossip.sync`.
+    """
 
 
 class Admit(Message, frozen=True, array_like=True):
@@ -440,13 +446,19 @@ class RepairCopies(Message, frozen=True, array_like=True):
 
 
 class ReviewClaims(Message, frozen=True, array_like=True):
-    """Have a node ask the sender for releases of all live claims of the sender's owner. The reply is a `Pong`."""
+    """Prompt a holder to catch up on the releases (unpins) that it has missed. The reply is a `Pong`.
+
+    The holder asks the sender whether any of the live claims of the sender's owner were released.
+    """
 
     code = 55
 
 
 class GetPartHolders(Message, frozen=True, array_like=True):
-    """Ask another computer of the same owner what it knows of claim parts. The reply is `PartHolders`."""
+    """Ask another computer of the same owner which blocks the given nodes hold. The reply is `PartHolders`.
+
+    `parts` has the digests of the claim parts (signed block lists) in question.
+    """
 
     code = 68
     parts: Annotated[tuple[Id, ...], Meta(max_length=SUMMED_MAX)]
@@ -454,20 +466,23 @@ class GetPartHolders(Message, frozen=True, array_like=True):
 
 
 class PartReport(msgspec.Struct, frozen=True, array_like=True):
-    """What one of the owner's computers knows of a claim part."""
+    """A report between an owner's computers on which nodes hold the blocks of one claim part (signed block list)."""
 
     held: Annotated[tuple[BlockBits, ...], Meta(max_length=HOLDERS_MAX)]
     """The blocks that each of the requested nodes is known to have."""
     offloaded: BlockBits = b""
     """A bit mask of the blocks that have no local copy on the computer that stored the claim part."""
     without_local_copy: BlockBits = b""
-    """A bit mask of the offloaded blocks whose local copy is not replaced by an additional remote copy."""
+    """A bit mask of the blocks whose local copy was deleted without an additional remote copy to replace it."""
     has_receipts: bool = False
-    """Whether the report includes the receipts that were collected by the computer that stored the claim part."""
+    """Whether the report includes the holders' storage receipts, as collected by the computer that stored the data."""
 
 
 class PartHolders(Message, frozen=True, array_like=True):
-    """A report for each requested part; None for a part that the node neither stored nor watches."""
+    """The reply to `GetPartHolders`: which nodes hold the blocks of each requested claim part (signed block list).
+
+    A report is None for a claim part that the node neither stored nor monitors.
+    """
 
     code = 69
     reports: Annotated[tuple[PartReport | None, ...], Meta(max_length=SUMMED_MAX)]
@@ -492,7 +507,10 @@ class KeptSize(Message, frozen=True, array_like=True):
 
 
 class GetOldHeads(Message, frozen=True, array_like=True):
-    """Ask for the last heads of the sender's owner that arrived before this Unix time. The reply is `OldHeads`."""
+    """Ask a node for earlier catalog heads (root pointers) of the sender's owner, to restore a past state.
+
+    The reply, `OldHeads`, has the last heads that arrived before the Unix time `before`.
+    """
 
     code = 53
     before: Count
@@ -504,7 +522,7 @@ class OldHeads(Message, frozen=True, array_like=True):
     code = 54
     heads: Blobs
     first: Count
-    """The Unix time at which the oldest kept head arrived; 0 if none is kept."""
+    """The Unix time at which the oldest catalog head (root pointer) that the node still keeps arrived; 0 if none."""
 
 
 class GetSums(Message, frozen=True, array_like=True):
@@ -519,7 +537,10 @@ class GetSums(Message, frozen=True, array_like=True):
 
 
 class Sums(Message, frozen=True, array_like=True):
-    """The reply to `GetSums`: the hash of the checksums (empty until computed), and the checksums if they changed."""
+    """The reply to `GetSums`: checksums that summarise which of an owner's blocks the node stores.
+
+    `root` is their hash, and is empty until they are computed. `sums` is sent only if they have changed.
+    """
 
     code = 61
     root: Root

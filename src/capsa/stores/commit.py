@@ -26,7 +26,7 @@ _IDS_MAX: Final = 1024
 
 
 class PutBlocks(Struct, frozen=True):
-    """A request to store blocks, which are pending for a claim until its signed claim part arrives."""
+    """A request to store blocks, given as (id, data). They are kept provisionally until their claim (pin) arrives."""
 
     claim: ClaimId
     blocks: Sequence[tuple[BlockId, Buffer]]
@@ -90,7 +90,7 @@ class _Batch(Struct):
     ids: set[tuple[RecordKind, bytes]] = field(default_factory=set)
     """The kind and id of each record. The id alone is ambiguous, because a block may have the bytes of a claim part."""
     held: set[tuple[ClaimId, BlockId]] = field(default_factory=set)
-    """The pairs of a claim and a block that this batch already records as pending."""
+    """The (claim, block) pairs for which this batch already records that the block is kept until the claim arrives."""
 
     def add(
         self, kind: RecordKind, identifier: bytes, payload: Buffer, value: DecodedPayload, claim: bytes = NO_CLAIM

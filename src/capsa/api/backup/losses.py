@@ -37,7 +37,10 @@ async def read_cached_losses(connection: CommandContext) -> Losses:
 
 
 async def find_losses(connection: CommandContext, last: StoredSnapshot | None) -> Losses:
-    """Find out what is affected by the losses that the node suspects; `last` is the folder's last snapshot."""
+    """Check before a backup whether stored data was lost, and whether the loss affects only earlier snapshots.
+
+    `last` is the folder's last snapshot.
+    """
     summary = await cached_summary(connection.link)
     if summary.marks.interference and connection.facts.serving:
         await _wait_until_caught_up(connection)

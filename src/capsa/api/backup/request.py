@@ -47,7 +47,7 @@ class RunPolicy(Struct, frozen=True):
     defers_errors: bool = True
     """Whether an error after the files are stored is noted in the summary and left to a later run, or else raised."""
     repairs_old_snapshots: bool = False
-    """Whether damage to earlier snapshots alone is a reason to compare every file."""
+    """Whether a backup compares every file to store lost data again, even if only earlier snapshots are damaged."""
 
 
 MANUAL: Final = RunPolicy(
@@ -150,7 +150,7 @@ class BackupSummary(Struct):
     full: tuple[str, ...] = ()
     """The computers that have no space for the missing copies."""
     repaired: bool = False
-    """Whether the run repaired earlier snapshots, or renewed claims."""
+    """Whether the run repaired earlier snapshots, or renewed claims (pins), after stored data was lost."""
     late: Snapshot | None = None
     """A backup by the computer that this one replaces, which is later than the one that was restored."""
     changing: tuple[str, ...] = ()

@@ -156,7 +156,7 @@ def note_in_lock(root: Path, name: str, note: bytes) -> None:
 
 
 def read_lock_notes(root: Path) -> list[bytes]:
-    """Return the line that the holder of each currently locked folder has written into the lock file."""
+    """Return the progress reports that the running backups have written into their folders' lock files."""
     notes = []
     for path in (root / _FOLDER).glob("*.lock"):
         with suppress(OSError), path.open("rb") as lock:

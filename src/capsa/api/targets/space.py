@@ -1,8 +1,8 @@
 """Decide which released (unpinned) data may be deleted from a target that is too full for its next update.
 
-The target's last state remains the state to recover from, so one rule applies. **Of that state, a full target keeps the
+The target's last finished update must stay recoverable, so one rule applies. **Of that update, a full target keeps the
 metadata, every current file, and all content that the owner still needs.** It may delete forgotten snapshots, removed
-earlier versions, and data that no state lists.
+earlier versions, and data that no recorded update lists.
 
 A removed file is kept too, because it cannot be distinguished from a file that was renamed and changed, and whose new
 version does not fit. It is deleted only if the owner asks for that.
@@ -64,9 +64,9 @@ class _SortedClaims(Struct):
     """The released claims (pins) whose data a full target may delete, by category."""
 
     unneeded: set[ClaimId] = set()
-    """The claims of forgotten snapshots, of removed earlier versions, and those that no state needs."""
+    """The claims (pins) that a full target may drop: of forgotten snapshots, removed old versions and unused data."""
     of_removed_files: set[ClaimId] = set()
-    """The claims on the content of files that are current in the target's state, and whose paths no longer exist."""
+    """The claims (pins) on the content of files that the owner has removed since the target's last update."""
     removed_paths: set[str] = set()
     """The paths of the files that were removed since the target's last update."""
 
@@ -117,7 +117,10 @@ async def _sort(
 
 
 async def _walk(connection: CommandContext, contents: CurrentContents) -> AsyncIterator[Need]:
-    """Yield all that a catalog needs; raises `UnreachableError` if a snapshot that is not lost cannot be read."""
+    """Yield all stored data that a catalog refers to: file versions and metadata, including those of snapshots.
+
+    Raises `UnreachableError` if a snapshot that is not lost cannot be read.
+    """
     needed = await NeededData.open(connection.link, contents)
     async for need in needed.everything():
         yield need

@@ -42,13 +42,13 @@ class Branch(StrEnum):
     """How a side branch of a device's forked catalog relates to the device's newest catalog."""
 
     CONTAINED = "contained"
-    """The newest catalog contains all entries of the branch."""
+    """This side branch of a forked catalog adds nothing: the device's newest catalog has all its entries."""
     BEYOND = "beyond"
-    """The branch has entries that the newest catalog lacks."""
+    """This side branch of a forked catalog has entries that the device's newest catalog lacks."""
     LOST = "lost"
-    """Some pages of the branch are missing from every node."""
+    """This side branch of a forked catalog cannot be read, because some of its pages are missing from every node."""
     AWAY = "away"
-    """Some pages of the branch are unreachable at the moment."""
+    """This side branch of a forked catalog cannot be read at the moment, because some of its pages are unreachable."""
 
 
 class CatalogLostError(NotFoundError):
@@ -87,7 +87,10 @@ class Owner(Struct, frozen=True):
     """Earlier, higher defaults for the number of copies. For claims with these numbers, the new default is enough."""
 
     def copies_of(self, claimed: int) -> int:
-        """Return how many copies the nodes make for a claim."""
+        """Return how many remote copies are made of data that was stored with `claimed` copies.
+
+        The result can be higher if the owner has raised the default since.
+        """
         return CopyRule(self.copies, self.copies - self.raised_by).wanted(claimed)
 
     def lowered_goal(self, claimed: int) -> int:
@@ -118,17 +121,21 @@ class CurrentContents(CatalogView):
         self.entries = sum(head.entries for head in self.newest.values())
         self.lamport = max((head.lamport for head in self.newest.values()), default=0)
         self.branches: dict[Head, Branch] = {}
-        """The heads of the side branches of forked catalogs, each with its relation to the device's newest head.
+        """For each side branch of a forked catalog, by its head (root pointer): whether it is readable and adds
+        entries.
 
-        A head that lacks pages is also in `newest` once the later heads of its chain are merged.
+        A head whose tree lacks pages is also in `newest` once the later heads of its chain are merged.
         """
         self.partial: dict[NodeId, bool] = {}
-        """For each device whose newest tree lacks pages, whether an earlier tree of that device is complete.
+        """For each device whose newest catalog tree is partly unreadable, whether an earlier tree is complete.
 
         `roots` points to the readable rest of each tree.
         """
         self.remains: dict[NodeId, dict[Head, PageRef]] = {}
-        """For each device whose newest tree lacks pages, the readable rest of its trees by head, newest first."""
+        """For each device whose newest catalog is partly unreadable, the roots of the trees that were salvaged.
+
+        They are keyed by their catalog heads (root pointers), newest first.
+        """
         self.gaps: dict[NodeId, Gap] = {}
         """The devices whose catalogs are partly unreadable, in a way that must be reported to the user."""
         self.awaited: set[NodeId] = set()
@@ -155,9 +162,10 @@ class CurrentContents(CatalogView):
         return bool(others and self._link.gaps.unchecked(others, asyncio.get_running_loop().time()))
 
     def lost_catalogs_since(self, count: FileCount | None) -> list[LostCatalog]:
-        """Return all lost catalogs, including acknowledged losses.
+        """Return the revoked computers' catalogs that have lost data, even if the owner has acknowledged the loss.
 
-        A catalog that the earlier `count` reported as lost is still included while offline nodes may have its pages.
+        `count` is the previous check of all files. A catalog that it reported as lost is still included while offline
+        nodes may have the missing pages.
         """
         awaited = {head.digest for device, head in self.newest.items() if device in self.awaited}
         earlier = [one for one in count.lost_catalogs if one.head in awaited] if count else []
@@ -173,7 +181,11 @@ class CurrentContents(CatalogView):
             raise incomplete(self.gaps.values(), consequence)
 
     async def read(self) -> CurrentContents:
-        """Choose the trees to read, allowing for missing pages and forks, and return `self`."""
+        """Prepare the catalog for reading, and return `self`.
+
+        This fetches the other devices' catalog trees, falls back to earlier trees where pages are missing, and adds the
+        side branches of forked catalogs.
+        """
         # A running node of an older release cannot gather pages. A missing page then raises an error when it is read.
         with suppress(UnknownKindError):
             await self._fetch_or_fall_back()
@@ -220,7 +232,7 @@ class CurrentContents(CatalogView):
                 await self._fall_back(self.newest[device], left, missing)
 
     async def _is_own_head_a_branch(self) -> bool:
-        """Whether the catalog head that is listed for this device is outdated.
+        """Whether the catalog head (root pointer) that is listed for this device was superseded after a fork.
 
         That is so if the device has started a new chain of heads after a fork, and has already merged a later head of
         its old chain.
@@ -314,10 +326,10 @@ class CurrentContents(CatalogView):
                     self.lamport = max(self.lamport, head.lamport)
 
     async def _outlives_newest(self, head: Head) -> bool:
-        """Whether a side branch is complete although pages of its device's newest tree are lost.
+        """Whether a side branch of a forked catalog is fully readable, while the newest branch has lost pages.
 
-        If so, the lost pages are pruned from the view. The device then continues in a new chain, as after any fork, and
-        builds nothing on the incomplete tree.
+        If so, the lost pages are pruned from the view. The device then starts a new chain of catalog heads, as after
+        any fork, and builds nothing on the incomplete tree.
         """
         branch, newest_root = self.root_of(head), self.roots[head.device]
         if branch is None or newest_root is None or await self._gather([branch]):
@@ -365,7 +377,10 @@ async def ask_heads(link: ControlClient, last: bytes = b"") -> list[bytes]:
 
 
 async def find_missing_roots(link: ControlClient, network: NetworkId, home: NodeId) -> None:
-    """Record a gap for each other unrevoked device whose root catalog page is unavailable. This needs no keys."""
+    """Detect, without keys, which of the owner's other unrevoked devices have a catalog whose root is unavailable.
+
+    Each is recorded in `link.gaps`, so that the user can be warned of incomplete results.
+    """
     heads = newest(Head.parse(head, network) for head in await ask_heads(link)).values()
     devices = {head.root_id: head.device for head in heads if head.root_id is not None and head.device != home}
     for some in batched(list(devices), LIST_MAX):

@@ -1,4 +1,4 @@
-"""Claim the data of stored versions once more, as a snapshot does, without sending it again."""
+"""Put additional claims (pins) on the data of stored file versions, as a snapshot does, without sending it again."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class ClaimRequest(Struct, frozen=True):
 
 
 class ClaimResult(Struct, frozen=True):
-    """The outcome of making additional claims on stored versions."""
+    """The outcome of pinning stored file versions with additional claims: how many lack copies, and which failed."""
 
     lacking: int
     """The number of versions that have too few copies. The local node makes the missing copies when it can."""
@@ -44,14 +44,17 @@ class Claimer:
     """
 
     def __init__(self, link: ControlClient, signer: Signer, shape: Shape, goal: Callable[[int], int]) -> None:
-        """`goal` returns how many copies are enough for a claim with a given number."""
+        """Prepare to pin stored file versions with additional claims.
+
+        `goal` maps the number of remote copies that a claim asks for to the number that counts as enough.
+        """
         self._goal = goal
         self._link = link
         self._signer = signer
         self._shape = shape
 
     async def claim(self, requests: Sequence[ClaimRequest]) -> ClaimResult:
-        """Claim up to `LIST_MAX` versions."""
+        """Pin the blocks of up to `LIST_MAX` stored file versions under new claims, without uploading them again."""
         claims = [OpenClaim(request.claim, request.version.copies) for request in requests]
         parts, listed, failed = self._signer.adopting(listed=False), Counter[int](), set[ClaimId]()
         async for told in list_claimed_blocks(self._link, [request.version.claim for request in requests]):

@@ -70,7 +70,7 @@ class Origin(Struct, frozen=True, gc=False):
     version: str
     """The id of the stored version."""
     place: str
-    """The file's location on disk, as in `Job.place`."""
+    """The file system and the local path at which the file was found, as in `Job.place`."""
 
 
 _Fact = TypeVar("_Fact", SeenFile, VersionEntry, Origin)
@@ -123,14 +123,20 @@ class Journal:
         ]
 
     async def open_again(self, returning: Sequence[tuple[str, ClaimId]]) -> list[ClaimId]:
-        """Record pending restores, given as pairs of path and old claim id, and return their new claim ids."""
+        """Return new claim (pin) ids for data that is stored already, as needed to undelete, copy or repack versions.
+
+        `returning` has the path and the old claim id of each version. The new claims are recorded as unfinished puts.
+        """
         names = tuple(self._return_name(path, claim) for path, claim in returning)
         claims = [self._new_claim() for _ in returning]
         await self._link.ask(OpenPuts(names, tuple(claims)), PutsOpened)
         return claims
 
     async def note_open(self, claims: Sequence[ClaimId]) -> None:
-        """Record claims as unfinished puts that cannot be resumed, and do not affect other puts of the same paths."""
+        """Record claims (pins) as unfinished puts, so that their data is released if the puts never finish.
+
+        These puts cannot be resumed, and do not affect other puts of the same paths.
+        """
         await self._link.ask(OpenPuts(tuple(map(self._hash, claims)), tuple(claims)), PutsOpened)
 
     def _new_claim(self) -> ClaimId:
@@ -205,16 +211,22 @@ class Journal:
         return {one.path for one in new}
 
     async def announced_from(self, origins: Sequence[Origin]) -> set[str]:
-        """Return the paths of the origins that `announce_origins` has recorded and `note_origins` has not confirmed."""
+        """Return the stored paths whose given source locations on disk are recorded only provisionally.
+
+        `announce_origins` makes such a record before a commit, and `note_origins` confirms it afterwards.
+        """
         return {one.path for one in await self._recall(origins, self._announced_line)}
 
     async def recall_folder(self, path: str, mark: bytes) -> bool:
-        """Whether `mark` equals the value that `remember_folder` last recorded for a folder."""
+        """Whether a folder's cached scan, identified by the tag `mark`, is the one that the journal last recorded."""
         recalled = await self._link.ask(Recall((self._folder_name(path),), (self._hash(mark),)), Recalled)
         return bool(recalled.indexes)
 
     async def remember_folder(self, path: str, mark: bytes) -> None:
-        """Record the hash of an opaque value for a folder in the journal, replacing the previous value."""
+        """Record which cached scan of a folder is current, so that losing the journal also invalidates that cache.
+
+        `mark` is an opaque tag of the scan. Its hash replaces the previous value.
+        """
         await self._link.ask(Remember((self._folder_name(path),), (self._hash(mark),)), Done)
 
     def _folder_name(self, path: str) -> bytes:

@@ -122,7 +122,10 @@ class Remover:
         return [left.pop(path) for path in [*left] if path not in unfinished]
 
     async def remove_under(self, selection: Selection, *, only_hidden: bool = False) -> AsyncIterator[Removed]:
-        """Remove all versions of the files in a selection, and yield the outcomes in path order."""
+        """Remove all versions of the files in a selection, and yield the outcomes in path order.
+
+        `only_hidden` selects only the files that a delete marker hides.
+        """
         (await self._recorder.contents()).check_whole(_NOT_NOW)
         expected = (lambda held: held is None) if only_hidden else None
         async for views in self._views_under(selection, only_hidden=only_hidden):
@@ -153,7 +156,7 @@ class Remover:
             await self._recorder.transact(partial(forget, folders=some))
 
     async def preview(self, paths: Sequence[str], version: str | None = None) -> AsyncIterator[Removed]:
-        """Yield what `remove` would do, without doing it."""
+        """Yield for each stored file how many versions and bytes its removal would delete, as a dry run."""
         contents, left = await self._recorder.contents(), list(dict.fromkeys(paths))
         for some in batched(left, PATHS_MAX):
             views = await contents.look_up_all(some)
@@ -161,7 +164,10 @@ class Remover:
                 yield await self._preview(contents, views[path], version)
 
     async def preview_under(self, selection: Selection, *, only_hidden: bool = False) -> AsyncIterator[Removed]:
-        """Yield what `remove_under` would do, without doing it."""
+        """Yield for each selected file how many versions and bytes its removal would delete, as a dry run.
+
+        `only_hidden` selects only the files that a delete marker hides.
+        """
         contents = await self._recorder.contents()
         async for views in self._views_under(selection, only_hidden=only_hidden):
             for view in views:

@@ -27,12 +27,15 @@ class SpanUse(Struct, frozen=True, array_like=True):
     """The cached pack usage of the versions in one span, which is the range of paths of one catalog leaf."""
 
     entries: list[tuple[Series | None, int]]
-    """The number of packed versions in each snapshot series, and in the catalog (None)."""
+    """Pairs of a series (one device's snapshots of one folder) and the number of its file versions in packs.
+
+    None stands for the current catalog.
+    """
     packs: list[SavedUse[Series]]
 
 
 Spans: TypeAlias = dict[bytes, SpanUse]
-"""The cached pack usage of each range of paths, by the hash of the leaves that cover the range."""
+"""A cache of which pack data each range of stored paths uses, keyed by a hash of the range's tree leaves."""
 
 
 class IncrementalSurvey(Survey):

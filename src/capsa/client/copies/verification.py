@@ -195,16 +195,17 @@ class CopyVerifier:
         """The nodes that checked only samples instead of reading whole blocks."""
 
     async def verify(self, versions: AsyncIterator[VersionEntry]) -> AsyncIterator[VerifiedVersion]:
-        """Verify the copies of each version, and yield the results in order.
+        """Have the holders prove that they still store each file version, and yield the results in order.
 
-        The node has records of the versions that this computer stored or inherited; the trees of the others are walked.
+        The local node knows the blocks of the versions that this computer stored, or took over from a revoked computer.
+        The blocks of other versions are found by walking their Merkle trees.
         """
         async for batch in abatched(versions, BATCH_MAX):
             for found in await self.verify_versions(batch):
                 yield found
 
     async def verify_versions(self, batch: Sequence[VersionEntry]) -> list[VerifiedVersion]:
-        """Return the findings for up to `BATCH_MAX` versions, as `verify` does."""
+        """Have the holders prove that they still store up to `BATCH_MAX` file versions; return a result for each."""
         known = await self._verify_claims([version.claim for version in batch]) if batch else {}
         known = {at: found for at, found in known.items() if sum(one.blocks for one in found) >= batch[at].blocks}
         # The node knows no holders yet for a claim that it has just inherited, so all members must be asked.
@@ -221,7 +222,11 @@ class CopyVerifier:
     async def verify_pages(
         self, found: VerifiedVersion, batch: Sequence[tuple[NodeId, ClaimId, BlockId]], copies: int
     ) -> None:
-        """Verify the copies of up to `BATCH_MAX` metadata pages, and add the results to `found`."""
+        """Verify the copies of up to `BATCH_MAX` metadata blocks, and add the results to `found`.
+
+        `batch` has for each block the device that stored it, its claim and its id. `copies` is the wanted number of
+        remote copies.
+        """
         known = await self._verify_claims([claim for _, claim, _ in batch])
         others: defaultdict[NodeId, list[tuple[ClaimId, BlockId]]] = defaultdict(list)
         for place, (device, claim, block) in enumerate(batch):
@@ -250,7 +255,7 @@ class CopyVerifier:
                 return {place: one for place, one in found.items() if place not in damaged}
 
     async def _walk(self, version: VersionEntry) -> VerifiedVersion:
-        """Verify all blocks of a version that can be found; below a lost page, none can."""
+        """Verify the copies of a file version by walking its Merkle tree. Blocks below a lost tree page are missed."""
         found, batch = VerifiedVersion(version.key), list[tuple[ClaimId, BlockId]]()
         try:
             async for block in block_ids(self._link, version, shape=self._shape):

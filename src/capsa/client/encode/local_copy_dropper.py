@@ -27,10 +27,13 @@ Put: TypeAlias = Callable[[Iterable[Job], PutOptions, Progress], AsyncIterator[S
 
 
 class Claiming(Protocol):
-    """An upload of a large file whose blocks can be claimed before the file is complete."""
+    """An upload of a large file whose blocks can be claimed (pinned) midway, so that their local copies can go."""
 
     async def claim_above(self, size: int, /) -> bool:
-        """Claim the blocks sent so far if they total `size` bytes or are numerous; return whether it did so."""
+        """Sign a claim (pin) for the blocks sent so far, if they total `size` bytes or are numerous.
+
+        Returns whether it did so.
+        """
         ...
 
 
@@ -46,7 +49,7 @@ class LocalCopyDropper:
         self._short: OffloadReply | None = None
         self._to_targets = False
         self._staying = set[ClaimId]()
-        """The claims that no target could take."""
+        """The claims whose data keeps its local copy, because no backup target could take it."""
 
     async def put(
         self, put: Put, jobs: Iterable[Job], options: PutOptions, progress: Progress
@@ -96,7 +99,7 @@ class LocalCopyDropper:
         return replace(stored, local=False, durable=stored.durable - 1, wanted=stored.wanted - 1)
 
     async def make_room(self, upload: Claiming, claim: ClaimId) -> None:
-        """Claim the blocks of a large file that were sent so far, and drop their local copies.
+        """Free disk space during a large file's upload: pin the blocks sent so far, and drop their local copies.
 
         This does nothing until the blocks fill the disk space that the put may use at a time.
         """

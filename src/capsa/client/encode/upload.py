@@ -63,10 +63,10 @@ class Buffers:
 
 
 class Upload:
-    """An async context manager that sends one claim's blocks. After a clean exit, the local node has them all.
+    """An async context manager that sends blocks to the local node, and pins them under one claim.
 
-    Full claim parts are signed on the way. The last blocks stay unsigned, to be signed together with those of other
-    files.
+    After a clean exit, the node has all blocks. Each claim part (a bounded list of the blocks) is signed as soon as it
+    is full. The last blocks stay unsigned, to be signed together with those of other files.
 
     If `wait` is false, the node makes the remote copies in the background. If `spread` is false, it makes them when the
     blocks are claimed. With `ask_first`, only the blocks that the node lacks are sent. If the node drops blocks before
@@ -156,7 +156,10 @@ class Upload:
             self.add([Block.of(page)])
 
     async def claim_above(self, size: int) -> bool:
-        """Claim the added blocks now if they total `size` bytes or fill half a claim part; return whether it did so."""
+        """Sign a claim (pin) for the blocks added so far, if there are enough; return whether it did so.
+
+        They are enough if they total `size` bytes, or are half as many as one signed claim part can list.
+        """
         unsigned = self._claim.unsigned
         if sum(size for _, size in unsigned) < size and 2 * len(unsigned) < self._part_blocks:
             return False

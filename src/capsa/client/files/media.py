@@ -69,10 +69,10 @@ def extension_of(media_type: str) -> str:
 
 
 def own_name(root: Root, path: str = "") -> str:
-    """Return a file's name on the disk, with the extension of its type if the name has none.
+    """Return the local file name for a stored file, adding the extension of its media type if the name has none.
 
-    Text and plain data keep a bare name, such as `Makefile` and `LICENSE`. `path` has the full name if it is too long
-    for the page.
+    Text and plain data keep a bare name, such as `Makefile` and `LICENSE`. `root` is the file's root page, which has
+    its name and type. The stored `path` supplies the full name if that page has a truncated one.
     """
     name = last_part(path)
     name = name_of(name if name_on_page(name) == root.name else root.name)

@@ -115,22 +115,28 @@ class RequiredBlocks:
 
 PAGES_KEPT_MAX: Final = 32
 SIZE_KEPT_MAX: Final = 128 * 1024
-"""The size of the largest page that is cached, in bytes. This version of capsa writes no larger pages."""
+"""The size in bytes of the largest Merkle tree page that is cached. This version of capsa writes no larger pages."""
 
 
 class PageCache:
-    """Remembers the pages that a reader opened last, so that random access does not fetch them twice."""
+    """An LRU cache of the decrypted pages (Merkle tree nodes) of files, so that random access fetches them once."""
 
     def __init__(self, blocks: BlockSource) -> None:
         self._blocks = blocks
         self._kept: OrderedDict[tuple[BlockId, bytes], Buffer] = OrderedDict()
 
     async def open(self, page: BlockId, key: bytes) -> Buffer:
-        """Return a page's padded bytes; raises as `BlockSource.fetch`, and `IntegrityError` if the key is wrong."""
+        """Fetch and decrypt a page of a file's Merkle tree, unless it is cached, and return its padded bytes.
+
+        Raises `NotFoundError`, `UnreachableError`, or `IntegrityError` if the key is wrong.
+        """
         return await self._open(page, key, partial(unseal, key, Label.SEAL_PAGE))
 
     async def open_inner(self, entry: BlockRef) -> Buffer:
-        """Return the bytes of a page below a root, which may be packed; raises as `open`."""
+        """Return the decrypted bytes of a non-root page of a file's Merkle tree, which may be stored in a pack.
+
+        Raises the same errors as `open`.
+        """
         return await self._open(entry.id, entry.key, partial(open_page, entry))
 
     async def _open(self, page: BlockId, key: bytes, decrypt: Callable[[Buffer], bytes]) -> Buffer:

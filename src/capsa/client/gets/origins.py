@@ -35,7 +35,10 @@ class RestoredOrigins:
     def __init__(
         self, journal: Journal, current: CatalogView, order: RestoreOptions, home: NodeId, workers: Workers
     ) -> None:
-        """Record only files that are in the catalog `current`, and that another computer stored last."""
+        """Prepare to record where a restore writes files, so that a later backup can notice their deletion.
+
+        Only files that are in the catalog `current`, and that a computer other than `home` stored last, are recorded.
+        """
         self._journal = journal
         self._current = current
         self._order = order
@@ -44,7 +47,7 @@ class RestoredOrigins:
         self._waiting: list[tuple[VersionEntry, RestorePath]] = []
 
     async def begin(self) -> None:
-        """Delete earlier records of the files at this destination, before the restore starts.
+        """Before a restore starts, delete the journal's records that its files exist at the destination.
 
         Otherwise the files that an interrupted restore has not reached would seem deleted. Records of other locations
         stay, so that a restore into another folder does not disturb a backup.

@@ -268,10 +268,11 @@ class TargetTree:
             raise from_os_error(error, f"{self.path_of(place)} cannot be deleted") from error
 
     def begin_folder(self, place: RestorePath, *, adopt: bool = False) -> None:
-        """Create a missing folder, which stays private to its owner until `finish_folder`, even after a crash.
+        """Create a folder for a restore. It stays private to its owner until `finish_folder`, even after a crash.
 
-        `adopt` says that the caller will finish every folder, so that no folder needs the mark `UNFINISHED`. An
-        existing folder is then treated as new if it is empty, and is made writable otherwise.
+        The folder is marked `UNFINISHED`, so that a later restore still sets its stored permissions. `adopt` says that
+        the caller will set those of every folder, which makes the mark unnecessary. An existing folder is then treated
+        as new if it is empty, and is made writable otherwise.
         """
         parent, mode = self.open(place.folders, make=True), stat.S_IRWXU if adopt else UNFINISHED
         self._check_stub(parent, place.folders, place.name)
@@ -306,7 +307,10 @@ class TargetTree:
             raise _write_error(error, self.path_of(place)) from error
 
     def leave_private(self, place: RestorePath) -> None:
-        """Remove the unfinished mark from a folder whose stored metadata is lost, and leave it private to its owner."""
+        """Finish restoring a folder whose stored permissions are lost, by leaving it accessible only to its owner.
+
+        This removes the mark that flags the folder's restore as unfinished.
+        """
         with contextlib.suppress(OSError, CapsaError):
             folder = self.open((*place.folders, place.name))
             if not _remove_mark(folder) and stat.S_IMODE(read_status(folder).st_mode) == UNFINISHED:
@@ -430,7 +434,7 @@ class ExistingFile:
         self._buffer = memoryview(bytearray(min(_READ_SIZE, version.size + 1)))
 
     def compare(self) -> Existence | None:
-        """Read the next slice; return the result at the end, else None.
+        """Hash the next slice of the local file. At its end, return whether it equals the stored version; else None.
 
         Raises `RefusedError` if the file differs and may not be replaced.
         """

@@ -84,7 +84,10 @@ class _UnderReplicated(Struct):
 
 
 class FileOffloader:
-    """Deletes the local copies of files that this computer stored or inherited, once other nodes have them."""
+    """Frees disk space by deleting the local copies of stored files, once other nodes have them.
+
+    It handles the files that this computer stored, or took over from a revoked computer.
+    """
 
     def __init__(
         self,
@@ -111,7 +114,10 @@ class FileOffloader:
         self._own: dict[NodeId, bool] = {}
 
     def offload(self, paths: Sequence[str]) -> AsyncIterator[Offloaded]:
-        """Offload all versions of each path, and yield the outcomes. A failed path does not stop the others."""
+        """Delete the local copies of all versions of each path, once other nodes have them; yield the outcomes.
+
+        A failed path does not stop the others.
+        """
 
         async def named() -> AsyncIterator[PathView]:
             for some in batched(dict.fromkeys(paths), _TOGETHER):
@@ -121,7 +127,7 @@ class FileOffloader:
         return self._offload_all(named())
 
     def offload_under(self, selection: Selection) -> AsyncIterator[Offloaded]:
-        """Offload all files in a selection, as `offload` does; nothing is yielded if there are none."""
+        """Delete the local copies of the selected files, once other nodes have them; yield an outcome for each."""
         return self._offload_all(view async for view in self._contents.scan_folder(selection.path) if view.versions)
 
     async def claims_of(self, views: Iterable[PathView]) -> list[ClaimId]:
@@ -264,7 +270,10 @@ class FileOffloader:
         return (room := await ask_room(self._link)) is not None and room.to_targets
 
     async def _find_on_targets(self, versions: Sequence[VersionEntry]) -> set[ClaimId]:
-        """Return the claims whose content has left for targets. The node does not count these as offloaded."""
+        """Return the claims of the versions whose local copy was dropped because backup targets have the content.
+
+        The node does not count these as offloaded.
+        """
         if not await self._has_only_targets():
             return set()
         return {
@@ -274,7 +283,10 @@ class FileOffloader:
         }
 
     async def _take(self, step: OffloadStep, claims: Sequence[ClaimId]) -> _UnderReplicated:
-        """Have the node run one offload step on the claims, and return those that have too few remote copies."""
+        """Have the node run one step of offloading: make remote copies, delete local copies, or fetch them back.
+
+        Returns the claims that have too few remote copies.
+        """
         short = _UnderReplicated()
         for some in batched(claims, BATCH_MAX):
             part = 0

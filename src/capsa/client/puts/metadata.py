@@ -24,7 +24,7 @@ from capsa.runtime import Clock, Entropy, Lane, Workers
 
 
 class MetadataChange(Struct, frozen=True):
-    """A stored version, the file's new fingerprint, and how to keep the new version."""
+    """A request to store a new version of a file whose time or permissions have changed, but not its content."""
 
     version: VersionEntry
     fingerprint: Fingerprint
@@ -34,7 +34,7 @@ class MetadataChange(Struct, frozen=True):
 
 
 class MetadataUpdater:
-    """Adds versions that share all blocks except the root page with the previous one."""
+    """Stores changed file times and permissions as new versions, which reuse all blocks except the file's root."""
 
     def __init__(
         self,

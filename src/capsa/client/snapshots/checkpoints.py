@@ -23,7 +23,10 @@ _MARK: Final = b"done"
 
 
 async def read_checkpoint(contents: CatalogView, device: NodeId, folder: str) -> int | None:
-    """Return the Lamport time of a device's last checkpoint of a folder; None if it has none, as with capsa 0.3.0."""
+    """Return the catalog's Lamport time up to which a device's backups of a watched folder have finished.
+
+    Returns None if no such checkpoint was recorded, as with capsa 0.3.0.
+    """
     async for view in contents.scan_all(prefix := _prefix_of(device, folder)):
         with suppress(ValueError):
             return _LAMPORT_MAX - int(view.path.removeprefix(prefix), 16)

@@ -165,7 +165,10 @@ class IndexWriter:
         self._roots[device] = root
 
     def _state(self) -> bytes:
-        """Return a hash of the index's root, the other devices and the decoders. A change forces a full comparison."""
+        """Return a hash of the inputs whose change forces all photos to be checked for missing thumbnails.
+
+        These are the thumbnail index's root, the owner's other devices, and the available image decoders.
+        """
         root = self._roots.get(self._device)
         return blake3(b"".join([root.id if root else b"", *sorted(self._others), self._decoders])).digest()
 

@@ -87,7 +87,7 @@ class Record(Struct, frozen=True):
         return blake3(payload).digest() == self.header.id
 
     def summarised(self) -> Record:
-        """Return the record as an object's summary stores it, which is without the data if it is a block."""
+        """Return the record for a bucket object's summary (its table of contents), which omits the data of blocks."""
         return Record(self.offset, self.header, b"") if self.is_block else self
 
 
@@ -193,7 +193,7 @@ def salvage_records(name: ObjectName, data: bytes) -> tuple[list[Record], int]:
 
 
 def are_all_records(name: ObjectName, records: Iterable[Record]) -> bool:
-    """Whether these records of an object fill its segment, so that it has no others."""
+    """Whether the given records are all that a bucket object contains, judging by the size in the object's name."""
     return SEGMENT_HEADER_SIZE + sum(record_size(one.header.length) for one in records) >= name.segment_size
 
 

@@ -37,7 +37,7 @@ class Gap(Struct, frozen=True):
 
 
 def matters(*, revoked: bool, lost: bool, complete_missing: bool) -> bool:
-    """Whether a device's missing catalog pages must be reported to the reader, rather than skipped silently.
+    """Whether the user must be told that a part of a device's catalog is unreadable, or it can be skipped silently.
 
     They are always reported for a current device. For a revoked device, they are reported only if a fully replicated
     head lacks pages too (`complete_missing`), and the pages are not known to be lost. Then the holders are merely

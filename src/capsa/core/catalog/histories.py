@@ -36,7 +36,10 @@ class VersionPolicy(Enum):
     UNREPLACEABLE = auto()
     """Keep all versions except those that a client wrote while versioning was off."""
     NOTHING = auto()
-    """A deletion removes all versions, so that no older version reappears. Overwriting is as for `UNREPLACEABLE`."""
+    """Keep no version when a path is deleted, so that no older version reappears.
+
+    Overwriting removes only the versions that a client wrote while versioning was off.
+    """
 
     @classmethod
     def of(cls, versioning: Versioning, *, may_destroy: bool) -> VersionPolicy:
@@ -97,9 +100,9 @@ def put(
     Raises `RefusedError` if the path has different content, unless `further` allows additional versions. If
     `new_metadata` is true, a different time or different permissions count as different content.
 
-    Identical content is stored again if it gets more copies or a longer retention, or if its claim is in `given_up`.
-    `out_of_reach` are the claims whose data an offline node may still have. A folder's metadata has no history: the new
-    entry supersedes the old entry.
+    Identical content is stored again if it gets more copies or a longer retention, or if its data is treated as lost.
+    `given_up` has the claims of such data, and `out_of_reach` those whose data an offline node may still have. A
+    folder's metadata has no history: the new entry supersedes the old entry.
     """
     old = next(iter(view.metadata), None) if new.is_folder_metadata else view.current
     if old is None:
@@ -166,7 +169,7 @@ def current_without(view: PathView, ended: Collection[HistoryItem]) -> VersionEn
 
 
 def lamport_for_renewal(view: PathView, version: VersionEntry, lamport: int) -> int:
-    """Return the Lamport time with which a version keeps its position in the history when it is recorded again.
+    """Return the Lamport time that keeps a file version's place in its history when its catalog entry is rewritten.
 
     `lamport` is the time of the new commit. Versions that were moved together share one time, and only their entry ids
     order them. Raises `RefusedError` for such a version, unless it is the current version.

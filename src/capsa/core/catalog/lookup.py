@@ -94,10 +94,10 @@ class _LookaheadCursor:
         return self._has_ended if self._view is None else self._view.path[: len(place)] > place
 
     def first_in(self, paths: PathRange) -> Steps[PathView | None]:
-        """Return the history of a range's first existing path, or of its lower bound if that has any entries.
+        """Advance to the first stored path in a range that currently exists, and return its version history, or None.
 
-        The range must not begin lower than in earlier calls. Nothing is read beyond the range, however many paths were
-        removed.
+        The range's lower bound is returned even if it has only entries of removed versions. The range must not begin
+        lower than in earlier calls. Nothing is read beyond the range, however many paths were removed.
         """
         if paths.low in self._passed:
             return self._passed.pop(paths.low)

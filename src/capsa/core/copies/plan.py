@@ -76,7 +76,10 @@ def holders_first(preferred: Sequence[NodeId], having: Container[NodeId]) -> lis
 
 
 def full_nodes_last(preferred: Sequence[NodeId], full: Sequence[NodeId], refusing: Container[NodeId]) -> list[NodeId]:
-    """Order the candidate nodes for a catalog page, putting last those that would have to exceed their limits."""
+    """Rank the nodes that could store a block, putting last those that are full or refuse blocks.
+
+    Such nodes would have to exceed their storage limits, as they may for a catalog page.
+    """
     return list(dict.fromkeys([*(node for node in preferred if node not in refusing), *preferred, *full]))
 
 
@@ -89,11 +92,11 @@ def missing_size(
     offloaded: Container[ClaimId] = (),
     seen: set[BlockId] | None = None,
 ) -> int:
-    """Return the bytes that must be uploaded to give some claims of a claim part all their copies.
+    """Return the bytes that must still be uploaded to fully replicate the blocks that `part` lists for `claims`.
 
-    `takers` is the number of nodes that accept blocks, which caps the copies. `holders` has a bit mask of blocks for
-    each node that counts. Offloaded claims need one more remote copy. Equal blocks are counted once; `seen` is as for
-    `sum_once`.
+    `takers` is the number of nodes that accept blocks, which caps the copies. `holders` has a bit mask of stored blocks
+    for each node whose copies count. Offloaded claims need one more remote copy. Equal blocks are counted once, and the
+    blocks in `seen` were counted by earlier calls.
     """
     missing: dict[BlockId, int] = {}
     for index, (block, size, item) in enumerate(part.blocks):

@@ -60,11 +60,11 @@ class InviteConflict(Struct, frozen=True):
 
 
 class Roster:
-    """The members of a network and their devices, derived from one set of statements. Immutable."""
+    """An immutable view of a network's members and devices, derived from signed invites, admissions and revocations."""
 
     def __init__(self, ledger: Ledger) -> None:
         self.ledger = ledger
-        """The statements, by kind."""
+        """The signed membership statements, such as invites, admissions and revocations, indexed by kind."""
         self._chains = derive(ledger)
         self._full: dict[OwnerId, InviteChain] = {}
         self._devices: dict[NodeId, SignedBody[Certificate]] = {}
@@ -73,7 +73,10 @@ class Roster:
         self._users: defaultdict[bytes, set[OwnerId]] = defaultdict(set)
         self._lasting: set[bytes] = set()
         self._needed: set[bytes] = set()
-        """The digests of the statements that prove a membership, or that the leader's revocations keep."""
+        """The digests of the signed membership statements that are exempt from their signers' quotas.
+
+        They prove a membership, or a revocation by the leader keeps them valid.
+        """
         self._index()
         self._successors = find_successors(ledger, self._full)
         self.alarms: tuple[InviteConflict, ...] = tuple(self._find_alarms())
@@ -87,12 +90,15 @@ class Roster:
         return cls(Ledger.read(network, statements))
 
     def supposing(self, statements: Iterable[Signed]) -> Roster:
-        """Return the roster that would result from adding statements, except any that rewrite a past takeover."""
+        """Return the membership as it would be with additional signed statements, without changing this roster.
+
+        Statements that would rewrite a past change of the network's leader are ignored.
+        """
         new = [each for each in statements if digest(each) not in self.ledger.signed and not self.comes_too_late(each)]
         return Roster.evaluate(self.network, (*self.statements, *new)) if new else self
 
     def is_banned(self, owner: OwnerId, statements: Iterable[Signed]) -> bool:
-        """Whether the leader has revoked an owner, so that the given statements cannot make it a member.
+        """Whether the network's leader has revoked an owner, who then cannot rejoin with these signed statements.
 
         This is false if they may change the leader, which only a full evaluation can tell.
         """
@@ -133,13 +139,16 @@ class Roster:
 
     @property
     def leaders_revocations(self) -> tuple[bytes, ...]:
-        """Return the digests of the revocations with the leader's authority, which a new leader must carry over."""
+        """Return the digests of the revocations made with the authority of the network's leader (administrator).
+
+        A new leader must carry them over.
+        """
         revocations = self.ledger.revocations.items()
         return tuple(sorted(each.digest for (signer, _), each in revocations if signer == self.leader))
 
     @property
     def statements(self) -> tuple[Signed, ...]:
-        """Return all statements, those without effect and of unknown kinds too, in the order of their digests."""
+        """Return all signed membership records, sorted by digest, even those without effect or of unknown kinds."""
         return tuple(self.ledger.signed.values())
 
     @property
@@ -292,7 +301,10 @@ class Roster:
         return statement is not None and inviter_of(self.ledger, statement, self._chains) is not None
 
     def may_know(self, owner: OwnerId, join_digest: bytes) -> bool:
-        """Whether a joiner is a member or has an admission already, so that it may lack only a device certificate."""
+        """Whether somebody who asks to join may have been admitted already, and lack only a device certificate.
+
+        This cheap check precedes a full evaluation. `join_digest` identifies the signed request to join.
+        """
         return owner in self._full or join_digest in self.ledger.admissions
 
     def users_of(self, one_time: bytes) -> frozenset[OwnerId]:
@@ -300,9 +312,10 @@ class Roster:
         return frozenset(self._users.get(one_time, ()))
 
     def statements_to_keep(self, subject: bytes) -> tuple[bytes, ...]:
-        """Return what a revocation of this owner or device must keep so that no other member is affected.
+        """Return the digests of the signed statements that must stay valid when this owner or device is revoked.
 
-        Digests of its invites and admissions that count now, and of an owner's revocations.
+        They are its currently valid invites and admissions, and an owner's revocations. Keeping them ensures that no
+        other member is affected.
         """
         return tuple(sorted(self._works.get(subject, ())))
 

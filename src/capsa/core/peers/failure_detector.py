@@ -271,11 +271,11 @@ class FailureDetector:
         return self._swim.rumours(to)
 
     def news(self, rumours: Iterable[Rumour]) -> list[Rumour]:
-        """Return those rumours that may change something, whose signatures are to be verified."""
+        """Return the rumours about nodes' liveness that may be new, so that only their signatures need verifying."""
         return [rumour for rumour in rumours if self._swim.news(rumour)]
 
     def take(self, rumours: Iterable[Rumour], now: float) -> None:
-        """Take in verified rumours, whichever node passed them on."""
+        """Update the nodes' liveness from gossiped rumours with verified signatures, whichever node passed them on."""
         for rumour in rumours:
             self._swim.take(rumour, now)
 
@@ -445,7 +445,7 @@ class FailureDetector:
                 self._silent[node] = entry
 
     def _probe(self, node: NodeId, entry: _Node, now: float) -> None:
-        """Leave a node that was heard to `SwimDetector` from now on."""
+        """Switch a node that has answered from direct pings to SWIM probing."""
         if entry.record is not None and node not in self._swim:
             self._swim.add(node, OwnerId(entry.record.owner), entry.record.incarnation, now)
             self._silent.pop(node, None)

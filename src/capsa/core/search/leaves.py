@@ -24,16 +24,16 @@ class UnreadLeaves(UnionCursor):
         `wanted` is given a page's first path, and the last path that it may have, or None if it has no upper bound.
         """
         self.leaves: set[bytes] = set()
-        """The ids of all leaf pages encountered so far, including the known pages that were skipped."""
+        """The ids of the catalog trees' leaf pages encountered so far, including pages skipped as already known."""
         self.inner: set[bytes] = set()
-        """The ids of the inner pages that were read."""
+        """The ids of the non-leaf pages of the catalog trees that this cursor has read."""
         self.known = known
         self.wanted = wanted
         super().__init__(roots, PathRange(), lambda root, _: _UnreadCursor(root, self))
 
 
 class _UnreadCursor(Cursor):
-    """A cursor over the unread leaves of one tree."""
+    """A cursor over one catalog tree that skips the leaf pages which were read before."""
 
     def __init__(self, root: PageRef | None, union: UnreadLeaves) -> None:
         super().__init__(root, PathRange())

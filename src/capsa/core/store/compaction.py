@@ -14,7 +14,10 @@ CURRENT_SHARE: Final = Fraction(1, 64)
 """The dead data, as a fraction of a full segment, that justifies closing the open segment early to compact it."""
 _STEP_OBJECTS: Final = 256
 _SMALL_SHARE: Final = 16
-"""A bucket object counts as small if it is this many times smaller than a segment. Each receipt may leave one."""
+"""A bucket object is small enough to be merged if it is this many times smaller than a full segment.
+
+Each storage receipt that the node gives may leave such an object.
+"""
 _SMALL_MANY: Final = 64
 
 

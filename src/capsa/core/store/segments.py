@@ -50,15 +50,18 @@ class RecordKind(IntEnum):
     BLOCK = 1
     """A block; the header names the claim it came under."""
     CLAIM = 2
-    """A signed claim part, verbatim."""
+    """A record with a verbatim claim part: an owner's signed list of blocks to keep."""
     RELEASE = 3
-    """A signed release, verbatim."""
+    """A record with a verbatim release: an owner's signed request to end claims, which unpins their blocks."""
     HOLD = 4
-    """Packed ids of blocks that were stored before and are now also pending under the header's claim."""
+    """A record with the ids of already stored blocks that a new upload reuses.
+
+    They are kept provisionally until the claim (pin) that the record's header names arrives.
+    """
     DISCARD = 5
     """Packed ids of deleted blocks: their records before this one no longer count."""
     BIN = 6
-    """Packed ids of blocks without a claim: they are in the bin from the header's `came` on."""
+    """A record with the ids of unclaimed blocks that were moved to the bin (trash), at the time in its header."""
 
 
 _KINDS: Final = {int(kind): kind for kind in RecordKind}

@@ -1,7 +1,8 @@
-"""Decide whether a release abandons the blocks that were sent under a claim id that was never claimed.
+"""Decide whether an owner's release (unpin) may delete the blocks of an upload that was never finished.
 
-Such blocks have no signed owner yet, and every holder knows their claim id. So a release counts for them only if its
-owner is the only one who sent blocks under that id. Whatever is not remembered here expires in the ordinary way.
+Such blocks were sent under a claim id, but no signed claim names their owner yet, and every holder knows the id. So a
+release counts for them only if its owner is the only one who sent blocks under that id. Whatever is not remembered here
+expires in the ordinary way.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ _RELEASED_MAX: Final = 256
 
 
 class UnclaimedPuts:
-    """Remembers who recently sent blocks that are not claimed yet, so that only that owner's release drops them."""
+    """Remembers who sent the blocks of recent unfinished uploads, so that only that owner can have them deleted."""
 
     def __init__(self) -> None:
         self._senders: dict[ClaimId, OwnerId | None] = {}
@@ -33,15 +34,15 @@ class UnclaimedPuts:
             del self._senders[next(iter(self._senders))]
 
     def note_claimed(self, claim: ClaimId, owner: OwnerId) -> None:
-        """Note that the blocks are claimed now, so that a release need not look for unclaimed ones."""
+        """Stop tracking an upload as unfinished, because the owner's signed claim (pin) for its blocks has arrived."""
         if self._senders.get(claim) == owner:
             del self._senders[claim]
 
     def note_released(self, claims: Sequence[ClaimId], owner: OwnerId) -> list[ClaimId]:
-        """Note a release, and return the claims whose blocks it abandons."""
+        """Record that an owner released claims; return those of its own unfinished uploads, whose blocks can go."""
         self._released.extend((claim, owner) for claim in claims)
         return [claim for claim in claims if self._senders.get(claim) == owner]
 
     def is_abandoned(self, claim: ClaimId) -> bool:
-        """Whether the sender has already released the claim id of some blocks that have only just been stored."""
+        """Whether the sender cancelled an upload, by releasing its claim id, before its latest blocks were stored."""
         return (claim, self._senders.get(claim)) in self._released

@@ -112,7 +112,7 @@ class StateName(Struct, frozen=True, order=True):
     prefix: str
     """The shortened id of the computer that wrote the state, which also names its folder on the target."""
     number: int
-    """The sequence number among that computer's states."""
+    """The sequence number of the recorded update among one computer's updates of the target."""
     time: int
     """The Unix time of the update, by the writer's clock."""
 
@@ -135,10 +135,11 @@ def parse_state_names(names: Iterable[str]) -> dict[str, list[StateName]]:
 
 
 def next_state_name(prefix: str, last: StateName | None, taken: Container[int], now: int) -> StateName:
-    """Return the name for a computer's next state file, which sorts after its last authentic state file.
+    """Return the name for the state file that records a computer's next update of a target.
 
-    Numbers that are `taken` by files directly after it are left out. Such a file may be a state that cannot be read at
-    the moment, which would hide the new one later. A file with any other number has no influence.
+    It sorts after `last`, the last authentic state file. Numbers that are `taken` by files directly after that are left
+    out. Such a file may be a state that cannot be read at the moment, which would hide the new one later. A file with
+    any other number has no influence.
     """
     number = last.number + 1 if last else 1
     while number in taken:

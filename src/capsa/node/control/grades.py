@@ -34,7 +34,7 @@ from capsa.node.targets.keeper import TargetKeeper
 from capsa.runtime import loop_time
 
 _OUTDATED: Final = CountFingerprint(interference=b"returned")
-"""A state fingerprint that never matches, which marks a cached file count as outdated and a loss as suspected."""
+"""A cache fingerprint that never matches. It invalidates the last check of all files, and marks a loss as suspected."""
 
 
 class GradeHandlers(Component):
@@ -69,7 +69,7 @@ class GradeHandlers(Component):
         self._targets = targets
         self._last_count = replication.last_count
         self._provisional_count: g.FileCount | None = None
-        """A provisional file count whose missing files may be on offline computers.
+        """The last count of files by replication health, if its missing files may still be on offline computers.
 
         It is valid until anything changes.
         """
@@ -269,7 +269,9 @@ class GradeHandlers(Component):
         return g.Grades(tuple(one.grade for one in details), tuple(details)), ()
 
     async def _reconsider(self, lost: Sequence[bytes]) -> dict[bytes, Grade]:
-        """Return better grades for seemingly lost claims whose blocks are, or may be, kept by other claims."""
+        """Return a better replication rating for each seemingly lost claim whose blocks other claims (pins) may
+        keep.
+        """
         members, found = set(self._members.others()), dict[bytes, Grade]()
         # A snapshot may contain another computer's files, whose blocks an offline node may keep under other claims.
         if not members.issubset(self._links.within_reach()):
@@ -286,9 +288,13 @@ class GradeHandlers(Component):
     async def _count_with_absent(
         self, claims: Sequence[bytes], counted: Sequence[CopyStatus | None]
     ) -> tuple[Sequence[CopyStatus | None], Sequence[CopyStatus | None]]:
-        """Recount copies as if all offline nodes returned: once by receipts alone, and once including local damage.
+        """Return two counts of each claim's copies, as they would be if all offline nodes returned.
 
-        The first count is by the claims' own numbers, since the release check must not follow a lowered goal.
+        The first uses only the holders' receipts, and the second also allows for damaged local blocks. `counted` has
+        the present counts.
+
+        The first count ignores a default number of copies that was lowered later, because the check before releasing
+        data must use the number that each claim asked for.
         """
         is_short = any(status is not None and status.under_replicated for status in counted)
         if not (is_short or self._storage.own_rule.lowered):

@@ -85,7 +85,7 @@ class Shutdown:
             raise UnreachableError("This node is stopping.")
 
     async def asked(self) -> bool:
-        """Wait for the request; return whether the node is to start again."""
+        """Wait until the owner asks the node to shut down; return whether the node should then restart."""
         await self._asked.wait()
         return self._again
 

@@ -70,7 +70,7 @@ _ASKED: Final = "SELECT ranges.* FROM carray(?1) AS asked CROSS JOIN ranges ON c
 
 
 class Fault(Struct, frozen=True):
-    """A group of claims in one claim part that are not safely replicated."""
+    """A replication problem: some of the data in one claim part (signed block list) has too few safe copies."""
 
     part: bytes
     """The digest of the claim part."""
@@ -110,7 +110,10 @@ class Census(Component):
         """An index from claims to their blocks in claim parts. It is a temporary database, as there may be millions."""
         self._parts: dict[bytes, WatchedPart] = {}
         self._short: dict[bytes, list[Fault]] = {}
-        """The replication faults that the temporary table `short` currently reflects, by claim part digest."""
+        """The under-replicated groups of claims at the last count, by claim part digest, to recount only changes.
+
+        The temporary table `short` holds their counts.
+        """
         self._counting = asyncio.Lock()
         self._ignored_parts = set[bytes]()
         """The digests of claim parts that other nodes listed but that need no monitoring, and are not fetched again."""
@@ -126,7 +129,10 @@ class Census(Component):
         self._looked_at = self._asked_all_at = self._rest_until = self._fault_summary_until = -math.inf
         self._fault_summary = (False, False)
         self.heard: dict[NodeId, bytes | None] = {}
-        """The nodes that answered the last poll. The owner's computers map to their catalog head's digest before it."""
+        """The nodes that answered the last poll of which blocks they hold.
+
+        Each of the owner's computers maps to the digest that its catalog head (root pointer) had before the poll.
+        """
         self.empty_catalogs: dict[NodeId, bytes] = {}
         """For each of the owner's other computers, the hash of the catalog heads that it last reported as empty."""
 
@@ -135,7 +141,7 @@ class Census(Component):
         self._met.add(node)
 
     async def run(self) -> None:
-        """Poll the holders whenever `catch_up` requests it, until cancelled."""
+        """Ask the holders which blocks of the owner's other computers they have, on demand and until cancelled."""
         try:
             await self._worker.run()
         finally:
@@ -177,7 +183,7 @@ class Census(Component):
         return self._fault_summary
 
     def confirming(self) -> set[NodeId]:
-        """Return the nodes that have listed their claims since the other computers' heads last changed."""
+        """Return the nodes that have reported what they store since the other computers' catalogs last changed."""
         return set(self.heard) if self._heads == self.other_heads() else set()
 
     def unanswered(self) -> set[NodeId]:
@@ -188,7 +194,10 @@ class Census(Component):
         return self._heads == self.other_heads() and loop_time() < self._looked_at + 2 * self._timing.confirm
 
     def other_heads(self) -> dict[NodeId, bytes]:
-        """Return the digests of the newest heads of the owner's other computers, unless their catalogs are empty."""
+        """Return the digest of the newest catalog head (root pointer) of each of the owner's other computers.
+
+        Empty catalogs are left out.
+        """
         members = self._peers.members
         own = {self._config.node, members.chain.own.device, *members.chain.own.ended}
         return {head.device: head.digest for head, _ in members.own_newest() if head.entries and head.device not in own}
@@ -295,7 +304,11 @@ class Census(Component):
         return found
 
     async def count(self, claims: Sequence[bytes], *, only_part: bytes = b"") -> dict[bytes, WatchedCopies]:
-        """Return the copy counts of the given monitored, unreleased claims, as the computer that stored them counts."""
+        """Return the copy counts of unreleased claims (pins) that the owner's other computers made, by claim id.
+
+        The copies are counted as that computer would count them. `only_part` limits the count to the claim part with
+        that digest.
+        """
         ranges, found = await self._ranges_of(claims), dict[bytes, WatchedCopies]()
         statuses = {**self._peers.liveness.holders(), self._config.node: HolderStatus.PRESENT}
         rule = self._storage.copy_rule(self._config.owner)
@@ -330,7 +343,7 @@ class Census(Component):
         return found
 
     async def spans(self, claims: Sequence[bytes]) -> list[ClaimSpan]:
-        """Return the ranges of blocks that the given claims occupy in the monitored claim parts."""
+        """Locate the blocks of other computers' claims, as index ranges within claim parts (signed block lists)."""
         return [ClaimSpan(one.claim, digest, one.first, one.blocks) for digest, _, one in await self._ranges_of(claims)]
 
     async def _ranges_of(self, claims: Sequence[bytes]) -> list[tuple[bytes, WatchedPart, ClaimRange]]:
@@ -420,7 +433,10 @@ class Census(Component):
         return {digest async for digest in list_parts(session, owner, timeout=timeout) if digest in known}
 
     async def _watch_parts(self) -> set[bytes]:
-        """Monitor exactly those stored claim parts of the owner that have no copy records, and return their digests."""
+        """Refresh the set of claim parts (signed block lists) whose copies are polled, and return their digests.
+
+        These are the owner's locally stored claim parts for which `state.db` has no record of holders.
+        """
         digests = await self._on_disk(self._state.copies.unknown, await self._storage.store.parts(self._config.owner))
         self._parts = {digest: self._parts[digest] for digest in digests if digest in self._parts}
         for digest in digests:
@@ -428,7 +444,7 @@ class Census(Component):
         return set(self._parts)
 
     async def _watch(self, digest: bytes) -> None:
-        """Start monitoring a claim part, or update its entry to exclude newly released claims."""
+        """Start tracking the copies of a claim part (signed block list), or stop tracking its newly released claims."""
         released, known = set(await self._storage.segments.released_in(digest)), self._parts.get(digest)
         if known is not None and known.released == len(released):
             return
@@ -476,7 +492,10 @@ class Census(Component):
         return changed
 
     async def _sums(self, node: NodeId, parts: Sequence[bytes]) -> Sequence[int | None]:
-        """Return a node's inventory checksum for each claim part; None for each if its release has no checksums."""
+        """Ask a node for a checksum of the blocks that it holds of each claim part, to detect changes cheaply.
+
+        Each result is None if the node's version of capsa has no checksums.
+        """
         if node == self._config.node:
             return await self._storage.segments.sums_of(parts)
         if not self._peers.features.can(node, SUMS):
@@ -527,7 +546,10 @@ class Census(Component):
         return reported
 
     async def _learn_releases(self, digests: Set[bytes], nodes: Sequence[NodeId]) -> None:
-        """Ask whether the claims of these parts were released while this node was off."""
+        """Ask other nodes whether seemingly missing data was released (unpinned) while this node was off.
+
+        `digests` identifies the claim parts that list the data.
+        """
         for digest in sorted(digests):
             part = await self._storage.load_part(digest)
             if await self._releases.learn(part, dict.fromkeys(nodes, frozenset(range(len(part.ids))))):
@@ -545,7 +567,10 @@ async def _tolerating_failure(node: NodeId) -> AsyncIterator[None]:
 
 
 def _grade_cache_key(claim: ClaimRange, holdings: Sequence[int]) -> Hashable:
-    """Return a cache key with everything that a claim's grade depends on. Most claims of a claim part share one."""
+    """Return a cache key with everything that determines how safely a claim is replicated.
+
+    `holdings` has a bit mask of blocks for each holder. Most claims of a claim part share one key.
+    """
     every = (1 << claim.blocks) - 1
     held = tuple([bits >> claim.first & every for bits in holdings])
     return claim.blocks, claim.copies, claim.offloaded, claim.without_local_copy, held

@@ -34,7 +34,11 @@ _KEPT_SIZE_MAX: Final = 1024 * 1024
 
 
 class LastFileCount(Component):
-    """Stores the last check of the catalog's files against the claims, and applies it to revoked computers' claims."""
+    """Stores the last file count: a command's check of whether the data of all files in the catalog still exists.
+
+    The node cannot decrypt the catalog, so it uses this result to tell which data of revoked computers is needed or
+    missing.
+    """
 
     def __init__(self, context: NodeContext, peers: PeerStack, census: Census, search: InheritanceSearch) -> None:
         super().__init__(context)
@@ -52,9 +56,9 @@ class LastFileCount(Component):
         return self._kept
 
     def _upgrade(self, kept: StoredCount) -> StoredCount:
-        """Migrate a file count that an older release stored, by marking revoked computers' catalogs as unchecked.
+        """Migrate the result of a check of all files that an older version of capsa saved.
 
-        Those releases did not report lost catalogs.
+        Those versions did not report lost catalogs, so the revoked computers' catalogs are marked as unchecked.
         """
         if kept.reports_lost_catalogs:
             return kept
@@ -63,13 +67,16 @@ class LastFileCount(Component):
         return replace(kept, checked=checked, reports_lost_catalogs=True)
 
     def _find_revoked_heads(self) -> list[Head]:
-        """Return the newest head of each revoked computer."""
+        """Return the newest catalog head (root pointer) of each of the owner's revoked computers."""
         revoked = self._members.revoked_devices()
         heads = newest(self._members.own_heads()).values() if revoked else ()
         return [head for head in heads if head.device in revoked]
 
     async def remember(self, *, checked: set[bytes], count: FileCount | None = None) -> None:
-        """Mark catalog heads as checked, and save a new file count. If the disk fails, both are kept in memory only."""
+        """Save the result of a check of all files (`count`), and which of the other computers' catalogs were checked.
+
+        `checked` has the digests of their heads (root pointers). If the disk fails, both are kept in memory only.
+        """
         is_discovery = count is not None and await self._is_discovery(count)
         async with self._writing:
             before = await self.recall()
@@ -83,7 +90,7 @@ class LastFileCount(Component):
                     await self._save_value(_KEPT, self._kept)
 
     async def answer_part_holders(self, session: Session, message: GetPartHolders, payload: memoryview) -> Answer:
-        """Tell another computer of the owner which nodes hold some claim parts, and whether the catalog has no files.
+        """Tell another computer of the owner which nodes hold the requested blocks, and whether the catalog is empty.
 
         While that computer's keys are locked, it cannot read the catalog to find out.
         """
@@ -102,7 +109,7 @@ class LastFileCount(Component):
     async def may_lack_catalogs(self) -> bool:
         """Whether a revoked computer's catalog may be lost, and the owner has not acknowledged that.
 
-        Until a count has read such a catalog, the node can only look for its first page.
+        Until a command has checked the files of such a catalog, the node can only look for its root block.
         """
         kept = await self.recall()
         if kept.count and unacknowledged(kept.count.lost_catalogs, kept.acknowledged):
@@ -116,14 +123,14 @@ class LastFileCount(Component):
         return True
 
     async def _is_discovery(self, count: FileCount) -> bool:
-        """Whether a new file count has found files that earlier updates of the targets may have missed."""
+        """Whether a new check of the catalog has found files that earlier updates of backup targets may have missed."""
         before = (await self.recall()).count
         if await self.has_returned_pages(before):
             return True
         return bool(count.unclaimed) and not self._search.unasked
 
     async def has_returned_pages(self, count: FileCount | None) -> bool:
-        """Whether a catalog page that a file count reported as lost is now stored locally.
+        """Whether a catalog page that was lost at an earlier check of all files (`count`) is now stored locally.
 
         A target can supply such a page without any change to the claims or the catalog head.
         """
@@ -149,9 +156,10 @@ class LastFileCount(Component):
         return len(await self._storage.segments.released(self._config.owner, missing)) < len(missing)
 
     async def find_unneeded(self, part: ClaimPart) -> Set[ClaimId]:
-        """Return a revoked computer's damaged claims that no file needs, according to the last file count.
+        """Return a revoked computer's claims (pins) whose missing data does not matter, because no file needs it.
 
-        A command told the node to disregard these claims. If the catalog needed one, the count would show a loss.
+        A command told the node to disregard these claims. If the catalog needed one, the last check of all files would
+        have shown a loss.
         """
         if not self._members.is_inherited(part) or not await self._accounts_for_everything():
             return frozenset()
@@ -161,7 +169,9 @@ class LastFileCount(Component):
         return {claim for claim in disregarded if claim not in watched or watched[claim][0].grade >= Grade.UNKNOWN}
 
     async def _accounts_for_everything(self) -> bool:
-        """Whether the last count found all needed data, and the revoked computers' catalogs have not grown since."""
+        """Whether the last check of all files found no data missing, and still covers the revoked computers'
+        catalogs.
+        """
         kept, heads = await self.recall(), self._census.other_heads()
         revoked = {head for device, head in heads.items() if self._members.is_revoked(self._config.owner, device)}
         if kept.count is None or kept.count.worst >= Grade.UNKNOWN or not revoked.issubset(kept.checked):

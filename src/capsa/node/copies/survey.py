@@ -45,7 +45,9 @@ class Findings:
         self.damaged = Counter[int]()
         """The number of corrupt copies of each block, by index, found by a deep check that reads whole blocks."""
         self.sampled = set[NodeId]()
-        """The nodes whose release cannot prove whole blocks, and that proved samples of them instead."""
+        """The nodes that proved storing only samples of blocks, because their capsa is too old to prove whole
+        blocks.
+        """
 
     def lacking_among(self, blocks: Sequence[BlockId]) -> dict[NodeId, set[BlockId]]:
         """Return the ids of the blocks that each node lacks, given the list of blocks that was queried."""
@@ -63,10 +65,10 @@ class Layout:
         preferring: Preference,
         remaining_computers: Container[NodeId] = (),
     ) -> None:
-        """Create the layout from the nodes' statuses and a function that ranks the holders of a block.
+        """Prepare to compute which nodes should hold each block of a claim part (signed block list).
 
-        `remaining_computers` are the computers that took over the claim part from a revoked computer. They may hold its
-        blocks regardless of placement.
+        `preferring` ranks the candidate nodes for a block. `remaining_computers` are the computers that took over the
+        claim part from a revoked computer. They may hold its blocks regardless of that ranking.
         """
         self.home = statuses.get(part.home, HolderStatus.LOST)
         self.present = {node for node, status in statuses.items() if status is HolderStatus.PRESENT}
@@ -135,14 +137,17 @@ class Survey(Component):
     # --- this node
 
     async def claimed_here(self, part: ClaimPart) -> list[int]:
-        """Return the indexes of the blocks that are here, and that the part still claims."""
+        """Return the indexes, in a claim part's block list, of the locally stored blocks that it still pins."""
         released = set(await self._storage.segments.released_in(part.digest))
         indexes = [index for index, (_, _, item) in enumerate(part.blocks) if item.claim not in released]
         here = set(await self._store.claimed([part.ids[index] for index in indexes]))
         return [index for index in indexes if part.ids[index] in here]
 
     async def retained_here(self, part: ClaimPart) -> list[int]:
-        """Return the indexes of the blocks that are here only because the part retains them after a release."""
+        """Return the indexes, in a claim part's block list, of the local blocks that only a retention period keeps.
+
+        Their claims (pins) were released, but their object lock has not ended.
+        """
         if not (claims := {item.claim for item in part.items if item.retain_until > self._clock.now()}):
             return []
         claims.intersection_update(await self._storage.segments.released_in(part.digest))

@@ -34,7 +34,7 @@ SELECT digest, gaps, first, blocks FROM target_parts CROSS JOIN parts ON digest 
 
 
 class TargetParts:
-    """The table of the claim parts on each target.
+    """The table that tracks which data each backup target has, with a row per claim part (signed block list).
 
     Each row's *gaps* are a bitmask of the blocks that are missing there.
     """
@@ -81,7 +81,9 @@ class TargetParts:
     # --- where claims are in their parts
 
     def spans(self, claims: Sequence[bytes]) -> list[ClaimSpan]:
-        """Return the ranges of blocks that the given claims occupy in the tracked claim parts."""
+        """Locate the blocks of the given claims, as index ranges within the tracked claim parts (signed block
+        lists).
+        """
         return _as_spans(self.database.among(_SPANS_OF_CLAIMS, claims))
 
     def spans_of_open_puts(self) -> list[ClaimSpan]:

@@ -90,7 +90,10 @@ def _release(path: Path, name: str) -> None:
 
 
 async def listen(path: Path, factory: Callable[[], asyncio.BaseProtocol]) -> Callable[[], Awaitable[None]]:
-    """See `capsa.platform.control.listen_control`."""
+    """Accept this user's control connections on a new named pipe, and return a function that stops listening.
+
+    The pipe's name is written to the file at `path`. This implements `capsa.platform.control.listen_control`.
+    """
     loop: Any = asyncio.get_running_loop()
     name, waiting = await _create_pipe(path)
 
@@ -124,7 +127,10 @@ async def listen(path: Path, factory: Callable[[], asyncio.BaseProtocol]) -> Cal
 
 
 async def dial(path: Path, protocol: asyncio.BaseProtocol) -> None:
-    """See `capsa.platform.control.dial_control`."""
+    """Connect an asyncio protocol to the node's control pipe, whose name is in the file at `path`.
+
+    This implements `capsa.platform.control.dial_control`.
+    """
     loop: Any = asyncio.get_running_loop()
     pipe, connected = await _open(_read_name(path), _BUSY_TRIES), loop.create_future()
     transport = loop._make_duplex_pipe_transport(pipe, protocol, connected)

@@ -45,7 +45,10 @@ class WindowsStatus(Struct, frozen=True):
 
 
 def read_status(target: int | str, *, follow: bool, folder: int | None) -> WindowsStatus:
-    """See `capsa.platform.status.read_status`."""
+    """Return the POSIX-style `stat` result of a descriptor, a path, or a name in the open `folder`.
+
+    `follow` says whether links are followed. This implements `capsa.platform.status.read_status`.
+    """
     if isinstance(target, int):
         return _status_of_open(target)
     descriptor = handles.open_for_status(target, follow=follow, folder=folder)

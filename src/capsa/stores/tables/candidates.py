@@ -1,11 +1,10 @@
 """The index table of released claims from which garbage collection starts, so that it need not search all blocks.
 
-An item is one claim's entry in a claim part. Every stored block outside the bin is either pending or covered by an
-item. The invariant is that if all items covering such a block are released, at least one of them is a candidate.
-
-Thousands of items may cover a block, so only one is added for it. An item is removed once each of its blocks is
-deleted, in the bin, or covered by an unreleased claim. The table does not depend on time: the end of a retention period
-changes no row.
+An item is one claim's entry in a claim part, and lists blocks. Every stored block outside the bin either still waits
+for its claim, or is covered by an item. The invariant is that if all items covering such a block are released, at least
+one of them is in this table, as a candidate. Thousands of items may cover a block, so only one is added for it. An item
+is removed once each of its blocks is deleted, in the bin, or covered by an unreleased claim. The table does not depend
+on time: the end of a retention period changes no row.
 """
 
 from __future__ import annotations
@@ -39,7 +38,10 @@ DELETE FROM candidates WHERE item IN (SELECT value FROM carray(?)) AND NOT EXIST
 
 
 class Candidates:
-    """Maintains the released claim items whose blocks may be garbage. Use it only within a transaction."""
+    """The garbage collector's work list: the block lists (items) of released claims, whose blocks may be garbage.
+
+    Use it only within a transaction.
+    """
 
     def __init__(self, connection: apsw.Connection) -> None:
         self._db = connection
@@ -47,31 +49,38 @@ class Candidates:
         self._affected: set[int] = set()
 
     def add(self, items: Iterable[int]) -> None:
-        """Make newly released claim items candidates for garbage collection, one item for each of their blocks."""
+        """Add the block lists (items) of newly released claims to the garbage collector's work list.
+
+        Where several items list the same block, one of them is enough.
+        """
         if released := array("q", items):
             self._db.execute(_ADD, (apsw.carray(released),))
 
     def remove(self, items: Iterable[int]) -> None:
-        """Remove claim items from the candidates, because they were deleted or reactivated."""
+        """Take the block lists (items) of deleted or reactivated claims off the garbage collector's work list."""
         self._db.executemany("DELETE FROM candidates WHERE item = ?", [(item,) for item in items])
 
     def add_covering(self, numbers: array[int]) -> None:
-        """Make one released claim item of each block a candidate, so that garbage collection can find the block.
+        """Ensure that garbage collection examines the blocks with these row numbers, if a released claim lists them.
 
-        Call this for blocks that were stored, were taken out of the bin, or have lost a claim.
+        One such claim's item (block list) is added to the work list for each block. Call this for blocks that were
+        stored, were taken out of the bin, or have lost a claim.
         """
         if numbers:
             self._db.execute(_COVERING, (apsw.carray(numbers),))
 
     def affected(self, numbers: array[int]) -> None:
-        """Have `prune` check the candidates of blocks that were just deleted or moved to the bin."""
+        """Note that blocks were deleted or binned, so that `prune` rechecks their entries in the collector's work list.
+
+        `numbers` are the blocks' row numbers in the index.
+        """
         if numbers:
             self._affected.update(row[0] for row in self._db.execute(_AFFECTED, (apsw.carray(numbers),)))
 
     def prune(self) -> None:
-        """Remove the candidates that no longer lead to any collectable block.
+        """Remove the entries of the garbage collector's work list that no longer lead to any collectable block.
 
-        Each call checks the candidates that `affected` has noted, and a few others in rotation.
+        Each call checks the entries of recently deleted or binned blocks, and a few others in rotation.
         """
         items = [
             row[0]

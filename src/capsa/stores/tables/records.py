@@ -14,7 +14,10 @@ from capsa.errors import FormatError
 from capsa.stores.tables.queries import Place
 
 DecodedPayload: TypeAlias = ClaimPart | ReleaseNote | tuple[BlockId, ...] | None
-"""A decoded payload: a claim part, a release, the ids of a hold, discard or bin record, or None for a block."""
+"""The parsed content of a record in the block store's log.
+
+It is a claim part (pin), a release (unpin), the ids of blocks that were reused, deleted or binned, or None for a block.
+"""
 
 DecodedRecord: TypeAlias = tuple[RecordHeader, Place, DecodedPayload]
 """A log record in the form that `Index.commit` takes: its header, its location and its decoded payload."""

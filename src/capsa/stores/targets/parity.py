@@ -162,7 +162,7 @@ class ParityBucket:
                             yield one
 
     async def _needs_parity(self, path: str) -> bool:
-        """Whether an object or a state may be damaged, so that its parity file must not be deleted."""
+        """Whether a file on the target may be damaged, so that its parity file must not be deleted to free space."""
         if path in self._suspects or path in self.context.unrepaired():
             return True
         # A bad sector can block the read until the put times out. The put's next attempt must then skip this file.

@@ -24,7 +24,10 @@ from capsa.stores.targets.directory import AbsentError, DriveError
 
 _STATES_MAX: Final = 1_000_000
 _ATTEMPTS_MAX: Final = 3
-"""How often pruning is planned again after a state has failed authentication, before all states are checked."""
+"""How often the choice of a target's old state files to delete is redone because a file failed authentication.
+
+After that, all state files are authenticated at once.
+"""
 _FIRST_READ_SIZE: Final = 1024 * 1024
 _CACHED_PREFIXES_MAX: Final = 16
 
@@ -37,7 +40,7 @@ class AuthenticState(NamedTuple):
 
 
 class States:
-    """The listed state files of one computer's prefix on a target, which are read and authenticated on demand.
+    """The state files that record one computer's updates of a target, which are read and authenticated on demand.
 
     A file that the target refuses to deliver, while it delivers others, is treated like one with a bad sector. Any
     other failed request raises `BucketError`, because it says nothing about a state. If `salvaging` is set, a file
@@ -56,10 +59,12 @@ class States:
         self._unreadable = set[StateName]()
         """The state files that were rejected because they could not be read. They may be intact, and readable later."""
         self.corrected = set[StateName]()
-        """The states whose files are damaged, and that were read from their spares."""
+        """The target's damaged state files (update records) that were read from their spare copies instead."""
         self.prefix = prefix
         self.newest: AuthenticState | None = None
-        """The last authentic state, or None if the prefix has none."""
+        """The last authentic state file, which records the computer's last update of the target; None if none
+        exists.
+        """
 
     @property
     def rejected(self) -> list[StateName]:
@@ -68,18 +73,22 @@ class States:
 
     @property
     def rejected_newer(self) -> list[StateName]:
-        """Return the names that failed authentication and follow the newest valid state. Each may be a lost update."""
+        """Return the state files that failed authentication, and are newer than the last valid one.
+
+        Each may be the damaged record of a later update of the target.
+        """
         return [name for name in self.rejected if self.newest is None or name > self.newest.name]
 
     @property
     def has_unreadable_newer(self) -> bool:
-        """Whether one of the `rejected_newer` names could not be read, and so may still turn out to be authentic."""
+        """Whether the target may have a later update than the newest known one, in a state file that was unreadable."""
         return not self._unreadable.isdisjoint(self.rejected_newer)
 
     async def find_newest(self, cached: AuthenticState | None = None) -> None:
-        """Find the last authentic state, and store it in `newest`. `cached` is a state that need not be read again.
+        """Find the last authentic record of this computer's updates of the target, and store it in `newest`.
 
-        `list_states` has already called this for the objects that it returns.
+        `cached` is a record that need not be read again. `list_states` has already called this for the objects that it
+        returns.
         """
         for name in reversed(self._names):
             if cached and name == cached.name:
@@ -90,35 +99,43 @@ class States:
                 return
 
     async def oldest_first(self) -> AsyncIterator[AuthenticState]:
-        """Yield all authentic states. This reads every state of the prefix."""
+        """Read all state files of one computer, each of which records a target update, and yield the authentic ones."""
         for name in self._names:
             if state := await self._read(name):
                 yield AuthenticState(name, state)
 
     async def last_complete(self) -> AuthenticState | None:
-        """Return the last authentic state for which the target got all blocks."""
+        """Return the authentic record of the last update in which the target got all blocks, or None."""
         for name in reversed(self._names):
             if (state := await self._read(name)) and not state.incomplete:
                 return AuthenticState(name, state)
         return None
 
     async def binning_time(self, now: float) -> float:
-        """Return the Unix time at which the bin's period starts: `now`, unless an authentic state is dated later."""
+        """Return the Unix time from which blocks that now enter the target's bin (trash) count towards their expiry.
+
+        This is `now`, unless an authentic update of the target is dated later.
+        """
         for name in sorted((one for one in self._names if one.time > now), key=lambda one: -one.time):
             if await self._is_authentic(name):
                 return binning_time(now, [name])
         return now
 
     def next_name(self, now: int, recorded: StateName | None) -> StateName:
-        """Return the name for a new state. `recorded` is the last state of this target in this computer's records."""
+        """Return the name for the state file that will record the next update of the target.
+
+        `recorded` is the name of the last state file according to this computer's local records.
+        """
         known = [name for name in (recorded, self.newest and self.newest.name) if name and name.prefix == self.prefix]
         return next_state_name(self.prefix, max(known, default=None), {name.number for name in self._names}, now)
 
     async def outdated(self, *, now: float, ripe: float) -> list[StateName]:
-        """Return the states that thinning deletes, the oldest first. The last complete state is never among them.
+        """Return the old state files (update records) that can be deleted from the target, the oldest first.
 
-        The result depends only on authentic states: each state that is deleted, the one that replaces it, and the
-        spare ones. A damaged state is deleted once an authentic state that follows it is dated `ripe` or earlier.
+        `ripe` is the Unix time up to which the bin has expired. The file of the last complete update is never returned.
+
+        All files on which the result depends are authenticated: those to delete, their successors, and the newest few.
+        A damaged file is deleted once an authentic file that follows it is dated `ripe` or earlier.
         """
         complete = await self.last_complete()
         for attempt in count():
@@ -138,9 +155,9 @@ class States:
         return sorted(outdated - {complete.name} if complete else outdated)
 
     def up_to_newest(self) -> list[StateName]:
-        """Return all state names up to the newest authentic one, oldest first, for deleting a computer's backup.
+        """Return the state files (update records) to delete when a computer's backup is removed from a target.
 
-        Only the last name is known to be authentic.
+        They are all files up to the newest authentic one, oldest first. Only the last is known to be authentic.
         """
         return [name for name in self._names if self.newest and name <= self.newest.name]
 
@@ -148,7 +165,9 @@ class States:
         return name in self._authentic or await self._read(name) is not None
 
     async def _read(self, name: StateName) -> TargetState | None:
-        """Return a state; None if it is not authentic, or was deleted since the listing."""
+        """Read the record of one update of the target; None if it is not authentic, or was deleted since the
+        listing.
+        """
         if self.newest and name == self.newest.name:
             return self.newest.state
         if name in self._rejected:
@@ -157,14 +176,14 @@ class States:
         return found[0] if found else None
 
     async def read_sealed(self, name: StateName) -> bytes | None:
-        """Read a state again, and return the bytes that its file should have; None if no authentic ones are found."""
+        """Return the intact encrypted bytes of a target's state file, from the file or its spare copy; else None."""
         found = await self._fetch(name)
         return found[1] if found else None
 
     async def _fetch(self, name: StateName) -> tuple[TargetState, bytes] | None:
-        """Download and authenticate a state, and return it with its encrypted bytes; None if that fails.
+        """Download and authenticate a state file (update record); return it parsed and as stored, or None on failure.
 
-        The spare copy is only used if the state's own file exists and is damaged.
+        The spare copy is only used if the file itself exists and is damaged.
         """
         sealed = None
         self.corrected.discard(name)
@@ -190,10 +209,12 @@ class States:
         return None
 
     async def _read_spare(self, name: StateName, damaged: bytes | None) -> bytes | None:
-        """Return the spare copy of a damaged state, or None. `damaged` is the file's content, or None if unreadable.
+        """Return the bytes of the duplicate that a target keeps of a damaged state file; None if none is usable.
 
-        A writer without parity may have used the name again, and left the spare of a deleted state. So a spare must
-        have the size of the file, or begin with what is left of a truncated file.
+        `damaged` is the file's content, or None if it is unreadable.
+
+        A writer without parity may have used the name again, and left the duplicate of a deleted file. So a duplicate
+        must have the size of the file, or begin with what is left of a truncated file.
         """
         requests, path = self._requests, str(name)
         try:
@@ -224,7 +245,10 @@ class States:
         return state, sealed
 
     async def _concerns_one_file(self, error: BucketError) -> bool:
-        """Whether a state can be skipped after this error. Raises `BucketError` if another file fails, too."""
+        """Whether a read error affects only one state file, which can be skipped, rather than the whole target.
+
+        Raises `BucketError` if a test read of another file fails, too.
+        """
         if isinstance(error, UnreadableError):
             return True
         if isinstance(error, AbsentError | DriveError) or not (
@@ -237,7 +261,7 @@ class States:
 
 
 class StateCache:
-    """A cache of each computer's newest authenticated state on one target, which saves reading it again."""
+    """Caches the authenticated state file that records each computer's last update of one target, to save reads."""
 
     def __init__(self) -> None:
         self._newest: dict[str, AuthenticState] = {}
@@ -246,7 +270,10 @@ class StateCache:
         return self._newest.get(prefix)
 
     def note(self, states: States) -> None:
-        """Replace the state of a prefix, so that a state which has turned out to be damaged is not used again."""
+        """Cache the record of a computer's last valid update of the target (its newest state file).
+
+        The earlier entry is always dropped, so that a file which has turned out to be damaged is not used again.
+        """
         self._newest.pop(states.prefix, None)
         if states.newest and len(self._newest) < _CACHED_PREFIXES_MAX:
             self._newest[states.prefix] = states.newest
@@ -259,18 +286,24 @@ class StateListing(Struct, frozen=True):
     """The state files of a target, grouped by the prefix (folder) of the computer that wrote them."""
 
     authentic: dict[str, States]
-    """The prefixes that have an authentic state. Their `newest` is never None."""
+    """The state files (update records) of each computer that has at least one authentic file, by its id prefix.
+
+    Their `newest` is never None.
+    """
     doubtful: dict[str, States]
-    """The prefixes whose state files all failed authentication, so that the owner may never have written to them."""
+    """The state files (update records) of each computer whose files all failed authentication, by its id prefix.
+
+    The owner may never have written under these prefixes.
+    """
 
     @property
     def newest(self) -> list[AuthenticState]:
-        """Return the newest state of each prefix that has one."""
+        """Return the newest authentic state file of each computer, which records its last update of the target."""
         return [states.newest for states in self.authentic.values() if states.newest]
 
     @property
     def rejected_newer(self) -> list[StateName]:
-        """Return, for all prefixes, the names that failed authentication and follow the newest valid state."""
+        """Return the damaged or forged state files that are newer than their computer's last valid target update."""
         return [name for states in (self.authentic | self.doubtful).values() for name in states.rejected_newer]
 
 
@@ -284,14 +317,14 @@ async def list_states(
     use_cache: bool = False,
     known: Collection[str] = (),
 ) -> StateListing:
-    """List a target's state files by prefix, and read and authenticate the newest state of each prefix.
+    """List the state files that record a target's updates, by computer, and authenticate each computer's newest one.
 
-    `among` restricts the result to some prefixes. The newest states are stored in `cache`. If `use_cache` is set, a
-    cached state is not read again while its name is listed, so new damage to it goes unnoticed. If `salvaging` is set,
-    files whose requests time out are skipped.
+    `among` restricts the result to the computers with these id prefixes. The newest files are stored in `cache`. If
+    `use_cache` is set, a cached file is not read again while its name is listed, so new damage to it goes unnoticed. If
+    `salvaging` is set, files whose requests time out are skipped.
 
-    `known` contains the names of states that existed before. If an eventually consistent service does not list one of
-    them, a read decides whether it is gone.
+    `known` contains the names of state files that existed before. If an eventually consistent service does not list one
+    of them, a read decides whether it is gone.
     """
     listing, listed = StateListing({}, {}), await _list_names(requests)
     unlisted = set(known if requests.may_lag else ()).difference(listed)

@@ -94,12 +94,13 @@ class TargetStore(BucketStore):
     A block counts as damaged and missing as soon as a read finds its bytes wrong, cut off, deleted or unreadable, and
     until it is written again or reads correctly. A failed request never makes a block count as damaged.
 
-    - `predecessors` are the lost nodes whose prefix this node may take over. If it is None, the store is read-only, and
-      may be that of any computer.
-    - `doubted_at` is the `StoreStats.recovered` of the previous index, if that was intact. It keeps a rebuild of the
-      index from restarting the bin's period (`capsa.stores.tables.lost_claims`).
-    - `checks_format` makes a read-only store list the writers' markers, and refuse those of a newer capsa. Use it where
-      no target descriptor gives the format version.
+    - `predecessors` are the lost nodes whose folder on the target this node may take over. If it is None, the store is
+      read-only, and may be that of any computer.
+    - `doubted_at` is when damage that may have lost claims was last found (`StoreStats.recovered`), according to the
+      previous index, if that was intact. It keeps a rebuild of the index from restarting the bin's period
+      (`capsa.stores.tables.lost_claims`).
+    - `checks_format` makes a read-only store list the writers' lease markers, and refuse those of a newer capsa. Use it
+      where no target descriptor gives the format version.
     - `has_slow_requests` comes from the target's `TargetKind`, and gives read-ahead more memory.
     """
 
@@ -206,13 +207,19 @@ class TargetStore(BucketStore):
                 group.create_task(self._uploader.run())
 
     async def put_object(self, blocks: Sequence[PendingBlock]) -> None:
-        """Write blocks that are missing here as one object, without the spool. The caller has checked their ids."""
+        """Upload blocks that the target lacks as one object, without staging them on the local disk.
+
+        The caller has checked their ids.
+        """
         # A concurrent listing would mistake the new object for one from another writer.
         async with self._object_compaction.turn:
             await self._uploader.upload_blocks(blocks)
 
     async def claim(self, part: ClaimPart) -> None:
-        """Store a claim part. The target has it only after `flush`, so that many parts share an object."""
+        """Pin blocks on the target by storing a claim part, which is the owner's signed list of them.
+
+        The target has it only after `flush`, so that many claim parts share an object.
+        """
         await SegmentStore.claim(self, part)
 
     async def _confirmed(self, find: Callable[[], list[BlockId]]) -> list[BlockId]:
@@ -231,7 +238,7 @@ class TargetStore(BucketStore):
         await self.requests.wait_until_listed(OBJECTS)
 
     async def hold(self) -> None:
-        """Raise unless this process may write to the prefix."""
+        """Renew the write lease on this computer's folder on the target; raise if this process may not write there."""
         self._lease.relist_on_next_renewal()
         await self._lease.renew()
         await self._lease.hold()
@@ -257,13 +264,16 @@ class TargetStore(BucketStore):
         return await self._context.run(Lane.CARE, find)
 
     async def object_names(self, position: int = 0, following: int = 0) -> list[ObjectName]:
-        """Return the names of the objects between two scrub positions. 0 stands for the start or the end."""
+        """Return the names of the target's objects that are numbered at least `position` and below `following`.
+
+        A scrub uses these numbers to track its progress. 0 stands for the start or the end.
+        """
         count = following - position if following else sys.maxsize
         objects = await self._context.run(Lane.CARE, self._table.starting_at, position, count)
         return [one.name for one in objects if not following or one.number < following]
 
     async def check_object(self, name: ObjectName, must_move: Callable[[Record], bool]) -> None:
-        """Verify an object, mark its damaged blocks, and copy its claims and selected blocks into a new object.
+        """Verify one object on the target, mark its damaged blocks, and rescue its claims and blocks to a new object.
 
         `must_move` selects the intact blocks to copy.
         """

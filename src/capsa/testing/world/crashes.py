@@ -14,9 +14,9 @@ from capsa.testing.world.changes import Change, Entries, Files, Pending, Write
 from capsa.testing.world.disk_state import DiskState
 
 Landed: TypeAlias = tuple[Change, ...]
-"""The durable part of one change."""
+"""The parts of one unsynced disk change that survive a simulated power failure."""
 Outcome: TypeAlias = list[Landed]
-"""The durable part of each pending change, in order."""
+"""The result of a simulated power failure: what survives of each unsynced disk change, in order."""
 OutcomeFactory: TypeAlias = Callable[[], Outcome]
 """A function that builds a crash outcome on demand. There are hundreds at each step, and few are used."""
 Rule: TypeAlias = Callable[[Sequence[Pending], random.Random], Iterator[OutcomeFactory]]
@@ -25,32 +25,32 @@ _SUBSETS: Final = 8
 
 
 def kept(change: Pending) -> Landed:
-    """Keep the whole change."""
+    """Let an unsynced disk change survive a simulated power failure completely."""
     return change.landing
 
 
 def lost(change: Pending) -> Landed:
-    """Lose the whole change."""
+    """Let nothing of an unsynced disk change survive a simulated power failure."""
     return ()
 
 
 def hollow(change: Pending) -> Landed:
-    """Keep a write's length and none of its bytes, as when a file grew and was never filled."""
+    """Simulate a crash that keeps an unsynced write's length but none of its bytes: the file grew, and is unfilled."""
     return _written(change, lambda write: [Write(write.file, write.offset + len(write.data), b"")])
 
 
 def without_front(change: Pending) -> Landed:
-    """Lose the first half of a write's sectors."""
+    """Simulate a crash that loses the first half of an unsynced write's sectors."""
     return _sectors(change, lambda sectors: sectors[len(sectors) // 2 :])
 
 
 def without_end(change: Pending) -> Landed:
-    """Lose the last half of a write's sectors."""
+    """Simulate a crash that loses the last half of an unsynced write's sectors."""
     return _sectors(change, lambda sectors: sectors[: len(sectors) // 2])
 
 
 def without_middle(change: Pending) -> Landed:
-    """Lose one sector in the middle of a write."""
+    """Simulate a crash that loses one sector in the middle of an unsynced write."""
     return _sectors(change, lambda sectors: sectors[: len(sectors) // 2] + sectors[len(sectors) // 2 + 1 :])
 
 
@@ -81,7 +81,7 @@ def _is_entry(change: Pending) -> bool:
 
 
 def _by_kind(entry: Callable[[Pending], Landed], other: Callable[[Pending], Landed], change: Pending) -> Landed:
-    """Treat changes of folders in one way, and those of contents in another."""
+    """Decide what survives a crash, by the rule `entry` for directory entries and the rule `other` for contents."""
     return entry(change) if _is_entry(change) else other(change)
 
 
@@ -112,7 +112,7 @@ def _one(fate: Callable[[Pending], Landed], others: Callable[[Pending], Landed])
 
 
 def _one_torn(pending: Sequence[Pending], rng: random.Random) -> Iterator[OutcomeFactory]:
-    """Tear each write in each way, and keep or lose all others."""
+    """Yield the crash outcomes in which one unsynced write survives partly, and the others are all kept or all lost."""
     for tear in (without_front, without_end, without_middle, hollow):
         for chosen in pending:
             if (torn := tear(chosen)) != kept(chosen):

@@ -102,13 +102,13 @@ class Machines:
     # The following methods implement `CommandObserver`.
 
     def asked(self, home: str, message: Message) -> None:
-        """Pass a command's request to the observer, and count it towards killing the command."""
+        """Show a command's request to the test's observer, and count down the messages until its planned kill."""
         if self.observer is not None:
             self.observer.asked(home, message)
         self._step(home)
 
     def answered(self, home: str, message: Message, answer: Message) -> None:
-        """Pass a node's answer to the observer, and count it towards killing the command."""
+        """Show a node's answer to the test's observer, and count down the messages until the command's planned kill."""
         if self.observer is not None:
             self.observer.answered(home, message, answer)
         self._step(home)

@@ -61,7 +61,10 @@ def address_of(mount: str) -> TargetAddress:
 
 
 class SimPlaces:
-    """The `Places` of one computer. A drive that several computers have `mounted` is a share."""
+    """The simulated drives and buckets that one computer can open as backup targets, implementing `Places`.
+
+    A drive that several computers have mounted acts as a network share.
+    """
 
     def __init__(self) -> None:
         self.mounted: dict[str, SimDrive] = {}
@@ -92,7 +95,7 @@ class SimPlaces:
         """Do nothing, because simulated targets have no connections."""
 
     async def aclose(self) -> None:
-        """Do nothing, as in `close_idle`."""
+        """Do nothing, because simulated targets have no connections to close."""
 
     def borrow(self, address: TargetAddress) -> AbstractAsyncContextManager[BorrowedDisk]:
         raise NotFoundError("A simulated drive has no data directory.")

@@ -90,7 +90,7 @@ def write_records(root: Path, records: KeptRecords) -> None:
 
 
 def read_troubles(root: Path, name: str = TROUBLES_FILE) -> dict[Problem, ProblemHistory]:
-    """Return the problems that were seen before; none if the file is missing or damaged."""
+    """Return the saved problems and whether the user was told of each; none if the file is missing or damaged."""
     return _read(root / name, dict[Problem, ProblemHistory]) or {}
 
 
@@ -226,7 +226,10 @@ def announce_watch(root: Path, folders: Sequence[str]) -> Iterator[WatchNote]:
 
 
 def _take_file(folder: Path, held: ExitStack) -> int | None:
-    """Lock the first unused numbered status file, and return its descriptor. Files of finished commands are reused."""
+    """Lock a free status file in which this command can list its watched folders, and return its descriptor.
+
+    Files of finished commands are reused. Returns None if all files are in use.
+    """
     make_folder(folder)
     for number in range(_COMMANDS_MAX):
         descriptor = open_or_create(folder / f"{number}.json")

@@ -26,7 +26,7 @@ _INTERVAL_SECONDS: Final = 7 * DAY - 3600
 
 
 class _Reading(Struct, frozen=True, array_like=True):
-    """What the data directory remembers about one file system without change times."""
+    """The saved record of when a backup last read all files on a file system that has no change time (ctime)."""
 
     time: float = 0
     """The Unix time at which a backup last read all its files."""
@@ -52,7 +52,7 @@ class Rereads:
 
     @property
     def warnings(self) -> tuple[str, ...]:
-        """Return a sentence for each file system about which no backup has warned yet."""
+        """Return a one-time warning for each file system without change times, on which a backup can miss changes."""
         return tuple(
             f"The file system of {stored_path} has no change time, so a backup can miss a change that keeps a file's "
             "size and modification time, as in an encrypted container. capsa reads all these files again once a "
@@ -63,7 +63,10 @@ class Rereads:
         )
 
     def remember(self, *, has_announced: bool) -> None:
-        """Record that the due file systems were read. With `has_announced`, later backups omit the `warnings`."""
+        """Save when the files on each file system without change times were last read in full.
+
+        `has_announced` says that the user was warned about these file systems, so later backups do not warn again.
+        """
         for stored_path, reading in self._readings.items():
             note = _Reading(reading.time, reading.is_announced or has_announced)
             self._notes.write(_note_name(stored_path), msgspec.msgpack.encode(note))

@@ -42,9 +42,11 @@ class Observation(Struct, frozen=True):
     targets: dict[str, Target]
     """The computer's targets, by their names."""
     copies: dict[str, list[Medium]]
-    """For each target's name, copies of its medium and of that medium's clone, with the damage that was met.
+    """Frozen copies of each target's simulated disk or bucket and of its clone, by name, for trial recoveries.
 
-    A bucket is left out if it was emptied after the computer's last request."""
+    They contain only the damage that the computer has come across. A bucket is left out if it was emptied after the
+    computer's last request.
+    """
 
 
 class Statements:
@@ -84,7 +86,10 @@ class Statements:
         return outcome
 
     async def status(self, home: str, *, locked: bool) -> tuple[Health, Observation] | None:
-        """Ask for a computer's status, and check the places that it names."""
+        """Get a computer's health status, and check that the targets and members that it names really have the files.
+
+        Returns the status and what the computer listed afterwards, or None if the command failed.
+        """
         cluster = self._cluster
         if (outcome := await self.run(Command(home, locked=locked), ask_health)) is None:
             return None

@@ -46,7 +46,10 @@ from capsa.testing.swarm.years.plans import ActionKind, Feature, RareEvent
 from capsa.testing.swarm.years.retention import Retention
 
 _Store = Callable[[CommandContext, Folder, Mapping[str, Put]], Awaitable[bool]]
-"""A function that backs up a folder, given the model's puts by path, and returns whether mirroring completed."""
+"""A function that backs up a simulated folder, and returns whether it also finished removing deleted files.
+
+Its last argument has the test model's record of each file to store, by path.
+"""
 
 
 class Backups:
@@ -249,7 +252,7 @@ class Backups:
         )
 
     def kept_back(self, home: str) -> str:
-        """Return why a computer's last backup could not finish its mirror; empty if it did."""
+        """Return why a computer's last backup could not remove deleted files from the catalog; empty if it could."""
         return "".join(one.kept_back for one in read_records(self._cluster.folder_of(home).root).folders.values())
 
     def orphaned(self) -> list[str]:
@@ -341,7 +344,7 @@ class Backups:
             return done
 
     async def renew(self, home: str, path: str) -> None:
-        """Fetch a folder to another place, and store it again."""
+        """Repair a damaged stored folder as its owner would: download it to another place, and store it again."""
         folder = Folder(self._cluster.scratch / home / "again" / path, path)
 
         async def work(connection: CommandContext) -> None:

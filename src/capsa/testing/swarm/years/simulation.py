@@ -43,7 +43,7 @@ _MORNING_SECONDS: Final = 9 * 3600.0
 
 
 class YearsSimulation:
-    """One simulation run of the years workload, in which other members hold the owner's copies."""
+    """One simulated run of years of use and faults, in a network where other members hold the owner's copies."""
 
     def __init__(self, world: World, plan: YearsPlan, scratch: Path, coverage: Coverage, done: Counter[str]) -> None:
         self._done = done
@@ -139,7 +139,7 @@ class YearsSimulation:
         await self._targets.check()
 
     async def _follow_routine(self, actions: Sequence[Action], rng: random.Random) -> None:
-        """Execute the sequential actions, then end the lasting faults and merge forked catalogs."""
+        """Run simulated actions one by one, checking invariants; then end the faults and merge forked catalogs."""
         cluster = self._cluster
         cluster.sleep(_MORNING_SECONDS)
         for action in actions:
@@ -211,7 +211,7 @@ def run_years(
     plan: YearsPlan,
     make_simulation: Callable[[World, YearsPlan, Path, Coverage, Counter[str]], Simulation] = YearsSimulation,
 ) -> RunResult:
-    """Simulate a plan of the years workload, and return the result."""
+    """Simulate the planned years of backups, restores and faults, and report any violated invariant in the result."""
     event_log = list[str]()
     # These patches shorten the intervals that are not among a node's settings.
     with (

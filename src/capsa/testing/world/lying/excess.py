@@ -88,7 +88,10 @@ async def _ask(session: Session, patience: float) -> None:
 
 
 def _statements(liar: Liar) -> tuple[bytes, ...]:
-    """Return statements of an unknown kind, which nodes pass on for a member; also invites, if possible."""
+    """Return signed junk membership statements with which a malicious node floods a peer's gossip.
+
+    They are of an unknown kind, which nodes pass on for a member. Invites are added if the owner's keys are available.
+    """
     config, rng = liar.config, liar.rng
     made = [sign(config.device, "noise", config.network, rng.randbytes(_NOISE_SIZE)) for _ in range(_BURST)]
     if liar.keys is not None:
@@ -98,7 +101,7 @@ def _statements(liar: Liar) -> tuple[bytes, ...]:
 
 
 def _records(config: NodeConfig) -> tuple[bytes, ...]:
-    """Return many records of this node, each with a higher incarnation."""
+    """Return many signed announcements of this node, each with a higher version number, to flood a peer's gossip."""
     newest = int(START + asyncio.get_running_loop().time())
     values = NodeRecord(
         owner=config.owner,
