@@ -42,7 +42,10 @@ class FileGuard:
         self._pins.check()
 
     def unlisted(self, index: Queries) -> dict[int, int]:
-        """Return the sizes of the segments that an index knows and the folder does not list. From any lane."""
+        """Return the indexed segment files that are missing from the store's folder, as sizes by segment number.
+
+        Any thread may call this.
+        """
         loads = index.loads()
         listed = set(segment_numbers(self._disk, self._folder))
         return {load.number: load.size for load in loads if load.number not in listed}
@@ -50,8 +53,8 @@ class FileGuard:
     def lost(self, needed: Mapping[int, int]) -> dict[int, int]:
         """Return the segments whose files are missing or truncated, each with the number of bytes that remain.
 
-        `needed` maps segment numbers to the sizes that they must have. The active segment is always checked. Any lane
-        may call this, but the result is only certain on the disk lane, because compaction removes files. Raises
+        `needed` maps segment numbers to the sizes that they must have. The active segment is always checked. Any thread
+        may call this, but the result is only certain on the disk thread, because compaction removes files. Raises
         `DiskError` if the index is no longer in its place.
         """
         self._pins.check()
@@ -69,10 +72,12 @@ class FileGuard:
         return assumed if status.size is None else status.size
 
     def check(self, needed: Mapping[int, int]) -> None:
-        """Mark the blocks of missing or truncated segment files as damaged. Runs on the disk lane, between batches.
+        """Mark the blocks of missing or truncated segment files as damaged.
 
-        `needed` maps segment numbers to the sizes that they must have. Raises `DiskError` if the store may not confirm
-        anything.
+        Runs on the disk thread, between batches.
+
+        `needed` maps segment numbers to the sizes that they must have. Raises `DiskError` if the store's index or
+        folder is gone, so that it must not confirm any write.
         """
         lost = self.lost(needed)
         if not lost:

@@ -38,7 +38,7 @@ def _content(size: int, seed: int = 0) -> bytes:
 
 
 async def _create(open_bucket: OpenBucket) -> Bucket:
-    """Create a target's folder as capsa does, by writing a file into it from the location, and return its bucket."""
+    """Create a backup target's folder as capsa does, by writing its README file, and return the folder's bucket."""
     await open_bucket("").put(f"{_TARGET_FOLDER}/{README_NAME}", [b"readme"])
     return open_bucket(_TARGET_FOLDER)
 

@@ -204,7 +204,10 @@ class Mirror:
 
 
 async def find_waiting(gate: ReleaseGate, views: Sequence[PathView]) -> set[str]:
-    """Return the paths that cannot be removed yet, because a snapshot or a renamed file depends on their copies."""
+    """Return the stored paths that cannot be removed yet, because other data would lose copies with them.
+
+    A snapshot or a renamed file shares their blocks, and does not have enough copies of its own yet.
+    """
     versions = [version for view in views for version in view.versions]
     waiting = (await gate.check(versions)).waiting if versions else set()
     return {version.key for version in versions if version.claim in waiting}
@@ -223,7 +226,9 @@ class CopiesPendingError(UnreachableError):
 
 
 async def _remove(mirror: FolderMirror, most: int, gate: ReleaseGate, waiting: set[str]) -> AsyncIterator[Removed]:
-    """Remove a folder's deleted files, and add the paths that cannot be removed yet to `waiting`.
+    """Remove the stored files that were deleted from a mirrored local folder, and yield each result.
+
+    A file stays if a snapshot or a renamed file still depends on its copies. Its path is then added to `waiting`.
 
     The folder is compared again, because it may have changed while the snapshot was made. Raises `RefusedError` if the
     number of deleted files now exceeds `most`.

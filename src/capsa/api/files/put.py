@@ -125,7 +125,10 @@ async def put_sources(
 
 
 async def _compare_placeholders(sources: PutSources, contents: CatalogView) -> None:
-    """Find the placeholders that are not stored, and the stored folders that may have been renamed to one."""
+    """Check which cloud placeholders (files whose content is not on the disk) have no stored version.
+
+    This also finds the stored folders that seem deleted, but may have been renamed to a placeholder folder.
+    """
     placeholders, findings = sources.placeholders, sources.findings
     await placeholders.compare(contents)
     if not placeholders.has_new_folders:

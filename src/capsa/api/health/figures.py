@@ -126,7 +126,7 @@ class Sample(Struct, frozen=True):
     peers: tuple[PeerLine, ...]
     status: StatusReply
     short: tuple[ShortLine, ...]
-    """The numbers of under-replicated claims, grouped by their actual and wanted copies, worst first."""
+    """How many claims (requests to keep blocks) lack copies, grouped by actual and wanted copies, worst first."""
     refilling: bool
     """Whether the node is downloading data that its store has lost."""
     traffic: dict[bytes, Traffic]

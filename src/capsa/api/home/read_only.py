@@ -61,7 +61,10 @@ def _link_or_copy(source: Path, name: Path) -> None:
 
 
 def borrow_files(home: Path, copy: Path, store: str, databases: Sequence[str]) -> None:
-    """Link a data directory's segment files into an empty folder, and copy its databases there. Raises `OSError`."""
+    """Make a read-only data directory's block store usable from the empty, writable folder `copy`.
+
+    The large segment files are linked, and the databases are copied. Raises `OSError`.
+    """
     segments = f"{store}/segments"
     make_folder(copy / segments)
     for path in (home / segments).iterdir():

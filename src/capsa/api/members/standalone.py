@@ -16,7 +16,10 @@ _DIGITS_MAX: Final = 20
 
 
 def note_invite(root: Path, expires: int) -> None:
-    """Remember that somebody may join until this Unix time. The invite works even if the disk refuses the note."""
+    """Record that an invite is open, so that messages stop treating this computer as one without a network.
+
+    `expires` is the Unix time at which the invite ends. Disk errors are ignored, since the invite works regardless.
+    """
     # This import is deferred because few commands create invites.
     from capsa.stores.ownership import write_file
 

@@ -70,7 +70,10 @@ class ChosenBackup(Struct):
     """Whether a part of the snapshot's file list is lost."""
 
     async def add_later_files(self, connection: CommandContext, stored_path: str, checkpoint: int) -> None:
-        """Include the files under a path that a watched folder stored between the snapshot and a checkpoint."""
+        """Extend the restore with the files under a path that a continuous backup stored after the snapshot.
+
+        `checkpoint` is the Lamport time of that backup's last finished run. Later files are not included.
+        """
         assert self.snapshot is not None
         later = await find_later_files(connection, self.contents, self.snapshot, stored_path, checkpoint)
         if later:
@@ -78,7 +81,7 @@ class ChosenBackup(Struct):
             self.later, self.checkpoint = sum(not one.is_folder_metadata for one in later), checkpoint
 
     async def note_left_out(self, connection: CommandContext, stored_path: str) -> None:
-        """Record which files are not restored because they were stored after the last checkpoint.
+        """Record the files that are not restored, as a continuous backup stored them after its last finished run.
 
         Call `add_later_files` first.
         """
@@ -151,8 +154,9 @@ async def choose_backup(
 async def find_diverged(connection: CommandContext, chosen: StoredSnapshot) -> list[StoredSnapshot]:
     """Return other computers' last backups of the same folder that may have changes which the chosen backup lacks.
 
-    Late backups qualify. So do backups with a later date, unless the chosen backup's computer replaces theirs: if two
-    computers did not know of each other's backups, only their clocks tell which backup is newer.
+    A backup qualifies if a replaced computer made it, and the folder on the replacement lacks its changes. So do
+    backups with a later date, unless the chosen backup's computer replaces theirs: if two computers did not know of
+    each other's backups, only their clocks tell which backup is newer.
     """
     snapshots = await find_snapshots(connection)
     late = {one.id for one in await find_all_late_backups(connection, snapshots)}
@@ -199,9 +203,10 @@ async def with_later_files(
 
 
 async def find_checkpoint(connection: CommandContext, snapshot: StoredSnapshot) -> int:
-    """Return the Lamport time of the last finished run of a snapshot's folder; 0 if the folder is not watched.
+    """Return the Lamport time at which the continuous backup of a snapshot's folder last finished a run.
 
-    Most runs of a watched folder end with a checkpoint; one that finds a file gone makes an interim snapshot.
+    The result is 0 if the folder is not watched for changes. Most such runs record only this time (a checkpoint); a run
+    that finds a file gone makes an interim snapshot.
     """
     if not (snapshot.run and snapshot.run.owns):
         return 0
@@ -216,7 +221,10 @@ async def find_checkpoint(connection: CommandContext, snapshot: StoredSnapshot) 
 async def find_later_files(
     connection: CommandContext, contents: CatalogView, snapshot: StoredSnapshot, stored_path: str, checkpoint: int
 ) -> list[VersionEntry]:
-    """Return the file versions under a path that were stored after a snapshot and were current at a checkpoint."""
+    """Return the file versions under a path that the snapshot's computer stored after making the snapshot.
+
+    Only the versions that were current at the Lamport time `checkpoint` are returned.
+    """
     if not (run := snapshot.run) or checkpoint <= run.lamport:
         return []
     views = (await connection.contents()).scan_folder(
@@ -366,7 +374,7 @@ class LaterChanges(Struct):
     readable: int
     """The number of new or changed files that can be read."""
     lost: dict[str, str]
-    """The version id of each new or changed file that cannot be read, by stored path."""
+    """The new or changed files that cannot be read, as a mapping from stored path to version id."""
     first: list[str] = []
     """The paths of the first few readable files, for messages."""
     removed: int = 0

@@ -47,7 +47,10 @@ from capsa.runtime import Lane
 OnWait: TypeAlias = Callable[[Sequence[str]], None]
 """Called with the names of the computers that a restore begins to wait for, and with none when it continues."""
 OnPrefetch: TypeAlias = Callable[[Path, bool], None]
-"""Called before blocks are fetched into a folder, with whether they are all of the owner's blocks."""
+"""A callback that announces that a restore is about to download blocks in advance.
+
+It receives the folder for the blocks, and whether all of the owner's blocks are fetched, not only the needed ones.
+"""
 
 _POLL_SECONDS: Final = 2.0
 _POLLS_MAX: Final = 300
@@ -98,9 +101,10 @@ class HolderVisits:
         on_wait: OnWait,
         on_prefetch: OnPrefetch = ignore_prefetch,
     ) -> None:
-        """Prepare the rounds.
+        """Prepare a restore that collects blocks from each storage peer as it comes online.
 
-        `name` is the restored path, which gives each restore its own folder for prefetched blocks.
+        `name` is the restored path, which gives each restore its own folder for prefetched blocks. `wait` says whether
+        to wait for offline peers.
         """
         self._connection = connection
         self._wait = wait
@@ -200,7 +204,9 @@ class HolderVisits:
         return sorted(one.name or format_id(one.node)[:ID_SHOWN] for one in awaited) or ["the other nodes"]
 
     async def _may_learn_more(self, mark: int, choice: Choice = Choice.NEWEST) -> bool:
-        """Whether an offline holder that has not been asked yet may have a newer catalog or snapshot.
+        """Whether an offline storage peer that has not been asked yet may have a newer catalog or snapshot.
+
+        `mark` is the position in the log of unreadable catalogs from which entries are considered.
 
         The computers that wrote the missing data are not waited for, since they may be lost for good.
         """
@@ -221,7 +227,7 @@ class HolderVisits:
         return visited
 
     async def _keep_records(self) -> None:
-        """Have the node keep the records of snapshots and schedules: the next run needs them, too."""
+        """Have the local node cache the metadata of snapshots and schedules, which a resumed restore needs too."""
         views = (await self._connection.contents()).scan_all(INTERNAL_PREFIX)
         async for roots in abatched((entry.root async for view in views for entry in view.snapshots), LIST_MAX):
             await self._connection.link.ask(Gather(tuple(roots)), Gathered)

@@ -17,7 +17,9 @@ _SEARCH_SECONDS: Final = 60.0
 
 
 async def count_inherited(connection: CommandContext) -> bool:
-    """Determine which data of revoked computers is still needed, if the node's last count is missing or inconclusive.
+    """Tell the node which data of revoked computers is still needed, so that it can copy that data to targets.
+
+    The catalogs are walked only if the result of the last walk is missing or inconclusive.
 
     Returns False, and does nothing, if the keys are locked, or if no computer is revoked.
     """
@@ -40,9 +42,10 @@ async def count_inherited(connection: CommandContext) -> bool:
 
 
 async def count_catalogs_from_targets(connection: CommandContext) -> None:
-    """Check that the files are available after a shared target has supplied a catalog that no other node can confirm.
+    """Count the copies of the files in another computer's catalog that was found on a shared backup target.
 
-    Without that count, a status with locked keys could not tell whether the files of that catalog are all there.
+    This applies only if the network has no other node to ask. Without the count, a later health status with locked keys
+    could not tell whether the files of that catalog are all there.
     """
     link = connection.link
     if connection.opened is not None and connection.facts.members < 2:

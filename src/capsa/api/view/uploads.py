@@ -46,7 +46,7 @@ _RECORD: Final = "upload"
 _TIME_SIZE: Final = 5
 _ID: Final = re.compile(f"[0-9a-f]{{{2 * CLAIM_ID_SIZE}}}")
 _HASHED_AT_ONCE: Final = 256 * 1024 * 1024
-"""The limit on the bytes of already received parts that one part's request hashes before it returns."""
+"""The bytes of a multipart upload after which one request stops advancing the whole file's hash, and returns."""
 _SWEEP_SECONDS: Final = 60
 
 
@@ -160,9 +160,10 @@ class Uploads:
         observe: Observer,
         finish: Callable[[], Labels],
     ) -> PartRecord:
-        """Store one part of an upload durably, replacing any earlier part with the same number.
+        """Store one part of a multipart upload durably, replacing any earlier part with the same number.
 
-        The callbacks are the same as for `ObjectView.write`.
+        `observe` is called with the bytes as they arrive. `finish` is called after the last byte, to verify the data
+        and return its checksums.
         """
         record, connection = upload.record, view.sight.connection
         await view.guard.check_change(view.sight, stored_path := path_of_name(record.name), Right.ADD)

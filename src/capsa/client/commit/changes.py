@@ -39,9 +39,9 @@ class NewVersion(Struct):
     new_bytes: int = 0
     """The total size of the version's blocks that were new to the local node."""
     root: Block | None = None
-    """The file's root page, if it has yet to be sent to the local node."""
+    """The root block of the file's Merkle tree, if it has yet to be sent to the local node."""
     is_open: bool = True
-    """Whether the version's claim is recorded in the journal of unfinished puts."""
+    """Whether the version's claim (the request to keep its blocks) is in the journal of unfinished puts."""
 
 
 class Change(Struct, frozen=True):
@@ -79,7 +79,7 @@ class Changed(Struct, frozen=True):
     known_by: int | None = None
     """The number of nodes that have the new catalog head, as in `HeadReplication`; None if unknown."""
     withheld: bool = False
-    """Whether releasing the removed data is postponed, because no other node has the new catalog head yet."""
+    """Whether the removed data stays pinned for now, because no other node has the updated catalog yet."""
 
 
 class ChangeSet:
@@ -100,10 +100,11 @@ class ChangeSet:
         *,
         more_follow: bool = False,
     ) -> dict[str, Changed]:
-        """Commit the changes, and return their results by path. Rejected changes are recorded in `refused`.
+        """Commit the changes to the catalog, and return their results by path.
 
-        The new versions must be claimed already, except those that `cargo` returns for the accepted changes; these are
-        sent together with the catalog pages. Errors of the node are raised.
+        Rejected changes are recorded in `refused`, and errors of the node are raised. The blocks of new versions must
+        be pinned by claims already. The exception are the files that the callback `cargo` returns for the accepted
+        changes; these are sent together with the catalog pages.
         """
 
         async def record(transaction: CatalogTransaction) -> tuple[dict[str, Changed], HeadReplication | None]:

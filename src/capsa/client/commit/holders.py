@@ -52,7 +52,7 @@ async def require_target(link: ControlClient, path: str) -> None:
 
 
 async def stage_on_target(link: ControlClient, path: str, claim: OpenClaim) -> None:
-    """Copy most of a large file to a backup target before it is claimed; raise `NoHolderError` if there is no target.
+    """Copy most of a large file to a backup target ahead of its commit; raise `NoHolderError` without a target.
 
     The target update that completes a write blocks all other writes, so little must be left for it to copy.
     """

@@ -1,4 +1,7 @@
-"""Ask the node how well claims are replicated, and check that a new claim can take the place of an old one."""
+"""Ask the local node how well the blocks of claims (requests to keep blocks) are replicated.
+
+This module also checks that ending an old claim in favour of a new claim costs no copies.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +47,9 @@ async def ask_summary(link: ControlClient) -> GradeSummary:
 
 
 async def wait_for_census(link: ControlClient) -> None:
-    """Wait, for a bounded time, until the node has asked the members for the claims of the owner's other computers."""
+    """Wait, for a bounded time, until the node has asked the members what they store for the owner's other
+    computers.
+    """
     with suppress(UnknownKindError):
         for _ in range(_CENSUS_LOOKS):
             if not (await ask_summary(link)).searching:
@@ -63,7 +68,10 @@ async def cached_summary(link: ControlClient) -> GradeSummary:
 
 
 async def _with_coverage(link: ControlClient, summary: GradeSummary) -> GradeSummary:
-    """Complete the summary of a running node of capsa 0.4.0, which knows only whether a target is up to date."""
+    """Add to a replication summary which backup targets have the owner's data, if the node left that out.
+
+    A running node of capsa 0.4.0 knows only whether a target is up to date, so the answer is derived from that.
+    """
     lines: Sequence[TargetLine] = ()
     with suppress(UnknownKindError):
         lines = (await link.ask(ListTargets(), Targets)).lines if summary.coverage is None else ()
@@ -81,7 +89,7 @@ async def _with_coverage(link: ControlClient, summary: GradeSummary) -> GradeSum
 async def ask_replication(
     link: ControlClient, claims: Iterable[ClaimId], blocks: Mapping[ClaimId, int] | None = None
 ) -> dict[ClaimId, Replication]:
-    """Return how well each claim is replicated.
+    """Ask the local node how many copies each claim (a request to keep blocks) has, and how many it should have.
 
     `blocks` has the expected number of blocks of each claim. A claim counts as missing if the node knows fewer.
     """
@@ -104,7 +112,10 @@ async def locate_versions(link: ControlClient, versions: Sequence[VersionEntry],
 
 
 async def _estimate(link: ControlClient, claims: Sequence[ClaimId], grades: Sequence[Grade]) -> list[Replication]:
-    """Estimate the replication of claims from a node of an earlier release, which ignores long-absent holders."""
+    """Estimate how many copies the blocks of each claim have, if the running node is too old to give details.
+
+    Such a node ignores long-absent holders. `grades` has its safety rating for each claim, or is empty.
+    """
     reply, found = await link.ask(Copies(tuple(claims)), CopiesReply), []
     released = (await link.ask(FindReleased(tuple(claims)), ReleasedFound)).indexes if grades else ()
     for place, (durable, wanted) in enumerate(zip(reply.durable, reply.wanted, strict=True)):
@@ -122,7 +133,7 @@ async def _estimate(link: ControlClient, claims: Sequence[ClaimId], grades: Sequ
 
 
 async def find_irreplaceable(link: ControlClient, changes: Collection[Sequence[ClaimId]]) -> set[ClaimId]:
-    """Return the old claims that cannot be released yet, because their replacements have too few copies.
+    """Return the old claims (pins on blocks) that must stay, because their replacements have too few copies.
 
     Each item of `changes` is an old claim followed by the claims that are to keep its data. This check precedes every
     automatic release. An old claim may go only if, in each of its items, one replacement is live and has either its
@@ -139,17 +150,23 @@ async def do_all_answer(link: ControlClient) -> bool:
 
 
 class ClaimedBlocks(Struct, frozen=True):
-    """The ids and sizes of the blocks that one signed claim part lists for a claim."""
+    """A batch of the blocks that one claim (a request to keep blocks) covers, as pairs of id and size.
+
+    Each batch comes from one of the claim's signed block lists.
+    """
 
     place: int
-    """The index of the claim among the requested claims."""
+    """The claim (request to keep blocks) that these blocks belong to, as an index into the queried claims."""
     blocks: Sequence[tuple[BlockId, int]] = ()
     is_offloaded: bool = False
     is_damaged: bool = False
 
 
 async def list_claimed_blocks(link: ControlClient, claims: Sequence[ClaimId]) -> AsyncIterator[ClaimedBlocks]:
-    """Yield the blocks of up to `LIST_MAX` claims, from the claim parts that the local node has."""
+    """Yield the ids and sizes of the blocks that up to `LIST_MAX` claims (requests to keep blocks) cover.
+
+    Only the signed block lists that the local node has are read.
+    """
     part = first = 0
     while True:
         reply = await link.ask(ListClaimBlocks(tuple(claims), part, first), ClaimBlocks)

@@ -1,4 +1,4 @@
-"""Have the local node run tasks on backup targets, and ask it which claims depend on a target."""
+"""Have the local node run tasks on backup targets, and ask it which data would be lost without a target."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ async def finish_task(link: ControlClient, request: WorkOnTarget, progress: Call
 
 
 async def ask_sole_claims(link: ControlClient, target: str) -> set[bytes]:
-    """Return the claims that would be lost without a target."""
+    """Return the ids of the claims (requests to keep blocks) whose data would be lost without a backup target."""
     found, after = set[bytes](), b""
     # A running node of an older release does not know this request.
     with suppress(UnknownKindError):
@@ -35,7 +35,10 @@ async def ask_sole_claims(link: ControlClient, target: str) -> set[bytes]:
 
 
 async def ask_borrowing_claims(link: ControlClient) -> set[bytes]:
-    """Return this computer's claims that would be lost if another computer deleted its data from a shared target."""
+    """Find this computer's data that would be lost if another computer deleted its own from a shared target.
+
+    Returns the ids of the affected claims (requests to keep blocks).
+    """
     return await ask_sole_claims(link, "")
 
 

@@ -40,7 +40,7 @@ _AT_ONCE: Final = 8
 _LISTING_SECONDS: Final = 600.0
 """How long one node is asked for its claims: a lying node can list them without end."""
 _SPOOL_PERCENT: Final = 95
-"""How much of the free space the spool and the largest missing file may take together."""
+"""The percentage of free disk space that prefetched blocks and the largest unrestored file may take together."""
 
 
 class Prefetcher:
@@ -60,7 +60,10 @@ class Prefetcher:
         self._settled = HashSet()
         self._settled_size = self._reported_size = 0
         self._reread = set[BlockId]()
-        """The root blocks that a later run reads even if their files exist, for permissions or the target of a link."""
+        """The root blocks that stay in the prefetch folder after their files are restored.
+
+        A resumed restore reads them again, for permissions or the target of a link.
+        """
         self._blocks_of: dict[BlockId, set[BlockId]] = {}
         self._files_left = Counter[BlockId]()
         self._roots_using = Counter[BlockId]()
@@ -125,7 +128,10 @@ class Prefetcher:
         return version.is_folder_metadata or version.key not in self._settled
 
     async def begin_round(self, due: AsyncIterator[VersionEntry]) -> None:
-        """Count which spooled blocks these versions use, so that each is deleted after its last use."""
+        """Start another pass of the restore over the file versions that are still to be written (`due`).
+
+        This counts which prefetched blocks they use, so that each block is deleted after its last use.
+        """
         self.rounds, self.postponed = self.rounds + 1, []
         self._unreachable.clear()
         if not self._spooled:
@@ -164,7 +170,7 @@ class Prefetcher:
 
     @property
     def can_continue(self) -> bool:
-        """Whether a block that the last round missed has arrived since."""
+        """Whether the restore can make progress, because a block that its last pass lacked has been prefetched."""
         return any(block in self._spooled for block in self._unreachable)
 
     async def prefetch(self, online: Sequence[bytes], versions: AsyncIterator[VersionEntry] | None) -> set[bytes]:
@@ -222,7 +228,10 @@ class Prefetcher:
     # --- claims
 
     async def _collect_claims(self, online: Sequence[bytes]) -> set[bytes]:
-        """Spool the claim parts of these nodes and of the owner's node; return the nodes that listed all theirs."""
+        """Download the signed lists of the owner's blocks from the given nodes and from the local node.
+
+        These lists (claim parts) show what can be prefetched. Returns the nodes that were read to the end.
+        """
         complete = set()
         for node in (self._facts.node, *online):
             with suppress(CapsaError, TimeoutError):
@@ -249,7 +258,10 @@ class Prefetcher:
                 yield from ClaimPart.parse(signed, NetworkId(self._facts.network)).items
 
     def _claimed_blocks(self) -> tuple[dict[BlockId, int], list[BlockId]]:
-        """Return the size of each claimed block, and the blocks that may be pages of a catalog or a snapshot."""
+        """Return the sizes of the owner's blocks, and the ids of those that may be catalog or snapshot metadata.
+
+        The blocks are known from the downloaded claims (signed lists of blocks to keep).
+        """
         sizes, pages = dict[BlockId, int](), set[BlockId]()
         for item in self._claims():
             sizes.update(zip(item.ids, item.sizes, strict=True))
@@ -258,9 +270,11 @@ class Prefetcher:
         return sizes, sorted(pages)
 
     def _blocks_by_root(self, claims: Mapping[ClaimId, BlockId]) -> dict[BlockId, set[BlockId]]:
-        """Return the blocks of the files that have these claims and root blocks.
+        """Return the ids of all blocks of some files, keyed by each file's root block.
 
-        Every other claim on such a root counts, too: a holder that was offline during a snapshot lacks its claims.
+        The ids come from claims (signed lists of blocks to keep), and `claims` maps each file's claim to its root
+        block. Every other claim on such a root counts, too: a holder that was offline during a snapshot lacks its
+        claims.
         """
         blocks = {root: {root} for root in claims.values()}
         roots = defaultdict(set, {claim: {root} for claim, root in claims.items()})
@@ -275,7 +289,7 @@ class Prefetcher:
 
 
 def _is_reread(version: VersionEntry) -> bool:
-    """Whether a restore reads a version's root page even if the version is on the disk already."""
+    """Whether a restore needs a file's root block for its metadata, even if the file is on the disk already."""
     attributes = read_attributes(version)
     if attributes is None:
         return True

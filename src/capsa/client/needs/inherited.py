@@ -1,4 +1,7 @@
-"""Find the needed data of revoked computers that this computer has no claim for, and so cannot copy to a target."""
+"""Find the data of the owner's revoked computers that is still needed, but that this computer has not pinned.
+
+Without a claim (pin) of its own, this computer cannot copy that data to a backup target.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,7 @@ from capsa.core.snapshots.listing import UNCLAIMED
 
 
 class InheritedNeeds:
-    """Finds the needed data of revoked computers for which this computer has no claim."""
+    """Finds revoked computers' files and metadata that are still needed, but that this computer has not pinned."""
 
     def __init__(self, needed: NeededData) -> None:
         self._link = needed.link
@@ -20,7 +23,11 @@ class InheritedNeeds:
         self._revoked = {self._home: False}
 
     async def find_unclaimed(self, graded: Sequence[tuple[Need, Replication]]) -> list[Need]:
-        """Return revoked computers' needed data whose claims are lost, or were renewed only by another computer."""
+        """Return the files and metadata of revoked computers that no claim (pin) of this computer protects.
+
+        Their claims are lost, or were renewed only by another computer. `graded` pairs each candidate with the state of
+        its copies.
+        """
         return [
             need
             for need, replication in graded

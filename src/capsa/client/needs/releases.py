@@ -1,4 +1,4 @@
-"""Check, before claims are released automatically, that all needed data stays as well replicated as it is.
+"""Check that automatically releasing claims (unpinning blocks) costs no remaining file or snapshot a copy.
 
 The rule is `capsa.client.copies.replication.find_irreplaceable`. This module finds the needed claims that it applies
 to, by reading what the catalog and the snapshots name: nothing is inferred from the numbers or dates of snapshots.
@@ -41,15 +41,18 @@ def file_of(version: VersionEntry) -> tuple[object, int]:
 
 
 class ReleaseCheck(Struct, frozen=True):
-    """Which claims may be released now, and which must wait. A remaining snapshot uses those in neither set."""
+    """The result of checking which claims (pins on blocks) of removed files may end now, and which must wait.
+
+    A claim that a remaining snapshot uses is in neither set.
+    """
 
     free: set[ClaimId]
     waiting: set[ClaimId]
-    """The claims that must stay for now, because the claim that is to keep their data has fewer copies."""
+    """The claims (pins on blocks) that must stay for now, because the claims that replace them have fewer copies."""
 
 
 class _Weakest(Struct, frozen=True):
-    """Of the needed versions with some content, the one that has the fewest copies."""
+    """The least replicated of the file versions that have the same content and must stay stored."""
 
     path: str
     claim: ClaimId
@@ -57,7 +60,7 @@ class _Weakest(Struct, frozen=True):
 
 
 class ReleaseGate:
-    """Checks that releasing the claims of removed versions or forgotten snapshots costs no needed data a copy."""
+    """Checks that unpinning the blocks of removed files or forgotten snapshots costs no remaining data a copy."""
 
     def __init__(self, needed: NeededData) -> None:
         self._needed = needed
@@ -65,7 +68,7 @@ class ReleaseGate:
         """For each under-replicated file content, the needed version that has the fewest copies."""
 
     async def check(self, going: Sequence[VersionEntry]) -> ReleaseCheck:
-        """Return which claims of these versions may be released."""
+        """Decide which of the file versions being removed can have their blocks unpinned now, and which must wait."""
         needed = self._needed
         claims: defaultdict[object, set[ClaimId]] = defaultdict(set)
         for version in going:
@@ -98,9 +101,10 @@ class ReleaseGate:
         return ReleaseCheck(leaving - waiting, waiting)
 
     async def _find_renamed(self, going: Sequence[VersionEntry]) -> list[tuple[ClaimId, _Weakest]]:
-        """Pair the claims of versions with versions that lack copies of the same content under another path.
+        """Find under-replicated files that have the content of the versions being removed, under another path.
 
-        A renamed file shares its blocks with the old version, whose claim may be all that keeps them at a full holder.
+        Returns pairs of the removed version's claim (the pin on its blocks) and such a file. A renamed file shares its
+        blocks with the old version, whose claim may be all that keeps them at a full holder.
         """
         if going and self._weakest is None:
             self._weakest = await self._find_weakest()
@@ -123,7 +127,7 @@ class ReleaseGate:
 async def find_relied_on(
     needed: NeededData, claims: Collection[ClaimId], versions: Mapping[ClaimId, VersionEntry]
 ) -> set[ClaimId]:
-    """Return the unreferenced claims that must stay, because they keep copies that needed data would otherwise lack.
+    """Return the unreferenced claims (pins on blocks) that must stay, as files or snapshots rely on their copies.
 
     Claims are matched with needed data by their blocks, and by their files if they are in `versions`. Each claim is
     also compared with the catalog's pages: until these have their copies, members may fall back on an earlier catalog
@@ -142,7 +146,10 @@ async def find_relied_on(
 
 
 async def _find_short(link: ControlClient, needs: AsyncIterator[Need]) -> AsyncIterator[tuple[Need, int]]:
-    """Yield the needs that lack copies, each with its copies on other computers: -1 if it has no live claim."""
+    """Yield the files and metadata blocks that are under-replicated, each with its number of remote copies.
+
+    The number is -1 if no active claim (request to keep blocks) protects the item.
+    """
     async for some in abatched(needs, LIST_MAX):
         found = await ask_replication(link, (need.claim for need in some))
         for need in (one for one in some if not found[one.claim].is_complete):
@@ -150,7 +157,10 @@ async def _find_short(link: ControlClient, needs: AsyncIterator[Need]) -> AsyncI
 
 
 def _subjects_of(need: Need) -> Sequence[object]:
-    """Return the values by which other claims are matched with needed data: its file, its block, or the catalog."""
+    """Return lookup keys for a needed file or metadata block, to find other claims (pins) that keep the same data.
+
+    A file's keys are its identity and its root block. All catalog pages share one key, and other blocks use their id.
+    """
     if isinstance(need.entry, VersionEntry):
         return file_of(need.entry), need.entry.root
     return [_CATALOG if is_page_claim(need.claim) else need.entry.id]

@@ -139,9 +139,10 @@ class NameIndex:
                 yield lines.cut(len(lines.paths) if len(lines.paths) < 2 * PART_PATHS else PART_PATHS)
 
     async def _with_implied_removals(self, change: Change, *, is_whole: bool) -> Change:
-        """Add to a path's new entries the removals that apply implicitly to versions that compaction has moved.
+        """Add implied tombstones to a path's new catalog entries, so that the search index omits removed versions.
 
-        Finding these needs all entries of the path, which are looked up unless `is_whole` says that `change` has them.
+        Removing a version implicitly removes the same version after compaction has moved it. Finding these removals
+        needs all entries of the path, which are looked up unless `is_whole` says that `change` has them.
         """
         path, entries = change
         if not any(isinstance(one, RemovalEntry) and not is_note(one) for one in entries):
@@ -183,7 +184,7 @@ class NameIndex:
         return ref
 
     def _save_table(self, table: Table) -> None:
-        """Replace the table, and remove the files that it does not name."""
+        """Save the search index's table of contents, and delete the index files that it no longer lists."""
         self._write(_TABLE, seal_table(self._keys, table))
         named = {_TABLE, FOLDER_LOCK_FILE, *(ref.id.hex() for ref in table.parts)}
         for path in self._folder.iterdir():

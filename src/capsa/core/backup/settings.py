@@ -60,7 +60,7 @@ class BackupSettings(Struct, frozen=True):
     stopped: bool = False
     """Whether the user has stopped the schedule."""
     movable: bool = False
-    """Whether compaction may repack the files of scheduled runs, which invalidates their caps."""
+    """Whether compaction may repack the files of scheduled runs, which invalidates their caps (share tokens)."""
     exclude_file: tuple[str, ...] = ()
     """The paths of restic's exclude files, which each run reads; `~` is the user's home directory."""
     exclude_if_present: tuple[str, ...] = ()

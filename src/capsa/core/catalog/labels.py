@@ -90,7 +90,10 @@ class Labels(Struct, frozen=True, array_like=True, gc=False, tag=_TAG):
     """The last bytes of the multipart upload's id."""
     may_be_private: bool = False
     renewal: tuple[bytes, bytes] | None = None
-    """If the version's retention was extended: the id of the new claim, and the version's earlier id."""
+    """Keeps the S3 version id stable after the version's retention was extended; None if it never was.
+
+    The pair is the id of the new claim (the request to keep its blocks), and the version's earlier id.
+    """
     rules: FolderRules | None = None
     """The S3 bucket settings, if this entry is a top-level folder."""
     filing: DavMetadata | None = None

@@ -35,7 +35,10 @@ class PathCursor(Protocol):
 
 
 Endings: TypeAlias = Callable[[PathView], Iterable[str]]
-"""A function that returns the suffixes with which to list a path: "" as a file, "/" as a folder, or both."""
+"""A function that says how a stored path appears in an S3 listing, by returning the suffixes for its name.
+
+The empty suffix lists the path as a file, and "/" lists it as a folder. Both may apply.
+"""
 
 
 class _Stream(Struct):
@@ -49,7 +52,10 @@ class NameCursor:
     """A cursor over the S3 object names that begin with a prefix, in S3's listing order."""
 
     def __init__(self, open_cursor: Callable[[PathRange], PathCursor], endings: Endings, prefix: str, low: str) -> None:
-        """Create a cursor whose first name is not lower than `low`."""
+        """Create a cursor over the S3 object names that begin with `prefix` and sort at or after `low`.
+
+        `open_cursor` reads a range of stored paths. `endings` says whether a path is listed as a file or a folder.
+        """
         self._open_cursor = open_cursor
         self._endings = endings
         self._prefix = prefix
@@ -120,7 +126,11 @@ class NameCursor:
             return
 
     def _fork(self, stream: _Stream, path: str) -> None:
-        """Open separate streams for the escaped paths that are stored after this path but may be listed before it."""
+        """Split one input of the sorted merge where the catalog's order may differ from S3's listing order.
+
+        Paths with escaped characters are stored after this non-ASCII path, but may have to be listed before it. Each
+        range of such paths therefore gets its own cursor.
+        """
         for found in _BEYOND_ASCII.finditer(path):
             fork = path[: found.start()] + FIRST_ESCAPE
             if path < fork and fork not in self._forks and (stream.high is None or fork < stream.high):
@@ -130,7 +140,10 @@ class NameCursor:
 
 
 def _folders_behind(low: str) -> list[str]:
-    """Return the prefixes of a name that sort before it as files, but not as folders with a trailing slash."""
+    """Return the possible folders that an S3 listing from `low` must include, although they are stored before it.
+
+    For example, the folder `a` is stored before `a.txt`, but is listed after it, as `a/`.
+    """
     return [low[:end] for end in range(1, len(low)) if low[end] < SEPARATOR or low[end:] == SEPARATOR]
 
 

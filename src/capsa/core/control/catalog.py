@@ -91,27 +91,27 @@ class DeviceReport(Message, frozen=True, array_like=True):
     code = 188
     name: Text
     own: bool
-    """Whether the device is one under whose id this computer itself writes, or wrote, its catalog."""
+    """Whether the device id belongs to this computer, which writes or once wrote its catalog under that id."""
     revoked: bool
     earlier: Blobs
     """The device's catalog heads before the newest, newest first. A truncated list keeps the fully replicated head."""
     merged: Ids = ()
-    """The digests of the earlier heads whose entries are merged into this computer's catalog."""
+    """The device's earlier catalog versions that are merged into this computer's catalog, as digests of their heads."""
     given_up: bool = False
     """Whether no member had the missing pages of the device's newest catalog."""
     newest_merged: bool = False
     """Whether the device's newest catalog is merged into this computer's.
 
-    Any listed head is then a branch of a fork.
+    Any earlier catalog version in this report is then a branch of a forked history.
     """
     acknowledged: bool = False
     """Whether the owner has accepted the loss of its newest catalog, so that readers wait for no offline member."""
 
 
 class FindReleased(Message, frozen=True, array_like=True):
-    """Ask the local node which of these claims the owner has released, on any device. The reply is `ReleasedFound`.
+    """Ask the local node which of these claims (pins on blocks) the owner has ended, on any device.
 
-    With `everywhere`, the other nodes are asked for their releases first.
+    With `everywhere`, the other nodes are asked for their releases (unpin records) first. The reply is `ReleasedFound`.
     """
 
     code = 183
@@ -120,7 +120,7 @@ class FindReleased(Message, frozen=True, array_like=True):
 
 
 class ReleasedFound(Message, frozen=True, array_like=True):
-    """The reply to `FindReleased`: the indexes of the requested claims that the node knows to be released."""
+    """The reply to `FindReleased`: the indexes of the queried claims (pins on blocks) that are known to have ended."""
 
     code = 184
     indexes: Indexes
@@ -186,9 +186,9 @@ class EndDrill(Message, frozen=True, array_like=True):
 
 
 class FindOldHeads(Message, frozen=True, array_like=True):
-    """Collect the owner's catalog heads as of an earlier Unix time from the given nodes, by default from all.
+    """Ask for the heads (root pointers) of the owner's catalogs as they were at the Unix time `before`.
 
-    Each node is sent `GetOldHeads`. The reply is one combined `OldHeads`.
+    Each of the given nodes, by default every node, is sent `GetOldHeads`. The reply is one combined `OldHeads`.
     """
 
     code = 175
@@ -197,10 +197,10 @@ class FindOldHeads(Message, frozen=True, array_like=True):
 
 
 class CheckExpiredHeads(Message, frozen=True, array_like=True):
-    """Ask whether other nodes or targets still have the catalog heads of a time beyond the bin's retention period.
+    """Ask whether other nodes or targets still have a catalog version older than the bin's retention period.
 
-    Heads that were superseded at or before the Unix time `ripe` may have expired. The other fields are as in
-    `FindOldHeads`.
+    `before` is the Unix time of the wanted version, and `nodes` are the nodes to ask, by default all. Catalog heads
+    (root pointers) that were superseded at or before the Unix time `ripe` may have expired.
     """
 
     code = 257

@@ -25,7 +25,10 @@ class Presence(Message, frozen=True, array_like=True):
 
 
 class ListPartsAt(Message, frozen=True, array_like=True):
-    """List, in pages, the owner's claim parts that a node stores, possibly the local node. The reply is `Parts`."""
+    """Ask which of the owner's claim parts (signed lists of blocks to keep) a node stores. The reply is `Parts`.
+
+    The node may be the local node. The reply is paginated, and continues after the digest `after`.
+    """
 
     code = 272
     node: Id
@@ -33,7 +36,7 @@ class ListPartsAt(Message, frozen=True, array_like=True):
 
 
 class FetchPartAt(Message, frozen=True, array_like=True):
-    """Return a signed claim part from a node, unchecked. The reply is `Got`."""
+    """Fetch a claim part (a signed list of blocks to keep) from a node, without verifying it. The reply is `Got`."""
 
     code = 273
     node: Id

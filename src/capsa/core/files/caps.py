@@ -17,7 +17,10 @@ _PLACE: Final = 1 + ID_SIZE + KEY_SIZE
 _NUMBER_SIZE: Final = 4
 _SIZES: Final = {CAP_VERSION: _PLACE, _PACKED_VERSION: _PLACE + 2 * _NUMBER_SIZE}
 _READ_SIZE_MAX: Final = 1024
-"""The maximum decoded size of a cap. It exceeds the current size, to tell a newer format from a typing error."""
+"""The maximum decoded size in bytes of a cap (a token for reading one file) that the parser accepts.
+
+It exceeds the current size, to tell a newer format from a typing error.
+"""
 
 
 class Cap(Struct, frozen=True, gc=False):
@@ -26,16 +29,16 @@ class Cap(Struct, frozen=True, gc=False):
     root: BlockId
     key: bytes
     offset: int = 0
-    """The position of the root page within the root block, if that is a pack."""
+    """The byte offset of the file's Merkle tree root within its block, if that block is a pack of many files."""
     stored: int = 0
-    """The length of the root page within its pack, in bytes; 0 if the file is not packed."""
+    """The length in bytes of the file's Merkle tree root within its pack; 0 if the file is not packed."""
 
     def __repr__(self) -> str:
         return f"Cap(root={format_block_id(self.root)})"
 
 
 def format_cap(cap: Cap) -> str:
-    """Return the text of a cap. It is a secret: keep it out of argv, request lines and logs."""
+    """Encode a cap (a token for reading one file) as text. Keep this secret out of argv, request lines and logs."""
     assert len(cap.root) == ID_SIZE and len(cap.key) == KEY_SIZE
     if not cap.stored:
         return armour(SCHEME_CAP, bytes((CAP_VERSION,)) + cap.root + cap.key)
@@ -44,12 +47,12 @@ def format_cap(cap: Cap) -> str:
 
 
 def looks_like_cap(text: str) -> bool:
-    """Whether a text has the prefix of a cap, and so is not meant as a stored path."""
+    """Whether a text has the prefix of a cap (a token for reading one file), and so is not a stored path."""
     return has_scheme(SCHEME_CAP, text)
 
 
 def parse_cap(text: str) -> Cap:
-    """Return the cap in a text, which may have other text around it.
+    """Find and decode a cap (a token for reading one file) in a text, which may have other text around it.
 
     Raises `UsageError` unless there is exactly one, complete and of a known version.
     """

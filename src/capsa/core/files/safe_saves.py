@@ -51,7 +51,7 @@ class SafeSaves:
         self._written.pop(path, None)
 
     def note_deleted(self, path: str, versions: frozenset[Hashable], now: float) -> None:
-        """Note the versions of a file that went into the bin."""
+        """Remember a deleted file's versions, so that it keeps its history if an editor replaces it right away."""
         _remember(self._deleted, path, (now, versions))
 
     def writer_of(self, path: str) -> str | None:

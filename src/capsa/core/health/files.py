@@ -52,9 +52,9 @@ class Situation(Enum):
     SHUT_OUT = auto()
     """The other members reject this node, so they only seem to be offline."""
     SEARCHING = auto()
-    """The members are being asked for the claims of the owner's other computers."""
+    """The files' safety is not known yet: members are being asked what they store for the owner's other computers."""
     UNCOUNTED = auto()
-    """The files of the owner's other computers have changed since the last count."""
+    """The files of the owner's other computers have changed since their copies were last counted."""
     HOLDERS_OFFLINE = auto()
     """No copy is missing, but the computers with the copies of some files do not answer."""
     TARGETS_UNCHECKED = auto()
@@ -70,7 +70,7 @@ class Situation(Enum):
     """No update of an independent target has finished, or its result was damaged since."""
     TARGETS_BEHIND = auto()
     ONLY_COPY_HERE = auto()
-    """Another computer of the owner stored files with one copy and without a local one, and that copy is here."""
+    """This computer has the only copy of files that another of the owner's computers stored without a local copy."""
     NO_COPIES_WANTED = auto()
     PAUSED_BY_OWNER = auto()
     PAUSED_AUTOMATICALLY = auto()
@@ -86,9 +86,12 @@ class Situation(Enum):
     UNANSWERED = auto()
     """A member is online, but has not said what it holds."""
     MAYBE_OFFLINE = auto()
-    """The files were not counted yet, and the missing data may be on computers that are expected back."""
+    """Some data is missing, but may be on offline computers that are expected back.
+
+    The affected files have not been determined yet.
+    """
     UNCOUNTED_LOSS = auto()
-    """Some claimed data is on no computer, and no file count has shown yet whether the catalog needs it."""
+    """Some stored blocks are on no computer any more, and it is not known yet whether any file needs them."""
     OUTDATED_LOSS = auto()
     """The last file count found data missing, but the catalog has changed since."""
     MISSING_WHILE_OFFLINE = auto()
@@ -122,7 +125,7 @@ class FileFacts(Struct, frozen=True):
 
     @property
     def may_have_no_files(self) -> bool:
-        """Whether no count has found a file, and the catalog is so small that it may hold only settings."""
+        """Whether the owner may have stored nothing: no file is known, and the small catalog may hold only settings."""
         count, is_small = self.summary.count, self.summary.entries <= SETTINGS_ENTRIES_MAX
         return is_small and (count is None or count.is_empty)
 
@@ -146,9 +149,9 @@ class FileJudgment(Struct, frozen=True):
     targets: tuple[TargetLine, ...] = ()
     """The targets that the situation is about."""
     grade: Grade = Grade.SAFE
-    """The worst grade of the needed data."""
+    """The replication level of the worst replicated data that the owner still needs."""
     count: FileCount | None = None
-    """The last file count, if it agrees with the worst grade."""
+    """The last tally of the owner's files by replication level, if it agrees with the worst current level."""
     places: tuple[Place, ...] = ()
     """What each target has of the files."""
 
@@ -212,7 +215,10 @@ def _is_empty(summary: GradeSummary, grade: Grade, count: FileCount | None) -> b
 
 
 def _judge_lacking_targets(facts: FileFacts, places: Sequence[Place]) -> FileJudgment:
-    """Judge files that no independent target has, while targets take the place of members."""
+    """Return the health status of files that are on no backup target with its own disk, with the cause.
+
+    This applies while the owner relies on targets instead of other members' computers.
+    """
     independent = [line for line in facts.targets if not line.shares_disk]
     if not independent:
         return FileJudgment(Safety.RISK, Situation.ONLY_SAME_DISK, is_problem=True, targets=facts.targets)
@@ -253,7 +259,7 @@ def _judge_missing(facts: FileFacts, grade: Grade, count: FileCount | None) -> F
 
 
 def _judge_lacking_holders(facts: FileFacts) -> FileJudgment:
-    """Judge files that lack copies at members, by what these copies wait for."""
+    """Return the health status of under-replicated files, with the cause, such as a pause or full or offline peers."""
     status, wanted = facts.status, facts.summary.wanted
     if facts.paused_until is not None:
         return FileJudgment(Safety.WORKING, Situation.PAUSED_BY_OWNER, is_problem=True)

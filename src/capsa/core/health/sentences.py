@@ -176,7 +176,10 @@ class _Describer:
         return _all_files_are(sum(self._count.files) if self._count else 0)
 
     def _some(self, verb: str, *grades: Grade) -> str:
-        """Return `3 of 12 files lack` for the files with these grades, given the verb in the singular."""
+        """Return a sentence opening such as "3 of 12 files lack", for the files at the given replication levels.
+
+        `verb` is given in the singular.
+        """
         count = self._count
         number, files = (count.of(*grades), sum(count.files)) if count else (0, 0)
         if number == 1:

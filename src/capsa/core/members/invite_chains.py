@@ -1,4 +1,7 @@
-"""How each owner became a member: the least fixpoint of the rules that `capsa.core.members.roster` explains."""
+"""Determine who is a member of the network, by following chains of signed invites from its founder or leader.
+
+The result is the least fixpoint of the rules that `capsa.core.members.roster` explains.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +26,7 @@ class InviteChain(Struct, frozen=True, eq=False):
     invites: bool
     """Whether this chain gives the owner the right to invite others."""
     scope: Scope
-    """The digests of the owner's statements that still count after a revocation; None if it is not revoked."""
+    """The digests of a revoked owner's signed statements, such as invites, that stay valid; None if not revoked."""
     statements: tuple[bytes, ...]
     parents: tuple[InviteChain, ...] = ()
 
@@ -43,13 +46,19 @@ class _Join(Struct, frozen=True):
 
     @property
     def rank(self) -> tuple[int, bool, int, bytes, bytes]:
-        """Return a sort key that prefers short proofs: short chains, and admitters that are in the chain anyway."""
+        """Return a sort key for choosing the shortest of several proofs that a member has validly joined.
+
+        It prefers short chains of invites, and then an admission by the inviter, who is part of the proof anyway.
+        """
         elsewhere = self.admitter.owner != self.inviter.owner
         return (self.inviter.depth, elsewhere, self.admitter.depth, self.admission.digest, self.invite.digest)
 
 
 InviteChains: TypeAlias = dict[OwnerId, dict[tuple[Scope, bool], InviteChain]]
-"""Each owner's shortest invite chains, keyed by which of its statements count and whether it may invite."""
+"""For each owner, the shortest chains of invites that prove its membership, one for each set of rights.
+
+The inner key is a pair: which of the owner's signed statements are valid (None for all), and whether it may invite.
+"""
 
 
 def derive(ledger: Ledger) -> InviteChains:
@@ -107,7 +116,10 @@ def _chain_of(ledger: Ledger, entry: _Join, scope: Scope, invites: bool) -> Invi
 
 
 def _dependents(ledger: Ledger) -> Mapping[OwnerId, set[int]]:
-    """Return, by owner, the joins (by index) that may depend on it, as inviter or through a device."""
+    """Map each owner to the joins whose validity may depend on its membership, as indexes into `ledger.joins`.
+
+    These are the joins of the people whom the owner invited, or whom one of its devices admitted.
+    """
     dependents: defaultdict[OwnerId, set[int]] = defaultdict(set)
     for index, join in enumerate(ledger.joins):
         for invite in ledger.invites.get(join.signer, ()):

@@ -38,7 +38,10 @@ class AbsentReply(Message, frozen=True, array_like=True):
 
 
 def check_absence(until: int, now: float) -> int:
-    """Return `until` if an absence may be announced until then; else raise `UsageError`."""
+    """Validate and return the Unix time until which this computer is to be announced as offline.
+
+    Raises `UsageError` if that time has passed, or is too far ahead.
+    """
     if until <= now:
         raise UsageError("This time has already passed.", "Give the day on which this computer is back.")
     if until > now + ABSENCE_SECONDS_MAX:

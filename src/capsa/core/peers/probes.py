@@ -64,7 +64,10 @@ class ProbeSettings(Struct, frozen=True):
     alone: float = 6.0
     """The factor by which a suspect's time to answer grows if only the local node suspects it."""
     refute_every_s: float = 2.0
-    """The minimum time between refutations of rumours about this node. It keeps the incarnation below the clock."""
+    """The minimum seconds between this node's denials of rumours that it is down.
+
+    Each denial raises its SWIM incarnation number, which must stay below the Unix time.
+    """
 
 
 class Ask(Struct, frozen=True):
@@ -86,7 +89,7 @@ class ProbedPeer(Struct):
     asked_at: float | None = None
     """When the probe began that is not answered yet."""
     missed: bool = False
-    """Whether the probe failed, or the session broke since it was heard."""
+    """Whether a liveness probe of the peer has failed, or its session has broken, since it was last heard."""
     asked_others: bool = False
     answers: int = 0
     """The number of helpers that have reported on the current indirect probe, with any result."""
@@ -94,7 +97,7 @@ class ProbedPeer(Struct):
     """The time at which the local node's own probe of this peer failed; None if it has not."""
     accusers: dict[OwnerId, Rumour] = field(default_factory=dict)
     accused_at: float | None = None
-    """The time since which the nodes of enough owners suspect this peer; None if they do not."""
+    """The time at which enough owners' nodes had reported this peer as down to be believed; otherwise None."""
     word: Rumour | None = None
     """The newest signed rumour in which the peer itself says that it is alive."""
     suspected_at: float | None = None
@@ -283,7 +286,7 @@ class SwimDetector:
         return rumour.incarnation == peer.incarnation and not known
 
     def take(self, rumour: Rumour, now: float) -> None:
-        """Take in a verified rumour, and pass it on if it is news."""
+        """Apply a verified gossip report that a node is alive or suspected, and pass the report on if it is new."""
         if not self.news(rumour):
             return
         node = NodeId(rumour.node)
@@ -464,7 +467,7 @@ class SwimDetector:
     # --- choosing
 
     def _put_first(self, node: NodeId, place: int) -> None:
-        """Have a node probed soon, connected or not."""
+        """Schedule an early liveness probe of a node, connected or not, at index `place` of the probe queues."""
         for order in (self._order, self._near_order):
             order.insert(min(place, len(order)), node)
 

@@ -93,7 +93,9 @@ class _Tree:
 
 
 def _take_current(trees: Sequence[_Tree], path: str) -> Steps[VersionEntry | None]:
-    """Consume a path's entries from the trees in which it comes next, and return its current version."""
+    """Advance the catalog trees past a path's entries, and return the file's current version, or None if it has
+    none.
+    """
     entries: list[StoredEntry] = []
     for tree in trees:
         while tree.ahead and _path_of(item := tree.ahead[-1]) == path:
@@ -106,7 +108,7 @@ def _take_current(trees: Sequence[_Tree], path: str) -> Steps[VersionEntry | Non
 
 
 def _skip_shared(trees: Sequence[_Tree]) -> bool:
-    """Leave out the next page of two trees if it is the same; return whether it is."""
+    """Skip the next subtree of two compared Merkle trees if it is identical in both; return whether it was."""
     pages = [item.child.page.id for tree in trees if isinstance(item := tree.ahead[-1], Place)]
     if shared := len(pages) == 2 and pages[0] == pages[1]:
         for tree in trees:

@@ -70,7 +70,10 @@ class FrameWriter:
         self._frame_size_max = FRAME_SIZE_MAX
 
     def limit_frames(self, size: int, *, large: bool = False) -> None:
-        """Limit the length of the next frames: a small message waits for the end of a frame."""
+        """Limit future frames to `size` bytes, which bounds how long a small message waits behind bulk data.
+
+        `large` allows sizes up to `LARGE_FRAME_SIZE_MAX` instead of `FRAME_SIZE_MAX`.
+        """
         self._frame_size_max = min(size, LARGE_FRAME_SIZE_MAX if large else FRAME_SIZE_MAX)
 
     def send(self, message: Outgoing) -> None:
@@ -152,7 +155,7 @@ class FrameWriter:
         return (FIRST << 24 | length).to_bytes(HEADER_SIZE, "big") + message.size.to_bytes(4, "big")
 
     def _take(self, size: int) -> memoryview:
-        """Return the next bytes of the current frame, all within one part."""
+        """Consume and return the next `size` bytes of the message being sent, all from its first remaining buffer."""
         message = self._current
         assert message is not None
         part = message.parts[0]

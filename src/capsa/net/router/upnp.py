@@ -136,7 +136,7 @@ async def _add(service: _Service, request: Request, seconds: int) -> bool:
 
 
 async def _look_up(service: _Service, request: Request) -> bool | None:
-    """Return whether the outer port leads to this node; None if the router does not tell."""
+    """Ask the router whether it forwards the requested external port to this node; None if it does not say."""
     try:
         found = await service.call("GetSpecificPortMappingEntry", **_key(request))
     except MappingError:

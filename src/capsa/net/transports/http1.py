@@ -30,7 +30,7 @@ HEAD_END: Final = b"\r\n\r\n"
 FIELD: Final = "Capsa"
 """The name of the HTTP header that marks the requests and responses of capsa nodes."""
 GREETING: Final = b"\n"
-"""A marker byte at the start of each response body, which is not part of the data."""
+"""The first byte of each response body, which shows the client that the body is arriving. It is not data."""
 _LENGTH_DIGITS_MAX: Final = 15
 _CHUNK_LINE_MAX: Final = 256
 _CHUNK_LINE: Final = re.compile(rb"([0-9A-Fa-f]{1,8})[ \t]*(;[^\r\n]*)?")

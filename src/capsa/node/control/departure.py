@@ -70,9 +70,10 @@ class DepartureHandlers(Component):
         return max(told, len(before - set(self._peers.links.connected())))
 
     async def _count_alone(self) -> int:
-        """Return how many of this node's claims have no copy on an online node, since offline nodes may never return.
+        """Count the claims (pinned sets of blocks) that may be lost if this node leaves the network.
 
-        While copies are still being moved, and after this node has left, offline holders count too.
+        These are this node's claims without a copy on an online node, since offline nodes may never return. While
+        copies are still being moved, and after this node has left, offline holders count too.
         """
         departure = self._rebalancer.departure
         if self.left or (departure is not None and not departure.done):

@@ -46,7 +46,7 @@ class _PausedError(Exception):
 
 
 class Delivery:
-    """One attempt to copy blocks of a claim part to other nodes, with its accumulated results."""
+    """One attempt to replicate blocks from a signed block list (claim part) to other nodes, with its results."""
 
     def __init__(
         self, part: ClaimPart, *, share: float = 1.0, progress: CopyProgress | None = None, is_requested: bool = False
@@ -79,7 +79,10 @@ class Delivery:
 
 
 class CopySender(Component):
-    """Gives blocks to nodes under their signed claim. A copy counts only once its holder has given a receipt."""
+    """Replicates blocks to other nodes, together with the owner's signed request to keep them.
+
+    A copy counts only once the receiving node has signed a receipt for it.
+    """
 
     def __init__(
         self,
@@ -108,7 +111,10 @@ class CopySender(Component):
     def choose(
         self, part: ClaimPart, needs: Mapping[int, Need], refusals: BackoffList, without: Set[NodeId] = frozenset()
     ) -> Plan:
-        """Plan which nodes receive which blocks of a claim part, skipping refusing nodes and those in `without`."""
+        """Plan which nodes receive the missing copies of some blocks, skipping refusing nodes and those in `without`.
+
+        `needs` has each block's wanted copies, holders and candidates, by its index in the signed block list `part`.
+        """
         return plan(needs, self.takers(refusals, part.owner) - without)
 
     async def send(self, delivery: Delivery, planned: Plan, refusals: BackoffList) -> None:
@@ -125,7 +131,7 @@ class CopySender(Component):
     # --- as a holder or as the owner's node
 
     async def share_part(self, part: ClaimPart, node: NodeId, indexes: Sequence[int]) -> None:
-        """Give a claim part to a node that already has its blocks, so that it keeps them; raise if that fails.
+        """Send a claim part (a signed list of blocks to keep) to a node that has the blocks; raise if that fails.
 
         Otherwise the node may keep the blocks only for another claim, and delete them when that claim is released. For
         example, a snapshot shares its blocks with its files.
@@ -145,7 +151,9 @@ class CopySender(Component):
     async def send_own(
         self, delivery: Delivery, needs: Mapping[int, Need], takers: Container[NodeId], alike: Mapping[int, list[int]]
     ) -> Plan:
-        """Choose holders for this node's own blocks, upload to all of them concurrently, and return the plan.
+        """Choose storage peers for this node's own blocks, upload to them concurrently, and return the plan.
+
+        `needs` has the wanted copies, holders and candidates by block index. `takers` are the nodes that accept blocks.
 
         Blocks without a local copy are downloaded first. A preferred holder gets its block even if another node stood
         in for it. `alike` maps each index in `needs` to all the block indexes that it represents.
@@ -166,7 +174,11 @@ class CopySender(Component):
     async def _deliver(
         self, delivery: Delivery, node: NodeId, indexes: Sequence[int], *, as_home: bool
     ) -> CapsaError | None:
-        """Send a node the blocks that it lacks, and get its receipt for all; return the error if it is at fault."""
+        """Upload the given blocks that a node lacks, and get its signed receipt for all of them.
+
+        Returns the error if that node is at fault, and otherwise None. `indexes` are positions in the delivery's block
+        list. `as_home` says that the blocks are this node's own, so that any without a local copy are downloaded first.
+        """
         part, unread = delivery.part, dict[BlockId, CapsaError]()
 
         async def ask(session: Session, some: Sequence[int]) -> list[int]:
@@ -240,7 +252,10 @@ class CopySender(Component):
     async def _get_receipt(
         self, session: Session, part: ClaimPart, indexes: Sequence[int]
     ) -> tuple[list[int], list[int]]:
-        """Ask a node for a receipt, and check it; return the blocks that it holds, and those that it lacks."""
+        """Ask a node for a signed confirmation that it stores some blocks, and verify the confirmation.
+
+        `indexes` are positions in the signed block list `part`. Returns those that the node holds, and those it lacks.
+        """
         nonce = self._entropy.take(NONCE_SIZE)
         reply = await session.call(Claim(part.signed, tuple(indexes), nonce), timeout=self._timing.transfer)
         if not isinstance(reply.body, Claimed):

@@ -43,11 +43,11 @@ _REPLACED_NODES_KEY: Final = "made up for"
 _OUTDATED_TIMES: Final = 24 * 7
 """How many audit intervals to skip a node with an old release, after it failed to keep an owner's copies."""
 _SAMPLED: Final = 8
-"""The number of claim parts that are spot-checked in each round while no copies are known to be missing."""
+"""The number of signed block lists whose copies each repair round spot-checks while none is known to be missing."""
 
 
 class Shortage(Struct, frozen=True):
-    """The missing copies of a claim part's blocks that this node is responsible for making."""
+    """The missing copies that this node must make of the blocks in one signed block list, and where to send them."""
 
     part: ClaimPart
     planned: Plan
@@ -92,7 +92,7 @@ class OrphanRepair(Component):
         self._looked_at = -math.inf
         self._unfinished = False
         self._waiting = False
-        """Whether copies can be made only once another node takes blocks: until then, looking again is in vain."""
+        """Whether repair is stalled because no node accepts the copies. It is retried when another node does."""
         self._sent: dict[bytes, dict[NodeId, int]] = {}
         """Bitmasks of the blocks sent, by claim part and node, until a later check shows that the node kept them."""
         self.progress = CopyProgress()
@@ -143,7 +143,7 @@ class OrphanRepair(Component):
                 done.set()
 
     async def _scan(self) -> None:
-        """Run one round of repair, over all claim parts or only a random sample.
+        """Run one round of finding and repairing under-replicated blocks, among all blocks or a random sample.
 
         All are checked when a node has been lost, and when an unfinished repair may be able to continue.
         """
@@ -167,7 +167,10 @@ class OrphanRepair(Component):
         return [parts[place] for place in sorted(drawn)]
 
     async def _compare_inventories(self) -> None:
-        """Compare other nodes' inventory checksums for absent owners with placement, and repair the differences."""
+        """Check that online nodes hold the blocks that they should for long-absent owners, and repair any gaps.
+
+        The nodes compare checksums of their inventories.
+        """
         statuses = self._peers.liveness.holders()
         there = {node for node, status in statuses.items() if status not in LONG_ABSENT}
         present = [node for node, status in statuses.items() if status is HolderStatus.PRESENT]
@@ -185,7 +188,10 @@ class OrphanRepair(Component):
         return await self._repair(parts)
 
     async def _expected_on(self, node: NodeId, part: ClaimPart) -> list[int] | None:
-        """Return the indexes of a claim part's blocks that a node should hold; None unless the owner's node is gone."""
+        """Return the indexes of the blocks in the signed block list `part` that placement assigns to a node.
+
+        Returns None unless the owner's node is gone, since that node otherwise checks the copies itself.
+        """
         layout = self._survey.layout(part)
         if self._peers.members.is_own(part) or layout.home not in LONG_ABSENT:
             return None
@@ -194,7 +200,9 @@ class OrphanRepair(Component):
     # --- which of their blocks lack copies
 
     async def _find(self, digest: bytes, *, as_first: bool) -> Shortage | None:
-        """Return the missing copies of a claim part that this node must make, or None if it is not responsible.
+        """Ask other nodes which blocks of a signed block list they have, and plan the copies that this node must make.
+
+        `digest` identifies the list (a claim part). Returns None if this node is not responsible for its repair.
 
         With `as_first`, blocks are left to holders that come earlier in placement order.
         """
@@ -242,7 +250,11 @@ class OrphanRepair(Component):
     # --- making the missing copies
 
     async def _repair(self, parts: Sequence[bytes], *, as_first: bool = False) -> bool:
-        """Make the missing copies of these parts, those of the rarest blocks first; whether nothing is missing now."""
+        """Replicate under-replicated blocks, the rarest first; return False if a later round must check again.
+
+        `parts` has the digests of the signed block lists to check. With `as_first`, blocks are left to holders that
+        come earlier in placement order.
+        """
         async with self._repairing:
             due: list[tuple[int, int, bytes]] = []
             whole, seen = True, defaultdict[NodeId, set[BlockId]](set)
@@ -274,7 +286,11 @@ class OrphanRepair(Component):
             return whole
 
     async def _examine(self, digest: bytes, *, as_first: bool) -> Shortage | None:
-        """Find a claim part's missing copies, and back off from nodes that did not keep blocks sent to them earlier."""
+        """Return the missing copies that this node must make for a signed block list; None if it is not responsible.
+
+        Nodes that did not keep the blocks sent to them earlier are avoided for a while. With `as_first`, blocks are
+        left to holders that come earlier in placement order.
+        """
         if (shortage := await self._find(digest, as_first=as_first)) is not None:
             for node, sent in self._sent.pop(digest, {}).items():
                 if sent & bits_of(shortage.lacking.get(node, ())):
@@ -304,7 +320,7 @@ class OrphanRepair(Component):
         return not delivery.errors
 
     async def _give_parts(self, node: NodeId, digests: Sequence[bytes]) -> None:
-        """Send a node each of the given claim parts of which it proves that it holds blocks.
+        """Send a node the given claim parts (signed lists of blocks to keep) for blocks that it proves to hold.
 
         Otherwise it may keep those blocks only for another claim, and delete them when that claim is released, although
         no copy had seemed to be missing.

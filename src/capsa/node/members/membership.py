@@ -1,4 +1,4 @@
-"""What this node knows of its network: statements, records, heads, and which nodes are present.
+"""This node's view of the network: its members, their nodes' addresses and catalog versions, and who is online.
 
 Facts only: sessions are in `capsa.node.peers.links`, the exchange with peers in `capsa.node.gossip.gossiper`.
 """
@@ -58,7 +58,9 @@ class _StoredFolds(Struct, frozen=True, array_like=True):
 
 
 class _StoredLeads(Struct, frozen=True, array_like=True):
-    """The addresses on the cards that the owner gave this node, the newest first."""
+    """The saved bootstrap addresses for finding the network, from contact cards that the owner entered, newest
+    first.
+    """
 
     addresses: tuple[str, ...]
 
@@ -77,7 +79,10 @@ class Members(Component):
             )
         self.founding = founding
         self.gossip = Gossip(founding, Roster.evaluate)
-        """The statements, records and heads, to be read only: `absorb` and `learn` add to them durably."""
+        """The state that nodes share by gossip: membership statements, node announcements and catalog heads.
+
+        Treat it as read-only: `absorb` and `learn` add to it durably.
+        """
         self.table = FailureDetector(
             config.node, Settings(), sign=lambda rumour: sign_rumour(config.device, config.network, rumour)
         )
@@ -167,7 +172,7 @@ class Members(Component):
         return [view for view in self.table.view(loop_time()) if self.roster.owner_of(view.node) is not None]
 
     def others(self) -> list[NodeId]:
-        """Return all other nodes that have a record."""
+        """Return the ids of all other nodes that have announced themselves to the network, online or not."""
         return [node for node in self.records_by_node() if node != self._config.node]
 
     def other_computers(self) -> set[NodeId]:
@@ -180,7 +185,10 @@ class Members(Component):
         return any(node != self._config.node for node in devices) or bool(self.revoked_devices())
 
     def records_by_node(self) -> Mapping[NodeId, Record]:
-        """Return the newest record of each member's node, this one's too: the same object until something is learnt."""
+        """Return each member node's newest announcement of its addresses and capacity, including this node's.
+
+        The same mapping object is returned until new gossip arrives.
+        """
         if self._listed is None:
             self._listed = {record.node: record for record in self.gossip.records()}
         return self._listed
@@ -273,11 +281,13 @@ class Members(Component):
         return self._revoked
 
     def is_inherited(self, part: ClaimPart) -> bool:
-        """Whether one of the owner's revoked computers stored a claim part, so that this node has taken it over."""
+        """Whether this node has taken over the blocks in `part`, because a revoked computer of its owner stored
+        them.
+        """
         return part.owner == self._config.owner and part.home in self.revoked_devices()
 
     def has_inherited(self, node: NodeId, part: ClaimPart) -> bool:
-        """Whether another of the owner's computers has also taken over a revoked computer's claim part.
+        """Whether `node` is another of the owner's computers that has also taken over a revoked computer's blocks.
 
         That computer may drop its local copy of the blocks without notifying this node.
         """
@@ -293,7 +303,10 @@ class Members(Component):
         return self.roster.new_name(self._config.owner, self._config.node) or self._config.name
 
     def is_own(self, part: ClaimPart) -> bool:
-        """Whether this node is responsible for a claim part's copies: it stored the part, or took it over."""
+        """Whether this node must keep the blocks in `part` replicated: they are its own, or a revoked computer's.
+
+        Only revoked computers of the same owner count.
+        """
         return part.home == self._config.node or self.is_inherited(part)
 
     def own_newest(self) -> list[tuple[Head, Head | None]]:
@@ -387,11 +400,12 @@ class Members(Component):
         change: PageChange,
         news: Sequence[MergeProgress] = (),
     ) -> None:
-        """Commit this node's next catalog head, and close the puts of the claims that it records, in one transaction.
+        """Commit a new version of this node's catalog, and mark the puts that it records as finished, atomically.
 
-        A put that stayed open would be mistaken for an unfinished one, and be released. The transaction also saves
-        `withheld`, the releases that wait until the head is replicated; `change`, the changed catalog pages; and
-        `news`, the progress of merging other devices' catalogs.
+        `head` is the catalog's signed root pointer, and `claims` identifies the puts. A put that stayed open would be
+        mistaken for an interrupted one, and its blocks be unpinned. The transaction also saves `withheld`, the unpin
+        requests that wait until the head is replicated; `change`, the changed catalog pages; and `news`, the progress
+        of merging other devices' catalogs.
 
         Raises like `State.publish`, and then changes nothing. Once begun, it completes even if the caller is cancelled.
         """

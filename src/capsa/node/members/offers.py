@@ -27,7 +27,10 @@ from capsa.core.messages import Sync
 from capsa.node.context import Component, NodeContext
 
 OFFER: Final = "offered head"
-"""The `state.db` key of the last catalog head that was sent out uncommitted. Committing any head clears it."""
+"""The `state.db` key of the last catalog update that was sent out for confirmation before its local commit.
+
+Committing any catalog update clears it.
+"""
 _SIZE_MAX: Final = 16 * 1024 * 1024
 
 
@@ -37,17 +40,19 @@ class _Offer(Struct, frozen=True, array_like=True):
 
 
 class OfferedHeads(Component):
-    """Tracks the catalog heads that this node has sent out for confirmation, but has not committed."""
+    """Tracks new catalog heads (root pointers) whose local commit waits until another node has stored them."""
 
     def __init__(self, context: NodeContext) -> None:
         super().__init__(context)
         self.confirmed: dict[bytes, bool] = {}
-        """For each uncommitted signed catalog head, whether another node has confirmed storing it."""
+        """For each catalog head (root pointer) that awaits its commit, whether another node has confirmed storing
+        it.
+        """
         self.undecided: PublishHead | None = None
         self.pages: tuple[bytes, ...] = ()
-        """The claims of the catalog pages that the last uncommitted catalog head wrote."""
+        """The ids of the claims (pins) on the catalog blocks that the last uncommitted catalog update wrote."""
         self.to_targets: PublishHead | None = None
-        """The uncommitted catalog head that targets should store now, in place of the committed one."""
+        """The catalog update whose commit waits for a backup target. Targets store it in place of the committed one."""
 
     async def open(self) -> None:
         """Load the catalog head that was awaiting confirmation when the node stopped."""
@@ -55,14 +60,18 @@ class OfferedHeads(Component):
             self._watch(offer)
 
     async def begin(self, request: PublishHead) -> None:
-        """Save a catalog head as uncommitted before it is sent, so that a restart does not mistake it for committed."""
+        """Record that a catalog update awaits confirmation of a remote copy, before the update is sent out.
+
+        The record is durable, so that a restart does not mistake the update for committed.
+        """
         await self._save_value(OFFER, offer := _Offer(request))
         self._watch(offer)
 
     async def withdraw(self, request: PublishHead, *, may_be_known: bool = True) -> None:
-        """Abandon an unconfirmed catalog head.
+        """Abandon an uncommitted catalog update, because no remote copy of it was confirmed.
 
-        If `may_be_known` is true, the owner's other computers may have seen it, so its claims are kept for some days.
+        If `may_be_known` is true, the owner's other computers may have seen it, so its files' blocks are kept for some
+        days.
         """
         self._watch(offer := _Offer(request, is_withdrawn=True))
         await self._save_value(OFFER, offer)
@@ -75,11 +84,14 @@ class OfferedHeads(Component):
         self.pages = offer.request.written
 
     def clear(self) -> None:
-        """Forget all uncommitted catalog heads, because a newer head has been committed."""
+        """Stop tracking the catalog updates that awaited confirmation, because a newer update has been committed."""
         self.confirmed, self.undecided, self.pages = {}, None, ()
 
     def intercept(self, sync: Sync) -> Sync:
-        """Mark the uncommitted catalog heads that a peer echoes as confirmed, and strip them from its message."""
+        """Note which of this node's uncommitted catalog updates a peer has stored, judging by its gossip message.
+
+        A peer confirms an update by echoing its head (root pointer). Returns the message without these heads.
+        """
         if not self.confirmed or not (returned := self.confirmed.keys() & sync.heads):
             return sync
         self.confirmed |= dict.fromkeys(returned, True)

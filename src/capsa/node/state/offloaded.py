@@ -22,7 +22,7 @@ from capsa.node.state.copies import WAITING, WITHOUT_LOCAL_COPY, CopyRecords
 from capsa.node.state.database import Database, durably
 
 _ADOPTED: Final = -1
-"""The sentinel size in the table `offloaded` for a claim whose blocks were never stored locally."""
+"""The sentinel size in the table `offloaded` for data that another device stored, and that never had a local copy."""
 _BATCHES: Final = "batches of snapshots"
 _PUT: Final = """
 INSERT OR REPLACE INTO offloaded SELECT part, claim, ?3, ?4 FROM claims JOIN parts ON number = part
@@ -36,19 +36,22 @@ SELECT claim, max(copies), min(size IS {WITHOUT_LOCAL_COPY} OR size IS {WAITING}
 
 
 class OffloadedClaims:
-    """The table of `state.db` that records which of this node's claims are stored only on other nodes."""
+    """The table of `state.db` that records which of this node's claims (pinned sets of blocks) have no local copy."""
 
     def __init__(self, database: Database, copies: CopyRecords) -> None:
         self.database = database
         self._copies = copies
         self.drops_local_copies = False
-        """Whether any claim may have dropped its local copy, or be waiting to.
+        """Whether the local copy of any stored data may have been dropped, or be waiting to be dropped.
 
         If not, the related queries are skipped.
         """
 
     def open(self) -> None:
-        """Check whether any claim is stored without a local copy. Call this once the tables exist."""
+        """Initialize `drops_local_copies`: whether any data is to keep no local copy.
+
+        Call this once the tables exist.
+        """
         self.drops_local_copies = bool(
             self.database.rows("SELECT 1 FROM offloaded WHERE size<=? LIMIT 1", WITHOUT_LOCAL_COPY)
         )
@@ -61,9 +64,10 @@ class OffloadedClaims:
         statuses: Mapping[NodeId, HolderStatus],
         without: Collection[ClaimId] = (),
     ) -> None:
-        """Start tracking the copies of a claim part, and mark the claims in `elsewhere` as never stored locally.
+        """Start tracking the replication of the blocks in a signed block list (`part`).
 
-        Claims in `without` are skipped.
+        The list groups its blocks by claim (pin). The claims in `elsewhere` are recorded as never stored locally, and
+        those in `without` are not tracked.
         """
         self._copies.expect(part, statuses, without)
         if adopted := {item.claim for item in part.items if item.claim in elsewhere}:
@@ -73,10 +77,10 @@ class OffloadedClaims:
     def begin_dropping(
         self, part: ClaimPart, claims: Set[ClaimId], absent: Set[ClaimId], statuses: Mapping[NodeId, HolderStatus]
     ) -> None:
-        """Mark claims to drop their local copy once their remote copies are proven.
+        """Schedule the local copy of some claims (pinned sets of blocks) for deletion once remote copies are verified.
 
-        Claims in `absent` and adopted claims have no local copy, and do not wait. Claims that want no remote copies, or
-        that were offloaded with an extra copy, are not changed.
+        Claims in `absent`, and those whose blocks another device stored, have no local copy, and do not wait. Claims
+        that want no remote copies, or that were offloaded with an extra copy, are not changed.
         """
         self.drops_local_copies = True
         claims = {item.claim for item in part.items if item.copies} & claims
@@ -87,13 +91,19 @@ class OffloadedClaims:
     def expect_dropping(
         self, part: ClaimPart, claims: Set[ClaimId], absent: Set[ClaimId], statuses: Mapping[NodeId, HolderStatus]
     ) -> None:
-        """Start tracking the copies of new claims, and mark them to drop their local copy like `begin_dropping`."""
+        """Start tracking the replication of new claims (pinned sets of blocks) that are to keep no local copy.
+
+        The local copy is dropped once the remote copies are verified. The claims in `absent` have none to begin with.
+        """
         self._copies.expect(part, statuses, {item.claim for item in part.items} - claims)
         self.begin_dropping(part, claims, absent, statuses)
 
     @durably
     def end_waiting(self, digest: bytes, claims: Set[ClaimId], statuses: Mapping[NodeId, HolderStatus]) -> None:
-        """Mark claims as having no local copy, now that their remote copies are proven."""
+        """Record that claims (pinned sets of blocks) need no local copy any more, as their remote copies are verified.
+
+        `digest` identifies the signed block list that contains them.
+        """
         self._mark(digest, claims, WITHOUT_LOCAL_COPY, statuses)
 
     def _mark(self, digest: bytes, claims: Set[ClaimId], mark: int, statuses: Mapping[NodeId, HolderStatus]) -> None:
@@ -105,38 +115,54 @@ class OffloadedClaims:
     def add(
         self, digest: bytes, sizes: Mapping[ClaimId, Sequence[int]], statuses: Mapping[NodeId, HolderStatus]
     ) -> None:
-        """Mark claims of a claim part as offloaded, so that they need one extra remote copy and no local one.
+        """Record that some claims (pinned sets of blocks) now need one extra remote copy instead of a local copy.
 
-        `sizes` lists the sizes of each claim's blocks that will be freed. Claims released meanwhile are skipped.
+        `digest` identifies the signed block list that contains them. `sizes` lists the sizes of each claim's blocks
+        that will be freed. Claims released meanwhile are skipped.
         """
         self.database.each(_PUT, [(digest, claim, len(some), sum(some)) for claim, some in sizes.items()])
         self._copies.recount([digest], statuses)
 
     @durably
     def remove(self, digest: bytes, claims: Sequence[ClaimId], statuses: Mapping[NodeId, HolderStatus]) -> None:
-        """Mark claims of a claim part as no longer offloaded, so that their local copy counts again."""
+        """Record that some claims (pinned sets of blocks) are kept locally again, so that their local copy counts.
+
+        `digest` identifies the signed block list that contains them.
+        """
         sql = "DELETE FROM offloaded WHERE claim=? AND part=(SELECT number FROM parts WHERE digest=?)"
         self.database.each(sql, [(claim, digest) for claim in claims])
         self._copies.recount([digest], statuses)
 
     def of_part(self, digest: bytes) -> set[ClaimId]:
-        """Return the offloaded claims of a part."""
+        """Return the claims (pins on blocks) in a signed block list whose data is kept only on other nodes."""
         return self._find(digest, f"size<>{WAITING}")
 
     def adopted(self, digest: bytes) -> set[ClaimId]:
-        """Return a claim part's claims that were offloaded from the start, as another device stored their blocks."""
+        """Return the claims (pins on blocks) that never had a local copy, as another device stored their blocks.
+
+        `digest` identifies the signed block list (claim part) to search.
+        """
         return self._find(digest, f"size={_ADOPTED}")
 
     def without_local_copy(self, digest: bytes) -> set[ClaimId]:
-        """Return the claims of a claim part that have dropped their local copy, and need no extra remote copy."""
+        """Return the claims (pinned sets of blocks) whose local copy was dropped without an extra remote copy.
+
+        `digest` identifies the signed block list (claim part) to search.
+        """
         return self._find(digest, f"size={WITHOUT_LOCAL_COPY}")
 
     def never_here(self, digest: bytes) -> set[ClaimId]:
-        """Return a claim part's claims that keep nothing locally, not even tree pages, and may not fit on this disk."""
+        """Return the claims (pins on blocks) of which nothing is kept locally, not even their Merkle tree nodes.
+
+        Their data may not fit on this disk. `digest` identifies the signed block list (claim part) to search.
+        """
         return self._find(digest, f"size IN ({_ADOPTED}, {WITHOUT_LOCAL_COPY})")
 
     def waiting(self, digest: bytes) -> set[ClaimId]:
-        """Return the claims of a claim part that will drop their local copy once their remote copies are proven."""
+        """Return the claims (pinned sets of blocks) whose local copy is dropped once remote copies are verified.
+
+        `digest` identifies the signed block list (claim part) to search.
+        """
         return self._find(digest, f"size={WAITING}")
 
     def _find(self, digest: bytes, condition: str) -> set[ClaimId]:
@@ -145,28 +171,33 @@ class OffloadedClaims:
 
     @durably
     def add_batches(self, prefixes: Collection[bytes]) -> None:
-        """Note that claims that begin with these bytes belong to snapshots, not to the catalog."""
+        """Record that the claims (pins on blocks) with these id prefixes belong to snapshots, not to the catalog."""
         known = self.batches()
         if not known.issuperset(prefixes):
             self.database.set_value(_BATCHES, b"".join(sorted(known.union(prefixes))))
 
     def batches(self) -> set[bytes]:
-        """Return the claim id prefixes that identify the claims of snapshots."""
+        """Return the id prefixes that tell snapshots' claims (pins on blocks) from those of the catalog's files."""
         packed = self.database.value(_BATCHES) or b""
         return {packed[at : at + BATCH_SIZE] for at in range(0, len(packed), BATCH_SIZE)}
 
     def parts(self) -> list[bytes]:
-        """Return the parts that have offloaded claims."""
+        """Return the digests of the signed block lists (claim parts) with data that is to be kept only on other
+        nodes.
+        """
         return self.database.blobs("SELECT digest FROM parts WHERE number IN (SELECT part FROM offloaded)")
 
     def whole(self, claims: Sequence[bytes]) -> dict[ClaimId, Redundancy]:
-        """Return those claims of which all parts are offloaded, and the copies that their blocks should have."""
+        """Return the given claims (pinned sets of blocks) that are fully offloaded to other nodes.
+
+        Each is mapped to the number of copies that its blocks should have.
+        """
         return self._wanted(claims, f"count(*) = total(size<>{WAITING})")
 
     def dropping(self, claims: Sequence[bytes]) -> dict[ClaimId, Redundancy]:
-        """Return the given claims that drop their local copy, with the redundancy that their blocks need.
+        """Return the given claims (pinned sets of blocks) that are to keep no local copy, with their wanted copies.
 
-        It is enough that one part of a claim is marked, because a running put may still be signing more.
+        It is enough that one of a claim's block lists is marked so, because a running put may still be signing more.
         """
         return self._wanted(claims, f"min(size)<={WITHOUT_LOCAL_COPY}")
 

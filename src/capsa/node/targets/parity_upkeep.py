@@ -1,7 +1,7 @@
-"""Rewrite the files of a target that parity has corrected, verify parity files, and add the missing ones.
+"""Maintain error correction on a backup target: repair damaged files, verify parity files, and add missing ones.
 
-An object is rewritten, or gets a sidecar, only from bytes that have passed its own hashes, and a state only from bytes
-that have been authenticated. Otherwise one faulty read could become permanent.
+An object is rewritten, or gets a parity file (sidecar), only from bytes that have passed its own hashes, and a state
+file only from bytes that have been authenticated. Otherwise one faulty read could become permanent.
 """
 
 from __future__ import annotations
@@ -59,11 +59,13 @@ class ParityUpkeep:
         self._states = states
         self._prefix = states.prefix
         self._is_full = False
-        """Whether a parity file did not fit. Then no further object is read only to give it a sidecar."""
+        """Whether the target had no space for a parity file. No more objects are then read just to compute parity."""
 
     @staticmethod
     def of(connection: TargetConnection, store: TargetStore, states: States) -> ParityUpkeep | None:
-        """Return the upkeep for a store that is in use for writing; None if its kind of target has no parity."""
+        """Create the maintainer of parity files for a target being written; None if its kind of target has no
+        parity.
+        """
         bucket = connection.parity_bucket(states.prefix)
         return (
             ParityUpkeep(connection.id, connection.parity, bucket, store, states)
@@ -72,7 +74,10 @@ class ParityUpkeep:
         )
 
     async def rewrite_corrected(self) -> None:
-        """Rewrite this computer's files that a read has corrected, in this process or an earlier one."""
+        """Rewrite this computer's damaged files on a target, which reads have so far only corrected in memory.
+
+        This includes the damage that an earlier process found.
+        """
         await self._records.note_prefix(self._target, self._prefix)
         damaged = [path for path in self._context.unrepaired() if prefix_of(path) == self._prefix]
         objects = await self._objects() if damaged else {}
@@ -86,9 +91,10 @@ class ParityUpkeep:
                     await self._note_settled(path, parity_path(path))
 
     async def verify_objects(self, position: int, following: int) -> None:
-        """Verify and add the sidecars of the objects that a scrub has just read, between two of its positions.
+        """Verify the parity files of the objects that a scrub has just read, and add any that are missing.
 
-        The scrub has compared these objects with their sidecars' checksums, so only the sidecars are left to read.
+        `position` and `following` are the scrub's cursor before and after its step. The scrub has compared the objects
+        with the checksums in their parity files, so only the parity files are left to read.
         """
         with _postponing():
             for path, name in (await self._objects(position, following)).items():
@@ -96,15 +102,18 @@ class ParityUpkeep:
                     await self._repair_object(path, name)
 
     async def verify_states(self) -> None:
-        """Compare each state file with its spare copy, and rewrite whichever is damaged, stale or missing."""
+        """Compare each state file (manifest) on a target with its spare copy; rewrite any damaged, stale or missing
+        one.
+        """
         with _postponing():
             async for name, _ in self._states.oldest_first():
                 await self._repair_state(name)
 
     async def complete(self, newest: StateName | None = None) -> None:
-        """Add missing parity after an update, and record how many objects remain unprotected.
+        """Add missing parity files after a backup target's update, and record how many objects remain unprotected.
 
-        The newest state gets its spare copy. Missing sidecars are added only if that requires little reading.
+        Parity is added only if that requires little reading. `newest` names the target's newest state file (its
+        manifest), which is protected by a spare copy instead.
         """
         with _postponing():
             missing = await self.count_missing()
@@ -171,7 +180,10 @@ class ParityUpkeep:
             await self._repair_file(str(name), sealed)
 
     async def _repair_file(self, path: str, data: bytes) -> None:
-        """Given the right bytes of a file, rewrite it if it was corrected, and its parity file if that differs."""
+        """Repair a file on a backup target and its parity file, given the file's correct content.
+
+        The file is rewritten if a read found damage in it, and the parity file if it is wrong or missing.
+        """
         if path in self._context.unrepaired():
             await self._replace(path, [data])
             await self._note_settled(path)

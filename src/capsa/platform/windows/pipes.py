@@ -87,7 +87,10 @@ class InterruptibleReader:
 
 
 def copy_standard(descriptor: int) -> int:
-    """See `capsa.platform.pipes.copy_inherited`. Only the three standard streams are inherited on Windows."""
+    """Duplicate the descriptor of stdin, stdout or stderr, for binary access.
+
+    Raises EBADF for any other descriptor, because only the three standard streams are inherited on Windows.
+    """
     if descriptor not in (0, 1, 2):
         raise OSError(errno.EBADF, os.strerror(errno.EBADF))
     copy = os.dup(descriptor)

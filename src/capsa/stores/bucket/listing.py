@@ -59,11 +59,11 @@ class DiscoveredObject(NamedTuple):
 
 
 class Listing:
-    """One comparison of a bucket's listing with the local object table.
+    """Compares a bucket's listing with the local table of its objects, to find new, missing and changed objects.
 
-    `take_in` is called on the disk lane with the objects that the table lacks. Unknown objects with numbers up to
+    `take_in` is called on the disk thread with the objects that the table lacks. Unknown objects with numbers up to
     `settled` are read in full, because they were once given up or belong to another process. Objects that were written
-    before the Unix time `old_before` count as old.
+    before the Unix time `old_before` are collected in `old`.
     """
 
     def __init__(
@@ -82,7 +82,10 @@ class Listing:
         self._reading_whole = asyncio.Lock()
         self.objects = 0
         self.old = set[int]()
-        """The numbers of the known objects that were written before `old_before`."""
+        """The numbers of the known objects that were written before the cutoff time `old_before`.
+
+        Compaction uses them if the provider bills a minimum storage duration.
+        """
         self.suspects: dict[int, ObjectInfo | None] = {}
         self.postponed = False
         """Whether the comparison skipped an object because its upload may still be in progress."""
@@ -92,7 +95,7 @@ class Listing:
         """The error of the last object that could not be read."""
 
     async def compare(self) -> None:
-        """List all objects, add the new ones to the table, and collect the missing or changed ones in `suspects`.
+        """List the bucket, add new objects to the local table, and collect missing or changed objects in `suspects`.
 
         Raises `BucketError` if the bucket stops answering. The objects that were added until then stay.
         """
@@ -148,7 +151,7 @@ class Listing:
             return None
 
     async def _fetch_whole(self, name: ObjectName, *, is_new: bool) -> DiscoveredObject | None:
-        """Find the records of an object in its bytes.
+        """Download a whole bucket object, and scan it for the blocks and other records that it contains.
 
         The damaged blocks of a new object are taken in, too, as its summary would have listed them. Inspection then
         marks them as damaged, and knows where to read them again. Of other objects, only the intact blocks count,
@@ -170,7 +173,10 @@ class Listing:
 
 
 def add_discovered_objects(context: BucketContext, found: Sequence[DiscoveredObject]) -> None:
-    """Add objects to the object table, numbered after all existing segments. Runs on the disk lane."""
+    """Register objects that were newly found in the bucket in the local table of its objects.
+
+    They are numbered after all existing log segments. Runs on the disk thread.
+    """
     number, objects = max((context.table.highest(), *context.disk.spooled)), []
     for name, stamp, records, _ in found:
         number = max(number + 1, name.number if name.number <= _NUMBER_ADOPTED_MAX else 0)
@@ -190,7 +196,10 @@ def sector_cuts(name: ObjectName) -> list[int]:
 
 
 def find_records(name: ObjectName, data: bytes) -> tuple[list[Record], set[int]]:
-    """Return the summary of the records that can be found in an object's bytes, and the offsets of damaged blocks."""
+    """Scan a possibly damaged bucket object for the blocks and other log records that it contains.
+
+    Returns an index entry for each record found, and the offsets of the blocks that are damaged.
+    """
     records, offset = salvage_records(name, data)
     found = scan(_Download(data[: name.segment_size]), public_header(name.number), offset)
     rest = ((Record(one.offset, one.header, one.payload), one.intact) for one in found)

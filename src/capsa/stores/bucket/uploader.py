@@ -1,4 +1,7 @@
-"""Upload each segment in the spool as an object, and keep the spool small enough for receipts to be sent in time."""
+"""Upload the block store's log segments from a local staging folder (the spool) to a bucket, one object each.
+
+The spool is kept small, so that the node can confirm new blocks to their owners in time.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +30,10 @@ from capsa.stores.index import SegmentState
 from capsa.stores.log import segment_name
 
 SPOOL_SEGMENTS: Final = 6
-"""The size of the spool, in segments, at which puts of blocks wait. Claims and releases may fill twice as much."""
+"""The upload backlog, in segment files, at which writes of new blocks wait.
+
+Claims and releases (pin and unpin records) may fill twice as much.
+"""
 _SPOOL_SECONDS: Final = 10.0
 """The longest upload backlog at which blocks are still accepted. An owner's node waits 30 seconds for a receipt."""
 _SPOOL_SIZE_MIN: Final = 1024 * 1024
@@ -92,7 +98,9 @@ class Uploader:
 
     @asynccontextmanager
     async def writing(self, size: int, *, blocks: bool, is_repair: bool = False) -> AsyncIterator[None]:
-        """Wait for space in the spool, and reserve `size` bytes of it for the write in the body.
+        """Wait for space in the local upload queue (the spool), and reserve `size` bytes for the write in the body.
+
+        `blocks` says that the write contains blocks, for which a lower limit applies than for other records.
 
         Raises the upload error if the spool is full and cannot be uploaded.
         """
@@ -140,7 +148,7 @@ class Uploader:
                     self._wanted, self._has_repairs = max(self._disk.spooled, default=0), False
 
     async def look(self) -> list[SegmentState]:
-        """Measure the spool, and return the segments to upload now."""
+        """Measure the local backlog of data that awaits upload, and return the segment files to upload now."""
         busy, unseen = frozenset(self._uploading), self._unseen
         self.size, ready = await self._context.run(
             Lane.DISK, self._scan_spool, busy, self._wanted, self._limit(blocks=True)
@@ -199,7 +207,9 @@ class Uploader:
         await self._segments.close_segment(context, state.number)
 
     async def upload_blocks(self, blocks: Sequence[PendingBlock]) -> None:
-        """Write blocks from memory as one object, behind all that is spooled. A failure is raised, and not retried.
+        """Upload blocks straight from memory as one object, after the local backlog.
+
+        A failure is raised, not retried.
 
         The index learns of the blocks only once the bucket has them. If the process dies in between, the next listing
         finds the object.

@@ -219,7 +219,7 @@ def recover(
 
 @dataclass(slots=True)
 class _Recovery:
-    """One recovery of a store, segment by segment in their order."""
+    """Brings a block store's index up to date at startup, by replaying its log segments in order."""
 
     disk: Disk
     folder: str

@@ -90,7 +90,7 @@ class SegmentUsage(Struct, frozen=True):
 
 
 class ListedRecord(Struct, frozen=True):
-    """A block, claim part or release in a listing of all indexed records."""
+    """An entry in a listing of the store's index: the id and location of a block, or of a pin or unpin record."""
 
     position: int
     """The cursor with which the listing continues after this record."""
@@ -156,15 +156,17 @@ class Queries:
         return list(self._db.execute(_BLOCKS_IN_SEGMENT, (segment, behind, limit)))
 
     def part_place(self, digest: bytes) -> Place | None:
-        """Return the location of a claim part; None if it is unknown or lost."""
+        """Return where a claim part (a signed list of blocks to keep) is stored; None if it is unknown or lost."""
         return self._place("SELECT segment, offset, length FROM parts WHERE digest = ? AND segment <> 0", digest)
 
     def note_place(self, digest: bytes) -> Place | None:
-        """Return the location of a signed release; None if it is unknown or lost."""
+        """Return where a release (a signed request to unpin blocks) is stored on disk; None if it is unknown or
+        lost.
+        """
         return self._place("SELECT segment, offset, length FROM notes WHERE digest = ? AND segment <> 0", digest)
 
     def notes_ending(self, owner: OwnerId, claims: Sequence[ClaimId], limit: int) -> list[bytes]:
-        """Return the digests of up to `limit` stored releases that end the given claims of an owner."""
+        """Return the digests of up to `limit` stored unpin records that end the given claims (pins) of an owner."""
         sql = """SELECT DISTINCT digest FROM carray(?) AS asked CROSS JOIN releases ON claim = asked.value
             CROSS JOIN notes USING (note) WHERE releases.owner = (SELECT owner FROM owners WHERE id = ?)
             AND segment <> 0 LIMIT ?"""
@@ -176,10 +178,10 @@ class Queries:
         return [block for block in blocks if block not in here]
 
     def needing_hold(self, claim: ClaimId, blocks: Sequence[BlockId], now: int) -> list[BlockId]:
-        """Return the given blocks that a put must mark as pending for `claim` at the Unix time `now`.
+        """Return the given blocks that a put must protect from garbage collection until its claim (pin) arrives.
 
-        A block needs no new mark if it is outside the bin, and either a part of the claim covers it or its mark for the
-        claim is younger than `PENDING_RENEWED_SECONDS`.
+        A block needs no new grace period if it is outside the bin, and either the claim already covers it, or its grace
+        period for the claim began less than `PENDING_RENEWED_SECONDS` before the Unix time `now`.
         """
         held = self._filter_blocks(
             blocks,
@@ -192,12 +194,14 @@ class Queries:
         return [block for block in blocks if block not in held]
 
     def claimed(self, blocks: Sequence[BlockId]) -> list[BlockId]:
-        """Return the given blocks that are stored and covered by an unreleased claim."""
+        """Return the given blocks that are stored and pinned by an active claim (an owner's request to keep them)."""
         claimed = self._filter_blocks(blocks, f"segment <> 0 AND {is_covered('released = 0')}")
         return [block for block in blocks if block in claimed]
 
     def parts(self, owner: OwnerId | None) -> list[bytes]:
-        """Return the digests of an owner's stored claim parts, or of all owners' parts if `owner` is None."""
+        """Return the digests of the stored claim parts (signed lists of blocks to keep) of an owner, or of all if
+        None.
+        """
         if owner is None:
             return self._column("SELECT digest FROM parts WHERE segment <> 0 ORDER BY digest")
         sql = """SELECT digest FROM parts WHERE segment <> 0 AND owner = (SELECT owner FROM owners WHERE id = ?)
@@ -205,13 +209,16 @@ class Queries:
         return self._column(sql, owner)
 
     def released_in(self, digest: bytes) -> list[ClaimId]:
-        """Return the released claims of the claim part with the given digest."""
+        """Return the claims (pins on blocks) that their owner has ended, within the signed block list `digest`."""
         sql = """SELECT items.claim FROM parts CROSS JOIN items ON items.item >= parts.item
             AND items.item < parts.item + parts.items WHERE digest = ? AND released <> 0"""
         return [ClaimId(row[0]) for row in self._db.execute(sql, (digest,))]
 
     def parts_sharing(self, digest: bytes, blocks: Sequence[BlockId]) -> list[bytes]:
-        """Return the digests of the same owner's other claim parts, stored or lost, that protect any of the blocks."""
+        """Return the digests of the other claim parts (signed lists of blocks to keep) that pin any of the blocks.
+
+        `digest` names the claim part to leave out. Only its owner's claim parts count, whether they are stored or lost.
+        """
         with self._snapshot():
             numbers = array("q", self._ids.find(blocks).values())
             sql = """SELECT DISTINCT cover.item FROM parts AS mine CROSS JOIN carray(?2) AS asked
@@ -225,13 +232,16 @@ class Queries:
             return [other for other, first, end in parts if bisect_left(items, first) < bisect_left(items, end)]
 
     def parts_keeping(self, owner: OwnerId, blocks: Sequence[BlockId]) -> list[bytes]:
-        """Return the digests of an owner's claim parts that protect any of the blocks, and possibly one other part."""
+        """Return the digests of an owner's claim parts (signed lists of blocks to keep) that pin any of the blocks.
+
+        The result may also include one unrelated claim part of that owner.
+        """
         sql = "SELECT digest FROM parts WHERE owner = (SELECT owner FROM owners WHERE id = ?) LIMIT 1"
         any_part = [row[0] for row in self._db.execute(sql, (owner,))]
         return [*any_part, *self.parts_sharing(any_part[0], blocks)] if any_part else []
 
     def lost_parts(self) -> list[bytes]:
-        """Return the digests of the claim parts whose records are lost or damaged."""
+        """Return the digests of the claim parts (signed lists of blocks to keep) that are lost or damaged on disk."""
         return self._column("SELECT digest FROM parts WHERE segment = 0 ORDER BY digest")
 
     def collectable(self, now: float, *, retained: bool, limit: int) -> list[BlockId]:
@@ -257,7 +267,10 @@ class Queries:
         return self._times(blocks, "SELECT number, since FROM {asked} CROSS JOIN bin ON number = asked.value")
 
     def held(self, claim: ClaimId, blocks: Sequence[BlockId]) -> list[tuple[BlockId, int]]:
-        """Return the given blocks that are pending for `claim`, each with the Unix time at which that began."""
+        """Return the given blocks that are kept provisionally until `claim`, the signed request to keep them, arrives.
+
+        Each block is paired with the Unix time at which its grace period began.
+        """
         return self._times(
             blocks,
             "SELECT number, came FROM {asked} CROSS JOIN pending ON number = asked.value AND claim = :claim",
@@ -265,7 +278,10 @@ class Queries:
         )
 
     def pending_under(self, claims: Sequence[ClaimId], limit: int) -> list[BlockId]:
-        """Return up to `limit` blocks, stored or not, that are pending for any of the given claims."""
+        """Return up to `limit` blocks that are kept provisionally until one of the given claims (pins) arrives.
+
+        Blocks whose data is not stored are included.
+        """
         if not claims:
             return []
         sql = """SELECT DISTINCT id FROM pending CROSS JOIN blocks USING (number)
@@ -297,7 +313,7 @@ class Queries:
         return StoreStats(blocks, size, claims, parts_size, binned, binned_size, recovered)
 
     def size_of(self, owner: OwnerId) -> int:
-        """Return the total bytes of the stored blocks that an owner's claim parts cover."""
+        """Return the total bytes of the stored blocks that an owner has asked this node to keep."""
         row = self._db.execute("SELECT size FROM owners WHERE id = ?", (owner,)).fetchone()
         return int(row[0]) if row else 0
 
@@ -317,8 +333,8 @@ class Queries:
     def damaged(self, now: float | None = None, *, pending: bool = True) -> list[BlockId]:
         """Return the blocks that are marked as damaged.
 
-        If the Unix time `now` is given, only blocks that are still protected then are returned. If `pending` is False,
-        only a claim counts as protection, and the grace period of a pending block does not.
+        If the Unix time `now` is given, only blocks that are still protected from garbage collection then are returned.
+        If `pending` is False, only a claim (pin) counts as protection, and the grace period of a new upload does not.
         """
         kept = "" if now is None else f"WHERE {_KEPT if pending else _CLAIMED}"
         rows = self._db.execute(f"SELECT id FROM rot CROSS JOIN blocks USING (number) {kept} ORDER BY id", {"now": now})
@@ -356,7 +372,9 @@ class Queries:
         ]
 
     def signed_place(self, kind: RecordKind, identifier: bytes) -> Place | None:
-        """Return the location of a claim part or a release; None if it is not stored, or for other kinds of records."""
+        """Return where a signed pin or unpin record is stored on disk; None if it is not stored, or is of another
+        kind.
+        """
         match kind:
             case RecordKind.CLAIM:
                 return self.part_place(identifier)
@@ -366,9 +384,9 @@ class Queries:
                 return None
 
     def spent_parts(self, digests: Sequence[bytes], now: float) -> list[bytes]:
-        """Return the digests of the given claim parts that no longer protect anything at the Unix time `now`.
+        """Return the given claim parts (signed lists of blocks to keep) that are obsolete at the Unix time `now`.
 
-        All claims of such a part are released and past their retention, and none of its blocks is here.
+        Everything in such a list has been unpinned and is past its retention, and none of its blocks is stored here.
         """
         if not digests:
             return []

@@ -21,7 +21,7 @@ from capsa.testing.world.members import Grid
 def expected_copies(
     grid: Grid, promises: Iterable[Promise], lost_store: Collection[str], forgotten: Mapping[BlockId, int]
 ) -> Iterator[tuple[Promise, BlockId, int]]:
-    """Yield each acknowledged claim and block, with the number of copies that must exist after healing.
+    """Yield (acknowledged write, block, copies): how many copies each block must have once faults are repaired.
 
     `lost_store` names the nodes that lost their whole store. `forgotten` gives, for each block, the number of nodes
     that may no longer know that they should hold it.

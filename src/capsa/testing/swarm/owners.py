@@ -33,7 +33,7 @@ class Owners:
         self._coverage = coverage
         self.ledgers: dict[str, Ledger] = defaultdict(Ledger)
         self.caps: dict[Cap, bytes] = {}
-        """The content of acknowledged puts, by cap."""
+        """The expected content of each successfully stored file, by its cap (read token), for checking later reads."""
 
     async def do(self, action: Action) -> None:
         """Execute one planned file operation. A failed operation is not retried."""

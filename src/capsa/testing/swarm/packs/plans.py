@@ -10,7 +10,10 @@ from capsa.testing.world.sources import seeded_rng
 
 _SECONDS: Final = 30.0
 _STEPS_MAX: Final = 200
-"""The latest message at which a command is killed: about the length of a compaction followed by a snapshot."""
+"""The maximum number of messages after which the simulation kills a command to inject a crash.
+
+It is about the length of a compaction followed by a snapshot.
+"""
 
 
 class PackActionKind(StrEnum):

@@ -38,14 +38,15 @@ class FaultInjector:
         """Friends who began to leave."""
         self.evicting = set[str]()
         self._overlooked = False
-        """Whether a revoking computer was unaware of a friend, who is excluded too if the revoked computer admitted
-        it.
+        """Whether a revocation may have excluded a member by accident, as the revoking computer did not know it.
+
+        That happens if the revoked computer had admitted the member.
         """
 
     # --- the owner's computers
 
     async def lose(self, how: Command, rng: random.Random) -> bool:
-        """Lose a computer."""
+        """Simulate the loss of one of the owner's computers with all its data, and cut its power."""
         self.lose_now(how.home)
         await self._cluster.cut_power(how.home)
         return True
@@ -58,7 +59,10 @@ class FaultInjector:
             self._cluster.power_off(home)
 
     async def recover(self, slot: str) -> str | None:
-        """Set up a new computer in a slot, and recover from the members. Return its name, or None on failure."""
+        """Simulate disaster recovery from the members on a new computer. Return its name, or None on failure.
+
+        `slot` is the name prefix that a computer shares with its replacements.
+        """
         cluster = self._cluster
         if not any(cluster.answers(home, since=now() - 1) for home in cluster.members):
             return None
@@ -100,7 +104,10 @@ class FaultInjector:
         return any([await self.revoke_one(how, home) for home in sorted(cluster.lost - cluster.revoked)])
 
     async def find(self, slot: str) -> str | None:
-        """Switch on the computer that was most recently lost from a slot. Return its name, or None if none was lost."""
+        """Simulate that a lost computer turns up and is switched on. Return its name, or None if none was lost.
+
+        `slot` is the name prefix that a computer shares with its replacements. The newest lost one is chosen.
+        """
         cluster = self._cluster
         lost = [
             home for home in cluster.computers if home in cluster.lost - cluster.recovering and home.startswith(slot)
@@ -197,7 +204,10 @@ class FaultInjector:
         return any([await self.revoke_one(how, friend) for friend in chosen])
 
     async def write_off_overlooked(self, home: str) -> None:
-        """Switch off the friends whom a revocation shut out unknowingly, with those who joined through them."""
+        """Switch off the simulated members that a revocation excluded by accident, and count their data as lost.
+
+        These are the members that the computer `home` does not know, including those who joined through them.
+        """
         cluster = self._cluster
         if self._overlooked:
             await asyncio.sleep(2 * GOSSIP_SECONDS)

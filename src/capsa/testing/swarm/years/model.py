@@ -59,7 +59,10 @@ class Model:
         self.backed_up: dict[str, dict[str, bytes]] = {}
         """The files that each snapshot must restore, by its id."""
         self.carried: dict[str, tuple[str, ...]] = {}
-        """The further files that a snapshot said it has carried over for an unfinished restore, by its id."""
+        """By snapshot id, the extra paths that the snapshot must contain although its backup did not read them.
+
+        The backup carried these files over, because a restore of the folder was unfinished.
+        """
         self.last_run: dict[str, str] = {}
         """The id of the snapshot of each computer's last backup, if the owner was told of it."""
         self.forks: dict[str, float] = {}
@@ -94,7 +97,7 @@ class Model:
             self.complete.append(Acknowledged(stored.key, put, stored.copies.durable))
 
     def acknowledge_unchanged(self, path: str, put: Put) -> None:
-        """Note that a backup has included a file, which it may have found unchanged.
+        """Record that a file must now be restorable, because a backup stored it or skipped it as unchanged.
 
         A lost computer counts as offline until it is revoked. If only such computers have another computer's version
         of the file, that version is not known to be lost, so the backup need not store the file again.
@@ -124,7 +127,10 @@ class Model:
 
     @contextmanager
     def rewriting(self) -> Iterator[None]:
-        """Allow removed files to reappear, and snapshots to get new ids, within this context."""
+        """Relax the checks while a simulated attack, or its undoing, rewrites the backup history.
+
+        Within this context, removed files may reappear, and snapshots may get new ids.
+        """
         self._rewriting += 1
         try:
             yield
@@ -134,7 +140,9 @@ class Model:
             self.backed_up.clear()
 
     def is_rewritten(self, *, since: float) -> bool:
-        """Whether removed files may have reappeared since the given time, through `rewriting` or a forked catalog."""
+        """Whether deleted files may have reappeared since a time, through a simulated attack, its undoing or a
+        rollback.
+        """
         return bool(self._rewriting or self.forks) or self._rewritten > since
 
     def _excuse_rewritten(self) -> None:
@@ -159,11 +167,10 @@ class Model:
     # --- old disk images, and rot
 
     def begin_fork(self, home: str, believed: list[NodeData]) -> None:
-        """Record that a computer was rolled back.
+        """Record that a computer was rolled back to an old disk image, which forks its catalog's history.
 
-        `believed` is the data that the others had when its image was made.
-
-        No single head shows the whole catalog now, so `check` is put off until `end_forks`.
+        `believed` is the data that the other computers had when the image was made. No single branch has the whole
+        catalog now, so `check` is put off until `end_forks`.
         """
         self.forks.setdefault(home, now())
         self._outdated[home] = believed
@@ -171,7 +178,10 @@ class Model:
         self.last_run.pop(home, None)
 
     def end_forks(self, home: str) -> None:
-        """Record that a computer wrote while knowing all catalog heads, which merges its fork and lost computers'."""
+        """Record that a computer has merged the catalog histories that rollbacks to old disk images had forked.
+
+        It does so by writing while it knows all branches, which ends its own fork and those of lost computers.
+        """
         for one in [one for one in self.forks if one == home or one not in self._cluster.in_use]:
             since, self._rewritten = self.forks.pop(one), now()
             self._cluster.coverage.note(RareEvent.FORK_JOINED)
@@ -201,7 +211,11 @@ class Model:
         return all(loss.at <= self._verified.get(home, 0.0) for loss in self.losses)
 
     def unverified(self, home: str) -> list[NodeData]:
-        """Return what a computer may believe to exist until it verifies: rotten blocks, and what its image knew."""
+        """Return the data that a simulated computer may wrongly believe to be intact until it runs `verify`.
+
+        That is the blocks that were corrupted since its last verification and, if it was rolled back to a disk image,
+        the data that existed when the image was made.
+        """
         rotten = frozenset(block for block, at in self._cluster.rotted.items() if at > self._verified.get(home, 0.0))
         return [NodeData(rotten), *self._outdated.get(home, ())]
 
@@ -255,7 +269,10 @@ class Model:
         self.write_off()
 
     def write_off(self) -> None:
-        """Stop requiring data that the members no longer have, but fail if a file was lost with only some copies."""
+        """After an injected loss, stop expecting the data that no member has any more.
+
+        Reports a violation if a file is gone although fewer computers were lost than it had copies.
+        """
         cluster = self._cluster
         known = [*map(cluster.data_of, cluster.members)]
         # Only the catalog heads that would remain after all members have exchanged theirs are used.
@@ -283,7 +300,9 @@ class Model:
         self._snapshots = self._whole_snapshots(data_view)
 
     def _excuse_lost_removals(self, data_view: DataView, known: list[NodeData]) -> None:
-        """Allow for a file whose removal was lost with its catalog, and whose blocks the drive can bring back.
+        """Let the checks accept that a deleted file reappears, if the record of its deletion was lost.
+
+        This applies to files whose blocks the backup drive can supply.
 
         Only the members' catalogs count: an old one on the drive must not undo a removal that they still have.
         """
@@ -295,7 +314,10 @@ class Model:
                     put.status = PutStatus.OPEN
 
     def _excuse_former_members(self, data_view: DataView) -> None:
-        """Allow for a file whose removal no member has any more, and that an old catalog at a former member lists."""
+        """Let the checks accept that a deleted file reappears from an old catalog at a former member.
+
+        This applies only if no current member still has the record of the deletion.
+        """
         cluster = self._cluster
         if not (former := sorted(cluster.revoked - cluster.lost)):
             return
@@ -314,7 +336,7 @@ class Model:
         return [self.contents[version.digest] for version in data_view.view(path).versions if data_view.has(version)]
 
     def _excuse_superseded(self, data_view: DataView, path: str) -> None:
-        """Stop requiring a path's earlier versions that forgetting a snapshot has removed."""
+        """Let the checks accept that a file's older versions are gone, if forgetting a snapshot has removed them."""
         view = data_view.view(path)
         newest = max((*view.versions, *view.removed), key=lambda one: (one.lamport, one.dot), default=None)
         removed = view.removed if self.forgotten or self.ruled else ()

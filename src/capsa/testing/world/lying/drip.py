@@ -15,7 +15,7 @@ _DROP_SECONDS: Final = (0.1, 10.0)
 
 
 class DrippingTransport:
-    """Wraps a transport, and slows down a liar's long messages."""
+    """A transport wrapper with which a simulated malicious node sends long messages a few bytes at a time."""
 
     def __init__(self, transport: Transport, liar: Liar) -> None:
         self._transport = transport
