@@ -36,7 +36,10 @@ async def repeat(seconds: float, job: Callable[[], Awaitable[None]], what: str, 
 
 
 async def drill_if_due(root: Path, clock: Clock, size: int, share: float, backing_up: Callable[[], bool]) -> None:
-    """Attempt an automatic test restore if one is due. See `UnattendedDrill` for the arguments."""
+    """Attempt an automatic test restore of a sample of `size` bytes, if one is due.
+
+    `share` is the fraction of the time that may be spent fetching. The test pauses while `backing_up` returns true.
+    """
     if read_drills(root).is_due(clock.now()):
         # These imports are deferred to keep the memory use of an idle node low.
         from capsa.api.drill.unattended import UnattendedDrill

@@ -24,7 +24,10 @@ EMPTY_OUTPUT: Final = re.compile(
 )
 """No output, or what a compressor writes when its input is empty, as it is when the stage before it has failed."""
 EMPTY_OUTPUT_SIZE_MAX: Final = 512
-"""More bytes than any empty compressed stream has, so only that many must be compared with `EMPTY_OUTPUT`."""
+"""How many leading bytes of a command's output are kept to detect that it is empty, even if compressed.
+
+No empty compressed stream is this long.
+"""
 
 
 class Stdin:

@@ -103,7 +103,10 @@ class ClaimPart:
 
     @classmethod
     def parse(cls, signed: Buffer, network: NetworkId) -> ClaimPart:
-        """Parse and verify a part; `FormatError` if malformed or too large, `SignatureError` if not validly signed."""
+        """Decode and verify a claim part, which is an owner's signed list of blocks to keep.
+
+        Raises `FormatError` if it is malformed or too large, and `SignatureError` if it is not validly signed.
+        """
         verbatim = bytes(signed)
         envelope = _open(verbatim, _KIND_CLAIM, network)
         body = decode(_PartBody, envelope.body, size_max=SIGNED_SIZE_MAX, grows=True)
@@ -130,9 +133,9 @@ class ClaimPart:
 
     @cached_property
     def shared(self) -> frozenset[BlockId]:
-        """Return the blocks that this claim part lists more than once, such as packs.
+        """Return the blocks that this signed block list names more than once, such as packs that several files share.
 
-        Other parts probably list them too.
+        Other claim parts probably list them too.
         """
         return frozenset(block for block, times in Counter(self.ids).items() if times > 1)
 
@@ -155,7 +158,10 @@ class ReleaseNote:
 
     @classmethod
     def parse(cls, signed: Buffer, network: NetworkId) -> ReleaseNote:
-        """Parse and verify a release; raises as `ClaimPart.parse`."""
+        """Decode and verify a release, which is an owner's signed notice that unpins data.
+
+        Raises `FormatError` if it is malformed or too large, and `SignatureError` if it is not validly signed.
+        """
         verbatim = bytes(signed)
         envelope = _open(verbatim, _KIND_RELEASE, network)
         packed = decode(_ReleaseBody, envelope.body, size_max=SIGNED_SIZE_MAX, grows=True).claims
@@ -183,7 +189,9 @@ def is_page_claim(claim: bytes) -> bool:
 
 
 def make_part(key: SigningKey, network: NetworkId, home: NodeId, number: int, items: Sequence[ClaimItem]) -> ClaimPart:
-    """Sign a part with the owner's `key`; `number` counts the parts of a claim from 0.
+    """Create a claim part: a list of blocks that nodes are to keep, signed with the owner's key.
+
+    `home` is the owner's node that stored the blocks, and `number` counts the parts of a large claim from 0.
 
     Raises `FormatError` if there are more items than a part may have: no peer would accept it.
     """

@@ -33,7 +33,10 @@ def _message(kind: str, network: bytes, body: bytes) -> bytes:
 
 
 def sign(key: SigningKey, kind: str, network: NetworkId | bytes, body: bytes) -> Signed:
-    """Sign an encoded body as `kind` for `network` (`b""` for a founding)."""
+    """Sign an encoded value, binding the signature to the value's type (`kind`) and to a network's id.
+
+    `network` is `b""` for the record that founds a network.
+    """
     return Signed(kind, bytes(network), key.public, body, key.sign(_message(kind, network, body)))
 
 

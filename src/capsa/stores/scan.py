@@ -45,11 +45,14 @@ class FoundRecord(Struct, frozen=True):
 
 
 class SummarisedFile(ABC):
-    """A stand-in for an uploaded segment, which can list its records but does not have the blocks' payloads."""
+    """A stand-in for a segment file that was uploaded to a bucket, which lists its records without the blocks' data."""
 
     @abstractmethod
     def records(self, start: int) -> Iterator[FoundRecord]:
-        """Yield its records from `start` on; blocks have no payload, and count as intact."""
+        """Yield an uploaded segment file's records from the offset `start`.
+
+        Blocks have no data, and count as intact.
+        """
 
 
 class UnreadableBytes(Struct):

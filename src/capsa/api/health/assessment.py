@@ -288,7 +288,10 @@ def _is_worth_counting(summary: GradeSummary, connection: CommandContext) -> boo
 
 
 async def _find_binned(connection: CommandContext) -> BinShare | None:
-    """Return the owner's share of this node's bin. The holders received the same releases at about the same time."""
+    """Return how much of the owner's removed data is in this node's bin (trash); None if there is no figure.
+
+    This is an estimate for the other nodes' bins too, since they learned of the removals at about the same time.
+    """
     with suppress(DiskError, UnknownKindError):
         shares = (await connection.link.ask(DescribeBin(), BinShares)).owners
         return next((share for share in shares if share.owner == connection.home.owner), None)

@@ -73,9 +73,9 @@ class JoinedCopies(Struct, frozen=True):
     """The state of merging the catalogs of a data directory that was cloned, for example by a disk image."""
 
     joining: bool
-    """Whether a merge is pending. The next change to the catalog carries it out."""
+    """Whether the next change to the catalog will merge in what a clone of this data directory has written."""
     joined: datetime | None
-    """When the last merge happened, if any did."""
+    """When the catalog of a clone of this data directory was last merged into this one's; None for never."""
 
 
 class BucketUsage(Struct, frozen=True):

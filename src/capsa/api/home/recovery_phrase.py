@@ -22,7 +22,7 @@ def wordlist() -> Wordlist:
 
 
 def phrase_of(entropy: bytes) -> str:
-    """Return the phrase, words separated by single spaces."""
+    """Encode the owner's secret entropy as a BIP-39 recovery phrase, with single spaces between the words."""
     return Mnemonic(_LANGUAGE).to_mnemonic(entropy)
 
 

@@ -39,9 +39,9 @@ class RestoreFilter:
         self.name = ascii((self._include, self._exclude)) if self._include or self._exclude else ""
         """A text that identifies the patterns in the record of an unfinished restore; empty without patterns."""
         self.entries = self.files = self.size = 0
-        """The number of selected entries.
+        """The totals of what the restore's patterns select.
 
-        `files` omits the non-empty folders among them, and `size` is their total bytes.
+        `entries` counts all selected entries, `files` omits the non-empty folders, and `size` is their total bytes.
         """
         self.is_estimate = False
         """Whether `files` may be too high: a snapshot's record also counts folders with very long paths."""

@@ -106,7 +106,7 @@ async def find_snapshots(connection: CommandContext) -> list[StoredSnapshot]:
 
 
 async def find_recorded_snapshots(connection: CommandContext) -> list[StoredSnapshot]:
-    """Return all readable snapshots without reading their listings: `lacking` is as recorded, and may be outdated."""
+    """Return all readable snapshots without reading their file lists, so counts of missing copies may be outdated."""
     return [one for one in await _read_all(connection) if not isinstance(one, UnreadableSnapshot)]
 
 

@@ -50,9 +50,9 @@ class TargetSource:
 
     address: TargetAddress
     card: ContactCard
-    """The network's identity and secret, read from the target.
+    """The network's identity and secret, read from the backup target.
 
-    The members' addresses come from the target's states instead.
+    The members' addresses are read separately, from the target's state files (manifests).
     """
     progress: Progress = ignore_progress
 
@@ -106,7 +106,10 @@ async def find_target_source(
 
 
 async def _read_card(places: Places, address: TargetAddress, keys: OwnerKeys, last_name: str) -> ContactCard | None:
-    """Return a card for the network that the newest state of a target names; None if there is no target."""
+    """Read the network's identity and secret from a backup target, for a recovery; None if there is no target.
+
+    They come from the newest state file (manifest). `last_name` is the last component of the location as it was typed.
+    """
     place = os.fsdecode(address.location)
     try:
         descriptor = await read_descriptor(places, address)
@@ -140,7 +143,10 @@ async def _read_card(places: Places, address: TargetAddress, keys: OwnerKeys, la
 
 
 def _offer_descriptor(target: str, keys: OwnerKeys, card: ContactCard) -> IntegrityError:
-    """Return an error with a new descriptor. The owner saves it, because a recovery never writes to a failing disk."""
+    """Return the error for a backup target whose identifying file (descriptor) is damaged or missing.
+
+    The advice contains a rebuilt descriptor. The owner saves it, because a recovery never writes to a failing disk.
+    """
     descriptor = Descriptor(VERSION, target, _REBUILT_NAME, keys.owner.hex(), card.network.hex(), _REBUILT_BIN_DAYS)
     text = msgspec.json.format(descriptor.encode(), indent=-1).decode()
     return IntegrityError(

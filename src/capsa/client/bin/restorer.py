@@ -221,9 +221,10 @@ class BinRestorer:
         return restoring
 
     async def finish(self, restoring: Sequence[PendingRestore], progress: Progress = ignore_progress) -> list[Stored]:
-        """Fetch, claim and commit the pending versions, and return the outcomes with the failures first.
+        """Complete the restore of removed file versions: fetch their blocks, claim (pin) them, and add them to the
+        catalog.
 
-        The caller must have recorded their claims in the journal.
+        Returns the outcomes, with the failures first. The caller must have recorded the claims in the crash journal.
         """
         whole = await self._claim_all(restoring, progress)
         failed = [Stored(one.path, error=one.error) for one in restoring if one.error is not None]
@@ -238,7 +239,7 @@ class BinRestorer:
                 await self._gather(one, progress)
 
     async def _gather_small(self, small: Sequence[PendingRestore], progress: Progress) -> None:
-        """Fetch single-block versions to the local node in batches.
+        """Fetch the data of removed files that have only one block to the local node, in batches, to restore them.
 
         Until they are claimed, the node keeps the blocks of a batch under the claim id of its first version.
         """
@@ -342,10 +343,11 @@ class BinRestorer:
 async def _reinstate(
     restoring: Sequence[PendingRestore], only_if: _Condition | None, transaction: CatalogTransaction
 ) -> list[Stored]:
-    """Commit restored versions with their original Lamport times, so that they keep their places in the history.
+    """Add restored file versions to the catalog at their original places (Lamport times) in their files' histories.
 
-    Each new entry replaces any existing entry for the same file (a twin), whose claim was released or belongs to an
-    earlier attempt. A twin that has moved to another pack passes on its version id. If that twin was shared, it stays.
+    Each new entry replaces any existing entry for the same version, whose claim was released or belongs to an earlier
+    attempt. If compaction has moved that entry to another pack, it passes on its version id, or stays if it was shared.
+    Versions that `only_if` rejects are skipped.
     """
     before, paths = transaction.before, [one.path for one in restoring]
     views, path_statuses = await before.look_up_all(paths), await before.survey(paths)

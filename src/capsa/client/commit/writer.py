@@ -96,7 +96,10 @@ class Catalog:
         return {copies.version.claim: copies for copies in proven}
 
     async def _find_stranded(self, proven: Sequence[VersionCopies]) -> set[ClaimId]:
-        """Return the claims whose writer is offline and that only this computer has, though other nodes answer."""
+        """Return the claim ids of file versions from a now offline computer whose only reachable copy is the local one.
+
+        The result is empty if no other node answers.
+        """
         single = [
             one.version
             for one in proven
@@ -137,7 +140,11 @@ class Catalog:
         self._expected[path] = expected
 
     def put(self, arrival: NewVersion, *, further: bool = False, new_metadata: bool = False) -> Change:
-        """Return the change that adds a version as a put does (`capsa.core.catalog.histories.put`)."""
+        """Build the uncommitted catalog change that adds an uploaded file version to its path.
+
+        A path with different content is refused, unless `further` allows additional versions. With `new_metadata`, a
+        different time or different permissions count as different content.
+        """
         path, expected = arrival.entry.key, self._expected.get(arrival.entry.key)
 
         def decide(view: PathView) -> Edit:
@@ -177,7 +184,7 @@ class Catalog:
         return outcomes
 
     async def describe(self, versions: Sequence[VersionEntry]) -> list[Stored]:
-        """Return the outcomes for versions that are stored already, with their copies as last known."""
+        """Return upload results for file versions that needed no upload, with their last known numbers of copies."""
         return [
             Stored.kept(one.version, self._under_replicated.pop(one.version.claim, one))
             for one in await ask_copies(self._link, versions, home=self._owner.device)
@@ -210,7 +217,7 @@ class Catalog:
         return await self.recorder.transact(add)
 
     async def release_stale(self) -> None:
-        """Release the claims of unfinished puts whose retry gave another result, or that were not retried for days.
+        """Release (unpin) the data of interrupted uploads whose retry gave another result, or did not come for days.
 
         A data directory that was restored from an old copy may mistake finished puts for unfinished ones. So claims in
         the catalog are never released, and nothing is released unless the whole catalog is readable.

@@ -168,7 +168,9 @@ class Compactor:
         return _Move(need, claim, piece)
 
     async def _claim_remotely(self, claim: PackClaim, old_packs: Collection[BlockId]) -> None:
-        """Claim those of its old packs that a version still needs, without fetching them."""
+        """Extend a repacked file's new claim (pin) to the old packs on other nodes that it still needs, without
+        fetching them.
+        """
         parts = self._recorder.signer.adopting(listed=True)
         for packs in batched(claim.take_among(old_packs), PART_BLOCKS_MAX):
             await parts.add(claim.open, packs, elsewhere=True)
@@ -177,7 +179,10 @@ class Compactor:
             raise _too_few_copies()
 
     async def _chunk(self, ref: PieceRef, packer: Packer, claim: PackClaim, *, is_named: bool) -> Piece:
-        """Copy a chunk to a new pack if its pack is being compacted, and return the chunk's location."""
+        """Copy a chunk to a new pack if its pack is being compacted, and return the chunk's location.
+
+        `is_named` says whether the copied chunk gets an entry in the deduplication index.
+        """
         if ref.id not in self._rewrite.packs:
             return Piece.of(ref)
         if (piece := self._copied.get((packer, ref.id, ref.offset))) is None:

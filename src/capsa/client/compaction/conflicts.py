@@ -1,7 +1,8 @@
-"""Resolve conflicts between a compaction and what another computer did before it knew of that compaction.
+"""Resolve conflicts between a compaction (repacking) and another computer's concurrent removal or sharing of a file.
 
-Readers apply removals to successors by themselves (`capsa.core.catalog.lineage`). Here such removals are recorded,
-which releases the claims and informs older releases, and shared versions return to the packs that their caps name.
+Readers already apply a version's removal to its repacked entry (`capsa.core.catalog.lineage`). This module records such
+removals in the catalog, which releases the claims and informs older capsa releases. It also returns shared versions to
+the old packs to which their caps (share tokens) point.
 """
 
 from __future__ import annotations
@@ -21,9 +22,10 @@ from capsa.core.catalog.view import PathView
 
 
 async def resolve_conflicts(files: FileWriter) -> list[str]:
-    """Resolve all conflicts; return the paths of files whose shared caps are invalid until they are shared again.
+    """Reconcile compaction (repacking) with other computers' concurrent removals and sharing of the repacked files.
 
-    Does nothing while the catalog has gaps.
+    Returns the paths of files whose caps (share tokens) are invalid until they are shared again. Does nothing while
+    parts of the catalog are unavailable.
     """
     contents = await files.catalog.contents()
     if contents.gaps:
@@ -45,7 +47,7 @@ async def resolve_conflicts(files: FileWriter) -> list[str]:
 
 
 def _is_still_stored(view: PathView, version: VersionEntry) -> bool:
-    """Whether compaction has moved a shared version, and the moved version has been neither removed nor renamed."""
+    """Whether a shared file version that compaction has repacked still exists, neither removed nor renamed."""
     return any(old.dot == version.dot and new in view.versions for old, new in displaced_shares(view).items())
 
 

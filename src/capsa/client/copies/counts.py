@@ -145,7 +145,10 @@ async def ask_watched(
 
 
 def _read_reply(reply: CopiesReply, versions: Sequence[VersionEntry], *, counted: bool) -> dict[ClaimId, VersionCopies]:
-    """Return the copies of those versions that the node knows in full, by their claims."""
+    """Convert the local node's reply to a copy count for each file version, keyed by the version's claim id.
+
+    Versions are left out if the node does not know all their blocks. `counted` is copied into each result.
+    """
     # A running node of an older release does not report offline copies.
     offline = reply.offline or (0,) * len(versions)
     offloaded, safe = set(reply.offloaded), set(reply.safe_on_targets)
@@ -201,7 +204,8 @@ async def each_copies(
 ) -> AsyncIterator[VersionCopies]:
     """Yield the copy counts of the files below a prefix, in path order: of their current versions, or of all.
 
-    `prove` and `watched` are as for `ask_copies`.
+    For files that the local node (`home`) is not responsible for, `prove` asks the members for proofs of storage, and
+    `watched` allows the counts that the node keeps for the owner's other computers.
     """
     async for views in abatched(contents.scan_all(prefix) if all_versions else contents.scan(prefix), BATCH_MAX):
         versions = [one for view in views for one in (view.versions if all_versions else view.versions[:1])]
@@ -225,7 +229,7 @@ class Holdings(Struct):
     least: int = 0
     """The lowest number of proven copies of any block."""
     holders: Counter[NodeId] = field(default_factory=Counter)
-    """The number of blocks that each node has proven."""
+    """For each node, how many of the queried blocks it has proven that it stores."""
     drops_local_copies: bool = False
     on_targets: int = 0
     """How many of the blocks that count as local are only on this computer's targets."""

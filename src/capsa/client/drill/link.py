@@ -48,7 +48,7 @@ class DrillLink(ControlClient):
         self.heads: Sequence[Head] = ()
         """The catalog heads that the simulated new computer would know."""
         self.missing: dict[BlockId, bool] = {}
-        """The blocks that `gather` did not get, and whether all nodes answered."""
+        """The blocks that the test restore could not fetch, each mapped to whether all nodes answered."""
 
     async def ask(self, message: Message, answer: type[M], payload: Sequence[Buffer] = ()) -> M:
         if isinstance(message, Gather):

@@ -116,14 +116,17 @@ class SealOptions:
         return media_type_of(self.name, head)
 
     def sealed(self, root: Root, pages: list[SealedPage], source: Source) -> SealedFile:
-        """Encrypt a file's root page, and return the `SealedFile` with its cap and its unsent pages."""
+        """Encrypt the root of a file's Merkle tree, and return the description of the finished, encrypted file.
+
+        `pages` are the tree's other pages that have not been sent yet.
+        """
         page = seal_page(self.secret, root)
         return replace(self.describer(source, root, root.size, root.digest)(page.cap), pages=(*pages, page))
 
     def describer(
         self, source: Source, metadata: Metadata | Root, size: int, digest: bytes
     ) -> Callable[[Cap], SealedFile]:
-        """Return a function that builds the `SealedFile` of a completely read source, once its cap is known."""
+        """Capture a fully read file's catalog fields in a function that later adds its cap (read capability)."""
         fingerprint = source.fingerprint
         return partial(
             SealedFile,
@@ -173,7 +176,10 @@ class SecondReading:
 
 
 def seal_small(source: Source, size: int, options: SealOptions) -> SealedFile:
-    """Encrypt a source of `size` bytes that fits into its root page; `ChangedError` if it is longer."""
+    """Encrypt a link, a folder or a tiny file as a single block, with its content inline.
+
+    Raises `ChangedError` if the file is longer than the expected `size`.
+    """
     if source.kind is not Kind.FILE:
         bare = options.metadata(source, b"")
         link = source.kind is Kind.LINK
@@ -263,7 +269,7 @@ class FileSealer:
         return self._second.step()
 
     def finish(self) -> SealedFile:
-        """Return the file with the rest of its pages, after its source was read to the end."""
+        """Finish encrypting a fully read file; return its description with the remaining pages of its Merkle tree."""
         metadata = self._options.metadata(self._source, self._head)
         if self._inline is not None:
             return self._options.sealed(inline_root(metadata, self._inline, self._options.shape), [], self._source)

@@ -40,7 +40,10 @@ Fetch: TypeAlias = Callable[[BlockId], Awaitable[memoryview]]
 
 
 async def entries_of(cap: Cap, fetch: Fetch, shape: Shape) -> AsyncGenerator[WantedPage | WantedChunk, None]:
-    """Yield the pages and chunks below the root of a version, in order. `fetch` gets the pages."""
+    """Walk a stored file's Merkle tree, and yield a reference to each inner page and data chunk, in order.
+
+    The root is not yielded. `fetch` loads the blocks with the tree's pages.
+    """
     walk = TreeWalk(open_root(cap, await fetch(cap.root), shape), shape=shape)
     while (wanted := walk.next()) is not None:
         if isinstance(wanted, WantedPage):
@@ -49,7 +52,10 @@ async def entries_of(cap: Cap, fetch: Fetch, shape: Shape) -> AsyncGenerator[Wan
 
 
 async def blocks_of(cap: Cap, fetch: Fetch, shape: Shape) -> AsyncGenerator[BlockInfo, None]:
-    """Yield the blocks of a version: its root, then pages and chunks in order; a pack once. `fetch` gets the pages."""
+    """Yield the id and size of each block that makes up a stored file, in the order of its Merkle tree, root first.
+
+    Each pack is yielded only once. `fetch` loads the blocks with the tree's pages.
+    """
     block = await fetch(cap.root)
     walk, packs = TreeWalk(open_root(cap, block, shape), shape=shape), {cap.root}
     yield BlockInfo(cap.root, len(block))

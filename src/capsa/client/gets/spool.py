@@ -26,12 +26,12 @@ from capsa.platform.status import read_status
 
 
 class Spooled(StrEnum):
-    """What a spool stores; the values are the subfolders."""
+    """The kinds of files in an unfinished restore's download cache. Each value is the name of a subfolder."""
 
     BLOCK = "blocks"
     CLAIM_PART = "claims"
     VISIT = "visits"
-    """The id of a node from which everything was fetched."""
+    """A marker file with a node's id, which records that the restore has fetched all it needs from that node."""
 
 
 class Spool:
@@ -40,7 +40,7 @@ class Spool:
     def __init__(self) -> None:
         self.folders: list[Path] = []
         self.stored: dict[Spooled, dict[bytes, Path]] = {kind: {} for kind in Spooled}
-        """The subfolder of each file, by its hash."""
+        """The index of a restore's download cache: for each kind of file, maps content hashes to subfolders."""
 
     def add_folder(self, folder: Path) -> None:
         """Add a spool folder: index the files that an earlier restore left there, and write new files to it."""
@@ -91,7 +91,10 @@ class Spool:
         return 0
 
     def remove(self) -> None:
-        """Delete all folders. Their parents keep their times, since these may have just been restored."""
+        """Delete the folders in which a restore has cached downloaded blocks.
+
+        Their parents keep their times, since these may have just been restored.
+        """
         for folder in map(long_path, filter(_is_ours, self.folders)):
             with suppress(OSError):
                 parent = folder.parent.stat()

@@ -48,14 +48,17 @@ class Grading:
         self._last_copies: defaultdict[str, int] = defaultdict(int)
         """For each target id, a bit mask of the snapshots that need data which is on that target but on no node."""
         self._short: defaultdict[int, int] = defaultdict(int)
-        """By number of remote copies, a bit mask of the snapshots with data that has only this number."""
+        """The under-replicated snapshots: maps a number of remote copies to a bit mask of those with such data."""
         self._short_records: defaultdict[int, int] = defaultdict(int)
-        """By number of remote copies, a bit mask of the snapshots whose rewritten record has only this number."""
+        """The snapshots whose rewritten metadata file is under-replicated, as bit masks by its remote copies."""
         self.is_exact = True
         """Whether the counts are certain. It is false if an unreachable member may have copies that seem missing."""
 
     async def grade(self, needs: AsyncIterator[Need]) -> AsyncIterator[list[tuple[Need, Replication]]]:
-        """Yield the needed versions and pages in batches, each with the replication of its claim."""
+        """Look up how well each needed file version or metadata block is replicated, and yield the pairs in batches.
+
+        This also notes which snapshots are damaged or have too few copies.
+        """
         link, home = self._needed.link, self._needed.contents.owner.device
         async for batch in abatched(needs, LIST_MAX):
             # A computer that was lost may not have sent all parts of a claim.
@@ -100,7 +103,9 @@ class Grading:
                 self.is_exact &= replication.exact
 
     async def _with_earlier_records(self, short: Sequence[tuple[Need, Replication]]) -> list[tuple[Need, Replication]]:
-        """Count for each snapshot's record the copies of an earlier one, if that is still claimed and has more.
+        """Credit each under-replicated snapshot record (metadata file) with the copies of an earlier revision of it.
+
+        The earlier revision counts only if it is still claimed and has more copies.
 
         A holder that refused the new record has also refused the catalog that names it, and keeps the old ones. A
         record from before the snapshot was finished does not count, since nothing can be restored from it.
@@ -151,7 +156,10 @@ class Grading:
 
 
 async def _find_only_cached(link: ControlClient, metadata: Sequence[Need]) -> list[Need]:
-    """Return the records and pages that no other node has, and no claim keeps here: they may go at any moment."""
+    """Return the given snapshot metadata that survives only in the local cache, and so may vanish at any moment.
+
+    No other node has this metadata, and no claim keeps it here.
+    """
     if not metadata or not await do_all_answer(link):
         return []
     answers = await ask_holders(link, BinHolders(tuple(need.block for need in metadata)))
@@ -175,9 +183,9 @@ async def grade_snapshots(
 
 
 async def count_files(link: ControlClient, contents: CurrentContents, summary: GradeSummary, now: float) -> None:
-    """Count the owner's files by replication grade, and store the result in the node for the health status.
+    """Count the owner's files by how well they are replicated, and store the result in the node for the health status.
 
-    `summary` must be from before the catalog was read.
+    `summary` is the node's replication summary, and must be from before the catalog was read.
     """
     loop = asyncio.get_running_loop()
     began, files, rest, is_whole = loop.time(), [0] * len(Grade), Grade.SAFE, False

@@ -51,7 +51,7 @@ class Need(Struct, frozen=True, gc=False):
 
     @property
     def block(self) -> BlockId:
-        """Return the page's block, or the first block of the version."""
+        """Return the id of the block at which the needed data starts: a file's root block, or the metadata block."""
         return self.entry.root if isinstance(self.entry, VersionEntry) else self.entry.id
 
     @property
@@ -113,7 +113,10 @@ class NeededData:
         return [self.snapshots[place] for place in indexes_of(bits)]
 
     async def everything(self) -> AsyncIterator[Need]:
-        """Yield all needed versions and metadata, the catalog's versions first. Snapshots may repeat a claim."""
+        """Yield every file version and metadata block that must stay stored for the owner, the catalog's files first.
+
+        Data that snapshots refer to may be yielded more than once.
+        """
         is_empty = not self.snapshots
         async for need in self.in_catalog():
             is_empty = False
@@ -148,7 +151,10 @@ class NeededData:
                 yield version, need
 
     async def in_catalog(self, within: Sequence[PathRange] | None = None) -> AsyncIterator[Need]:
-        """Yield the versions in the catalog, and the files with the computers' schedules unless these are lost."""
+        """Yield the catalog's file versions, and the hidden files with the computers' backup schedules.
+
+        Lost schedule files are left out. `within` limits the walk to ranges of paths.
+        """
         for paths in [PathRange()] if within is None else within:
             cursor = UnionCursor(self.contents.roots.values(), paths)
             while views := await self.contents.drive(cursor.next_paths(LIST_MAX)):
@@ -161,7 +167,10 @@ class NeededData:
                             yield Need(entry, entry.dot.device)
 
     async def in_snapshots(self, within: Iterable[PathRange] | None = None) -> AsyncIterator[Need]:
-        """Yield the versions that snapshots show, each once for every distinct leaf that has it."""
+        """Yield the file versions in all snapshots, optionally only within ranges of paths.
+
+        A version is repeated for every distinct leaf of the snapshots' file trees that lists it.
+        """
         async for version, users in self.pages.versions(within):
             yield self._used_by(version, users)
 

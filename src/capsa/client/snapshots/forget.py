@@ -184,7 +184,7 @@ class Forgetter:
         return [one for place, one in enumerate(snapshots) if not waiting >> place & 1]
 
     async def _release(self, claims: Collection[ClaimId]) -> None:
-        """Release the claims that are not released yet. A postponed snapshot is processed repeatedly."""
+        """Release (unpin) a snapshot's claims, skipping those that an earlier cleanup attempt has already released."""
         found = await ask_replication(self._recorder.link, sorted(claims))
         await self._recorder.release([claim for claim, replication in found.items() if not replication.released])
 

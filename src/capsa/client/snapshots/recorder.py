@@ -99,10 +99,11 @@ class SnapshotFiles:
         *,
         replaces_needed: bool = False,
     ) -> tuple[dict[str, VersionEntry], bool]:
-        """Commit small record files, each given as a Unix time and its content, replacing the entries in `seen`.
+        """Store small hidden metadata files, such as snapshot records, in one catalog commit.
 
-        Returns the new entries by path, and whether the commit may still be unknown to all other nodes. Files are
-        skipped and grouped as in `write_all`.
+        `files` maps each path to a Unix time and the content. `seen` has the ids of the catalog entries to replace; a
+        file is skipped if these were removed meanwhile. Each group of paths in `together` is written completely or not
+        at all. Returns the new entries by path, and whether the commit may still be unknown to all other nodes.
 
         With `replaces_needed`, the files are treated like catalog pages. A full holder then either accepts them along
         with the new catalog, or keeps the old files along with the old catalog.
@@ -166,7 +167,7 @@ async def _current_records(transaction: CatalogTransaction, paths: Iterable[str]
 async def _publish(
     transaction: CatalogTransaction, old: Mapping[str, Sequence[VersionEntry]], as_pages: Sequence[NewPage] = ()
 ) -> bool:
-    """Remove the old record entries and commit the transaction; return whether no other node has the commit yet.
+    """Remove old snapshot records from the catalog, and commit; return whether no other node has the commit yet.
 
     The new records are either stored already, or given in `as_pages` to be stored with the catalog pages.
     """

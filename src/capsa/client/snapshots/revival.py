@@ -28,9 +28,9 @@ class Revival:
         self._service = service
         self._progress = progress
         self._claimed = set[PageRef]()
-        """The leaves of current snapshots that were checked, and contain no released claim."""
+        """A cache of the leaves of current snapshots' file trees whose files were all found still claimed (pinned)."""
         self._fetched = set[object]()
-        """The leaf ids and file caps of old snapshots that were already fetched to the local node."""
+        """The files (by cap) and file tree leaves (by id) of forgotten snapshots that need no further download."""
 
     async def run(self, past: CatalogView, folder: str) -> AsyncIterator[StoredSnapshot | Stored]:
         """Recreate the missing snapshots that the catalog `past` had within a folder; yield each snapshot or its error.
@@ -69,7 +69,10 @@ class Revival:
                 await self._service.forget(outdone)
 
     async def _find_intact(self, twins: Sequence[StoredSnapshot], old: StoredSnapshot) -> StoredSnapshot | None:
-        """Return the snapshot in `twins` that has the same contents as `old`, and no released claim."""
+        """Find an existing snapshot that makes it unnecessary to recreate the snapshot `old`; None if there is none.
+
+        `twins` are the candidates. A match has the same contents, and none of its data was released (unpinned).
+        """
         for twin in twins:
             differences = Differences(
                 [old.record.listing], [twin.record.listing], PathRange(), look=lambda one: one.cap
@@ -89,7 +92,10 @@ class Revival:
         return not await find_released(self._link, (snapshot.entry.claim, *(page.claim for page in pages.values())))
 
     async def _fetch(self, snapshot: StoredSnapshot) -> None:
-        """Fetch a snapshot's files that the catalog no longer has, as holders do not prove blocks in their bins."""
+        """Download a forgotten snapshot's removed files to the local node, so that the snapshot can be recreated.
+
+        This is needed because other nodes give no proofs of storage for blocks in their bins (trash).
+        """
         listing, today = open_snapshot(self._link, snapshot), await self._files.catalog.contents()
         leaves, _ = await listing.drive(pages_of(snapshot.record.listing))
         for leaf in (leaf for leaf in leaves if leaf.child.page.id not in self._fetched):

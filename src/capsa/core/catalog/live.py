@@ -25,7 +25,10 @@ class LiveCursor:
     """A cursor over the paths in a range that have a current version, in the union of several catalogs."""
 
     def __init__(self, roots: Iterable[PageRef | None], paths: PathRange, spent: set[BlockId] | None = None) -> None:
-        """Create the cursor. `spent` is a cache of the pages with only deleted paths, which it skips and adds to."""
+        """Create a cursor over the existing paths in a range, given the roots of the catalogs' trees.
+
+        `spent` caches the ids of the tree pages with only deleted paths. The cursor skips these pages, and adds more.
+        """
         self._roots = tuple(roots)
         self._paths = paths
         self._spent = spent
@@ -66,7 +69,7 @@ class LiveCursor:
 
 
 def _note_spent(root: PageRef, dead: PathRange, spent: set[BlockId]) -> Steps[None]:
-    """Add to `spent` the catalog pages that are entirely within a range of deleted paths.
+    """Add to `spent` the catalog pages that are entirely within a range of deleted paths, so listings skip them.
 
     Pages of all levels are added, because a later commit may replace a parent but keep its children.
     """

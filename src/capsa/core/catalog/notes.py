@@ -1,8 +1,8 @@
 """Notes: catalog entries that attach attributes to a file version in a way that older releases preserve and ignore.
 
-Capsa 0.1.0 rejects new fields and new kinds of entries. So a note is encoded as a removal whose dots carry data instead
-of referring to entries. It applies to the versions of its path that have a certain root page. A later note overrides
-it, so that a change of the file's owner needs no new claim. In memory, a version and its note are one
+Capsa 0.1.0 rejects new fields and new kinds of entries. So a note is encoded as a removal entry, with its data in place
+of the ids (dots) of removed entries. It applies to the versions of its path that have a certain root page. A later note
+overrides it, so that a change of the file's owner needs no new claim. In memory, a version and its note are one
 `DescribedVersion`.
 """
 
@@ -19,16 +19,22 @@ from capsa.core.ids import ID_SIZE, ClaimId, NodeId
 from capsa.errors import FormatError
 
 _MARK_SIZE: Final = 4
-"""The length of the tag that links a note to its versions: a prefix of the root page's id, or its key if packed."""
+"""The length of the tag that links a note (a catalog entry with attributes) to the file versions it describes.
+
+The tag is a prefix of the id of the file's root page, or of that page's key if the file is packed.
+"""
 _START: Final = _MARK_SIZE + 2
 _BYTES_PER_DOT: Final = ID_SIZE - 1
-"""The number of data bytes that each dot of a note carries, after one byte that keeps the dots in order."""
+"""The data bytes that fit into each fake entry id (dot) when metadata is encoded as a catalog removal entry.
+
+One further byte keeps the ids in order.
+"""
 _NOTES: Final = 2**31
-"""The bit that is set in the index of a version's dot (entry id) to form the id of that version's note."""
+"""The flag bit that turns the id of a file version's catalog entry into the id of the entry with its attributes."""
 
 
 class DescribedVersion(VersionEntry, frozen=True, array_like=True, gc=False):
-    """A version with its encoded `Attributes`, or `Labels`."""
+    """A file version's catalog entry with extra metadata: encoded file attributes, or S3 and WebDAV metadata."""
 
     attributes: bytes
     packing: Packing | None = None
@@ -78,14 +84,17 @@ def read_attributes(version: VersionEntry) -> Attributes | None:
 
 
 def note_on(version: VersionEntry, dot: Dot, lamport: int) -> RemovalEntry:
-    """Return the catalog note that stores a version's attributes. Its id is derived from `dot`, which may be in use."""
+    """Return the extra catalog entry (note) that stores a file version's attributes.
+
+    Its id is derived from the entry id `dot`, which may already belong to another entry.
+    """
     return make_note(version.key, _mark(version), attributes_of(version), dot, lamport)
 
 
 def make_note(path: str, mark: bytes, content: bytes, dot: Dot, lamport: int) -> RemovalEntry:
-    """Encode arbitrary bytes as a catalog note, which is a removal entry that removes nothing.
+    """Encode metadata as a note: a catalog removal entry that removes nothing, so older releases keep and ignore it.
 
-    `mark` is a tag of four bytes that tells what the note applies to.
+    `mark` is a tag of four bytes that tells what the note applies to. The note's id is derived from the entry id `dot`.
     """
     data = mark + len(content).to_bytes(2, "big") + content
     pieces = (
@@ -110,13 +119,19 @@ def is_note(removal: RemovalEntry) -> bool:
 
 
 def with_note(version: VersionEntry, note: RemovalEntry) -> VersionEntry | None:
-    """Return the version with the attributes from a catalog note; None if the note belongs to another version."""
+    """Attach the attributes that a separate catalog entry (note) stores to a file version.
+
+    Returns None if the note belongs to another version.
+    """
     attributes = data_in(note, _mark(version))
     return None if attributes is None else describe(version, attributes)
 
 
 def data_in(note: RemovalEntry, mark: bytes) -> bytes | None:
-    """Decode the data in a catalog note; None if the note's tag differs from `mark`."""
+    """Extract the metadata bytes from a note, which is a catalog removal entry that only carries data.
+
+    `mark` is the expected tag, which tells what the note applies to. Returns None if the note has another tag.
+    """
     dots = note.removes
     if not dots[0].device.startswith(b"\0" + mark):
         return None
@@ -125,7 +140,10 @@ def data_in(note: RemovalEntry, mark: bytes) -> bytes | None:
 
 
 def with_notes(versions: Iterable[VersionEntry], notes: Sequence[RemovalEntry]) -> Iterator[VersionEntry]:
-    """Yield the versions of a path, each with the attributes from the first catalog note that applies to it."""
+    """Yield a path's file versions with their attributes, which are stored in separate catalog entries (notes).
+
+    Each version gets the first note that applies to it.
+    """
     first = {note.removes[0].device[: 1 + _MARK_SIZE]: note for note in reversed(notes)}
     for version in versions:
         note = first.get(b"\0" + _mark(version))
@@ -133,16 +151,20 @@ def with_notes(versions: Iterable[VersionEntry], notes: Sequence[RemovalEntry]) 
 
 
 def shared_roots(removals: Iterable[RemovalEntry]) -> set[bytes]:
-    """Return the ids of the packs with the root pages of those versions of a path whose caps were shared.
+    """Return the ids of the packs to which the caps (share tokens) of a path's shared versions point.
 
-    Sharing is recorded by a note that lists the pack as its own former root.
+    `removals` are the path's removal entries. Sharing is recorded by such an entry that removes nothing, and lists the
+    pack as its own former root.
     """
     dots = (dot for removal in removals for dot in removal.removes if not dot.sequence and dot != MOVED)
     return {dot.device for dot in dots if dot.index == int.from_bytes(dot.device[:_MARK_SIZE], "big")}
 
 
 def pin_if_shared(version: VersionEntry, shared: Container[bytes]) -> VersionEntry:
-    """Return the version, marked as not repackable if its root block is among those whose caps were shared."""
+    """Return a file version, marked as not repackable if it was shared, since repacking invalidates share tokens.
+
+    `shared` has the ids of the root blocks of the shared versions.
+    """
     if version.packing is None or version.root not in shared:
         return version
     return with_packing(version, replace(version.packing, movable=False))

@@ -119,7 +119,7 @@ class BucketLine(msgspec.Struct, frozen=True, array_like=True):
     spool_size: Count
     """The bytes in the local spool, where blocks wait for their upload."""
     remedy: Text
-    """Advice on how to fix the failure in `StatusReply.failure`."""
+    """Advice on how to fix the reported failure of the bucket in which the node stores its blocks."""
 
 
 class StatusReply(Message, frozen=True, array_like=True):
@@ -266,7 +266,7 @@ class TransfersReply(Message, frozen=True, array_like=True):
 
 
 class Unfinished(Message, frozen=True, array_like=True):
-    """Ask what the node still has to do for its own puts, and for its store."""
+    """Ask the local node for its outstanding work: copies still to make, and lost data still to download."""
 
     code = 162
 
@@ -276,9 +276,9 @@ class UnfinishedReply(Message, frozen=True, array_like=True):
 
     code = 163
     short: Annotated[tuple[ShortLine, ...], Meta(max_length=SHORT_LINES_MAX)]
-    """The numbers of under-replicated claims, grouped by their copies, worst first.
+    """The numbers of under-replicated claims (pins), grouped by how many copies they have, worst first.
 
-    This is incomplete while the node is inheriting claims or catching up.
+    This is incomplete while the node is still collecting revoked computers' claims, or its own after a rollback.
     """
     refilling: bool
     """Whether the node is downloading data that its store has lost."""

@@ -10,7 +10,7 @@ from capsa.core.messages import Claims16, Count, Indexes, Message, Text
 
 
 class DescribeTargetBin(Message, frozen=True, array_like=True):
-    """Ask what `Task.EMPTY` would delete from a target. This writes nothing there. The reply is `TargetBin`.
+    """Ask what emptying a backup target's bin (trash) would delete, without writing. The reply is `TargetBin`.
 
     A node that knows this message also knows `Task.EMPTY` and `Task.DROP_UNLISTED`.
     """
@@ -33,11 +33,11 @@ class TargetBin(Message, frozen=True, array_like=True):
     size: Count
     """The bytes that would be deleted."""
     retained: Count
-    """The bytes that would stay, because no other member's clock confirms that their retention has ended."""
+    """The bytes that emptying the bin would keep, since no other member's clock confirms their retention's end."""
     claims: Claims16
-    """The next released claims that would lose blocks, in ascending order."""
+    """One batch of the ids of released claims (removed data) that emptying the bin would affect, in ascending order."""
     only_there: Indexes
-    """The indexes of those `claims` that would lose a block which this computer does not have."""
+    """The indexes in `claims` of the removed data of which emptying the bin would delete a block with no local copy."""
     last: Annotated[bytes, Meta(max_length=16)]
     """The claim after which the next request continues; empty at the end."""
     advice: Text = ""

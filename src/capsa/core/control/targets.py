@@ -199,7 +199,7 @@ class Task(IntEnum):
     ABANDON = 6
     """Stop using the target, and accept the loss of the blocks that exist only there."""
     DROP_UNLISTED = 7
-    """Collect garbage on the target, and at once delete released data that no state file has ever listed."""
+    """Collect garbage on the target, and at once delete removed data that no backup manifest there has ever listed."""
     EMPTY = 8
     """Update the target, and delete all released data from it without waiting for the bin's period."""
 
@@ -235,15 +235,18 @@ class TargetWork(Message, array_like=True, frozen=True):
     """The number of bytes freed on the target."""
     is_collection_due: bool = False
     as_of: Count = 0
-    """The Unix time of the newest state that was recovered."""
+    """The Unix time of the newest backup that a recovery has read from the target."""
     elsewhere: Count = 0
-    """How many of the `lacking` blocks are on other targets, which are absent."""
+    """How many of the blocks that could not be copied are on other targets that are unplugged or unreachable."""
     complete_as_of: Count = 0
-    """If the recovered state of the target lacks blocks: the Unix time of its last earlier state that was complete."""
+    """If the backup recovered from the target lacks blocks, the Unix time of the target's last complete backup."""
     may_lack_inherited: bool = False
     """Whether the target may lack files of the owner's revoked computers (see `TargetLine`)."""
     lacks_claims: bool = False
-    """Whether `lacking` only stands for files of revoked computers whose claims this computer does not know."""
+    """Whether a target's update is incomplete only because revoked computers' claims (block lists) are unknown here.
+
+    The count in `lacking` is then only a placeholder for their files.
+    """
     skipped: Annotated[tuple[Text, ...], Meta(max_length=SKIPPED_MAX)] = ()
     """The first files that were skipped as damaged, unreadable or not authentic, as paths within the target."""
     skipped_count: Count = 0
@@ -255,11 +258,13 @@ class TargetWork(Message, array_like=True, frozen=True):
     found_fault: Condition | None = None
     """The problem, `EMPTIED` or `DAMAGED`, that an update found on the target before it copied anything; or None."""
     lacks_recovered: bool = False
-    """Whether an update has left out recovered data of another computer, because no place had that data."""
+    """Whether a target's update skipped data of a computer that this one recovered from, since it was found nowhere."""
 
 
 class RelyOnTarget(Message, frozen=True, array_like=True):
-    """Treat blocks that exist only on other targets as lost, so that a backup reads them from its folder again.
+    """Let a backup complete the target `id` from the source files, without the other targets.
+
+    The node treats blocks that exist only on other targets as lost, so that the backup reads their files again.
 
     This lasts until the connection closes, or until the message is sent again with `lacks`. The reply is `Done`.
     """
@@ -271,11 +276,11 @@ class RelyOnTarget(Message, frozen=True, array_like=True):
 
 
 class RemovalsCopied(Message, frozen=True, array_like=True):
-    """Tell the node that the removals of this computer's files were copied from other catalogs into its own.
+    """Tell the node that its catalog now records the deletions of its files by the owner's other computers.
 
-    `heads` identifies those other catalogs. The reply is `Done`.
-
-    If they are the newest heads, targets may now get the releases that came from the owner's other computers.
+    `heads` identifies the revisions of the other catalogs from which the deletions were copied. If these are the
+    newest, the data that those computers released (unpinned) may now be released on backup targets too. The reply is
+    `Done`.
     """
 
     code = 307
@@ -283,7 +288,10 @@ class RemovalsCopied(Message, frozen=True, array_like=True):
 
 
 class ListHeldBack(Message, frozen=True, array_like=True):
-    """Ask for the next claims that are released on this computer, but not on a target. The reply is `HeldBack`."""
+    """List the claims (pins) that this computer has released, but that still keep data on a backup target.
+
+    `id` is the target's id, and `after` is the pagination cursor. The reply is `HeldBack`.
+    """
 
     code = 308
     id: Text
@@ -293,7 +301,7 @@ class ListHeldBack(Message, frozen=True, array_like=True):
 class HeldBack(Message, frozen=True, array_like=True):
     code = 309
     catalogs: Annotated[tuple[Blobs, ...], Meta(max_length=2)]
-    """The signed catalog heads in the target's newest state file, and in its last complete state file."""
+    """The signed root pointers (heads) of the catalogs in the target's newest backup, and in its last complete one."""
     claims: Claims16
     last: Annotated[bytes, Meta(max_length=16)]
     """The claim after which the next request continues; empty at the end."""
@@ -318,9 +326,10 @@ class SoleClaims(Message, frozen=True, array_like=True):
 
 
 class ReleaseOnTarget(Message, frozen=True, array_like=True):
-    """Give the node a signed release that the next garbage collection writes to a target, if the target is full.
+    """Give the node a signed release (unpin) with which the next garbage collection frees space on a full target.
 
-    It releases claims that `ListHeldBack` has listed. The reply is `Done`.
+    It covers claims that are already released on this computer (`ListHeldBack`), and is written only if the target is
+    full. The reply is `Done`.
     """
 
     code = 313

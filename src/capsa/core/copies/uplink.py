@@ -79,18 +79,23 @@ class Uplink:
             self._before = period if period.under_way else None
 
     def _enough(self, period: Period, now: float) -> float:
-        """Return the bytes after which a measurement ends."""
+        """Return the number of uploaded bytes after which the current measurement of the upload speed ends."""
         if self._is_slow(period):
             return self._period_size / 2
         was_fast = (self._lasting(False, now) or 0.0) >= self._fast_rate
         return self._period_size * (_FAST_PERIODS if was_fast else 1)
 
     def _is_slow(self, period: Period) -> bool:
-        """Whether direct uploads are so slow that their measurement should end early, to try forwarding sooner."""
+        """Whether uploading to each peer is so slow that its speed test should end early, to let peers forward
+        instead.
+        """
         return not period.passes_on and period.size < period.busy * self._fast_rate / 4
 
     def _better(self, now: float) -> bool:
-        """Whether holders should forward the blocks in the next measurement, because that is faster or untried."""
+        """Choose the next upload mode: True to send one copy that peers forward, False to send each copy directly.
+
+        Forwarding is chosen if direct uploads were measured as slow, and forwarding is faster or untried.
+        """
         each, passed_on = (self._lasting(way, now) for way in (False, True))
         if each is None or each >= self._fast_rate:
             return False

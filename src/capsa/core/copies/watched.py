@@ -26,20 +26,23 @@ class WatchedPart(Struct):
     claimed: dict[int, int] = field(default_factory=dict)
     """Bit masks of the blocks of unreleased claims, keyed by the number of copies that those claims want."""
     released: int = -1
-    """How many released claims `claimed` leaves out."""
+    """How many of the claim part's claims were released (unpinned) at the last refresh, to detect new releases."""
     held: dict[NodeId, int] = field(default_factory=dict)
     sums: dict[NodeId, int | None] = field(default_factory=dict)
-    """Each node's checksum of its blocks of this part, from the time when it last listed them."""
+    """Each node's last checksum of which of these blocks it stores. They are listed again only if it changes."""
     offloaded: int = 0
     without_local_copy: int = 0
     has_receipts: bool = False
-    """Whether this information includes the receipts of the computer that stored the part (see `PartReport`)."""
+    """Whether the known holders include those that confirmed storage to the computer which uploaded the blocks."""
     receipts: dict[NodeId, int] = field(default_factory=dict)
-    """For each node, a bit mask of the blocks for which the storing computer last reported having its receipt."""
+    """For each node, a bit mask of the blocks whose storage it has confirmed, as last reported by their uploader."""
 
     @classmethod
     def at_home(cls, home: NodeId, claims: Sequence[ClaimRange], receipts: Mapping[NodeId, int]) -> Self:
-        """Build the record for a claim part that this computer stored itself, from its own receipts."""
+        """Build the record of which nodes hold a claim part's blocks, for data that this computer uploaded itself.
+
+        `receipts` has, for each node, a bit mask of the blocks whose storage it has confirmed.
+        """
         offloaded = sum(claim.bits for claim in claims if claim.offloaded)
         without_local_copy = sum(claim.bits for claim in claims if claim.without_local_copy)
         return cls(
@@ -75,15 +78,16 @@ class WatchedPart(Struct):
                 self.held[node] = bits
 
     def assume_no_local_copy(self) -> None:
-        """Assume that the computer which stored this claim part has dropped its missing blocks on purpose.
+        """Treat the blocks that their uploading computer lacks as dropped on purpose (offloaded), rather than lost.
 
-        This is for a computer that answers, but sends no report.
+        This is for another computer of the owner that is online, but sends no report on its copies.
         """
         self.receipts.clear()
         self.offloaded = self.without_local_copy = sum(self.claimed.values()) & ~self.held.get(self.home, 0)
 
     def holders(self, statuses: Mapping[NodeId, HolderStatus]) -> Mapping[NodeId, int]:
-        """Return, for each node, a bit mask of the blocks that count as copies there.
+        """Return, for each node, a bit mask of the blocks that count as copies of another of the owner's computers'
+        data.
 
         While the storing computer is online and has a block, only the copies for which it has receipts count, and no
         cached copies. If it is offline and was never asked, it is assumed to have the blocks that it has uploaded.
@@ -99,11 +103,19 @@ class WatchedPart(Struct):
         return {**self.held, self.home: sent & ~self.offloaded}
 
     def range_of(self, claim: ClaimId, first: int, blocks: int, copies: int) -> ClaimRange:
-        """Return a claim's range of blocks, with the offloading state that it has on the computer that stored it."""
+        """Describe a claim's blocks for counting their copies, including whether their uploader keeps a local copy.
+
+        `first` is the index of the first block in the claim part, `blocks` their number, and `copies` the wanted
+        copies.
+        """
         return self._kept_as(ClaimRange(claim, first, blocks, copies).bits, claim, first, blocks, copies)
 
     def groups(self, claimed: int, copies: int) -> Iterator[tuple[int, ClaimRange]]:
-        """Split a bit mask of blocks by their offloading state. Yield each group's mask, with a range that spans it."""
+        """Split the blocks in the bit mask `claimed` into groups whose replication is judged separately.
+
+        Blocks either have a local copy on their uploading computer, were offloaded from it, or were stored without one.
+        Yields each group's mask, with a block range that spans it and wants the given number of copies.
+        """
         for kept in (~self.offloaded, self.offloaded & ~self.without_local_copy, self.without_local_copy):
             if bits := claimed & kept:
                 yield bits, self._kept_as(bits, ClaimId(b""), 0, bits.bit_length(), copies)

@@ -34,7 +34,7 @@ _COMPRESSED_SIZE_MIN: Final = 256
 
 
 class Pack:
-    """A handle for a pack that contains pieces. Its id and size are filled in when the pack is finished."""
+    """A handle for a pack file that may still be being filled. Its id and size are set when the pack is finished."""
 
     __slots__ = ("id", "size")
 
@@ -44,7 +44,10 @@ class Pack:
 
 
 class Piece(Struct, frozen=True):
-    """A chunk or page in a pack that may still be unfinished. The fields are as in `PieceRef`."""
+    """The location and encryption key of a file chunk or Merkle tree page, in a pack that may still be unfinished.
+
+    `stored` is the encrypted size within the pack. `length` and `digest` describe the plaintext.
+    """
 
     pack: Pack
     key: bytes
@@ -55,17 +58,17 @@ class Piece(Struct, frozen=True):
 
     @classmethod
     def of(cls, ref: PieceRef) -> Piece:
-        """Convert a reference to an already stored piece into a `Piece`, so that new pages can reuse it."""
+        """Convert a stored reference to a packed chunk or tree page to the packer's form, so new files can reuse it."""
         return cls(Pack(ref.id, ref.pack_size), ref.key, ref.offset, ref.stored, ref.length, ref.digest)
 
     @property
     def cap(self) -> Cap:
-        """Return the cap of the file whose root page this is, once its pack is sealed."""
+        """Return the read capability of the file whose Merkle tree root is stored here. The pack must be finished."""
         assert self.pack.id
         return Cap(self.pack.id, self.key, self.offset, self.stored)
 
     def ref(self, *, with_digest: bool = True) -> PieceRef:
-        """Return the reference by which a page in the currently open pack points to this piece."""
+        """Return the pointer to this chunk or tree page that its Merkle tree parent in the open pack stores."""
         pack, digest = self.pack, self.digest if with_digest else b""
         return PieceRef(pack.id, self.key, self.length, CODEC_PIECE, self.offset, self.stored, pack.size, digest)
 
@@ -92,7 +95,9 @@ class Content(Struct, frozen=True):
 
 
 class Packer:
-    """Encrypts chunks and pages into packs, finishing a pack when the next piece does not fit."""
+    """Encrypts file chunks and Merkle tree pages into pack files, and starts a new pack when the current one is
+    full.
+    """
 
     def __init__(self, secret: bytes, seed: bytes, shape: Shape) -> None:
         """Create a packer. `secret` is the owner's convergence key.
@@ -115,9 +120,9 @@ class Packer:
         self._data = bytearray((PACK_MARK,)) + self._nonce
 
     def may_name(self, piece: Piece) -> bool:
-        """Whether this packer's pages can refer to a piece.
+        """Whether files that this packer writes can refer to an already packed chunk or tree page.
 
-        They cannot if it is in another packer's unfinished pack.
+        They cannot if it is in another packer's unfinished pack, which has no id yet.
         """
         return bool(piece.pack.id) or piece.pack is self._open
 
@@ -126,18 +131,21 @@ class Packer:
         return self.add_content(content_of(plain, self._compressor), len(plain), digest)
 
     def add_content(self, content: bytes, length: int, digest: bytes) -> Piece:
-        """Add a chunk that `content_of` has already encoded. The length and the digest are those of its plaintext."""
+        """Encrypt a chunk that has already passed compression into the open pack, and return its location.
+
+        `content` is the result of `content_of`. The length and the digest are those of the plaintext.
+        """
         if not self._fits(content):
             self._seal(self.shape.pack_size)
         return self._append(Label.SEAL_PACKED_CHUNK, content, length, digest)
 
     def add_page(self, height: int, entries: Sequence[Piece]) -> Piece:
-        """Add an inner page."""
+        """Pack an inner node of a file's Merkle tree, whose children are `entries`, and return its location."""
         length = sum(entry.length for entry in entries)
         return self._add_page(lambda: PackedPage(height, tuple(entry.ref() for entry in entries)), length)
 
     def add_root(self, metadata: Metadata, content: Content) -> Piece:
-        """Add the root page of a file, a link or a folder."""
+        """Pack the Merkle tree root of a file, link or folder, which holds its metadata, and return its location."""
         return self._add_page(partial(self._root, metadata, content), content.size)
 
     def _root(self, metadata: Metadata, content: Content) -> PackedRoot:
@@ -158,7 +166,9 @@ class Packer:
         )
 
     def _add_page(self, make: Callable[[], Struct], length: int) -> Piece:
-        """Build a page, and append it to the open pack.
+        """Build a Merkle tree page with `make`, and append it to the open pack.
+
+        It covers `length` bytes of the file.
 
         If it does not fit, the pack is finished and the page is built again, because its references must then contain
         that pack's id.
@@ -213,14 +223,16 @@ class PackedTree:
         self._levels.append(chunk)
 
     def finish(self, metadata: Metadata, digest: bytes) -> Piece:
-        """Add the remaining pages; return the root."""
+        """Complete the file's Merkle tree after its last chunk, and return the location of the tree's root in its
+        pack.
+        """
         height, entries = self._levels.finish()
         root = self._packer.add_root(metadata, Content(Kind.FILE, self.size, digest, height=height, entries=entries))
         self._pieces.append(root)
         return root
 
     def take_pieces(self) -> list[Piece]:
-        """Return the chunks and pages that were added since the last call."""
+        """Return the pack locations of the file's chunks and Merkle tree pages that were added since the last call."""
         pieces, self._pieces = self._pieces, []
         return pieces
 

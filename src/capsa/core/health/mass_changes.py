@@ -28,9 +28,12 @@ class ChangeWatch(Struct, frozen=True):
     since: Count = 0
     """The Lamport time of the baseline: current files are compared with the files at that time."""
     then: Count = 0
-    """The Lamport time that becomes the baseline a day after it was recorded, unless a mass change is found."""
+    """The next baseline for detecting mass changes of files, as a Lamport time of the catalog.
+
+    It takes effect a day after it was recorded, unless a mass change is found.
+    """
     at: Count = 0
-    """The Unix time at which the next baseline (`then`) was recorded."""
+    """The Unix time at which the next baseline for detecting mass changes of files was recorded."""
     keys: Count = 0
     """The number of paths that have ever had a file. If it falls, entries were dropped from the catalog."""
     hit: Count = 0
@@ -57,7 +60,7 @@ class ChangeWatch(Struct, frozen=True):
 
 
 class FolderChange(Struct, frozen=True, array_like=True):
-    """A mass change that a backup noticed in one folder."""
+    """A backup's finding that unusually many files of a folder were removed or changed. `key` is its stored path."""
 
     key: str
     hit: Count
@@ -121,9 +124,9 @@ class ChangeTally:
             self._new, self._new_hit = self._new + 1, self._new_hit + is_hit
 
     def result(self, lamport: int, now: float) -> ChangeWatch:
-        """Return the new state: a detected mass change, or else the baseline, which advances once a day.
+        """Decide whether most files were removed or changed, as by ransomware, and return the detector's new state.
 
-        `lamport` is the highest Lamport time in the catalog.
+        If not, the baseline for comparisons advances once a day. `lamport` is the highest Lamport time in the catalog.
         """
         watch = self._watch
         # Paths that have vanished count as removed, because a thief of the keys can sign a catalog without them.

@@ -28,7 +28,7 @@ class UnreadableRecord(Struct, frozen=True):
     reason: str
     """Why the file cannot be read, without a full stop."""
     precaution: str = ""
-    """A sentence on what capsa holds off until the owner discards the record; empty if nothing."""
+    """A sentence that tells the owner what capsa suspends until the unreadable file is discarded; empty if nothing."""
 
     def finding(self) -> Finding:
         """Return an error finding for the unreadable file, since it may have contained a serious warning."""

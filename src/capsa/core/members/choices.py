@@ -50,15 +50,18 @@ class CopyRule(Struct, frozen=True):
         return self.usual if self.lowest <= claimed < self.usual else claimed
 
     def goal(self, claimed: int) -> int:
-        """Return the copies with which a claim is reported as complete; never more than are `wanted`."""
+        """Return how many remote copies reports accept as enough for data that was stored with `claimed` copies.
+
+        This follows a lowered default, so it may be below the number that nodes keep, but is never above it.
+        """
         return self.usual if claimed in self.lowered else self.wanted(claimed)
 
     def steps_to(self, chosen: int, stored: Collection[int]) -> list[int]:
-        """Return the defaults to sign, in order, so that files with the given copy counts get the chosen goal.
+        """Return the default numbers of copies to set, one after another, so that `chosen` applies to existing files.
 
-        Claims carry no time, so a claim follows the default only if its number was once the default. Numbers that were
-        given for single files are therefore made the default first. Files without copies are not affected, and raising
-        the default never lowers a file's goal.
+        `stored` has the numbers with which those files were stored. Their claims carry no time, so a claim follows the
+        default only if its number was once the default. Numbers that were given for single files are therefore made the
+        default first. Files without copies are not affected, and raising the default never lowers a file's goal.
         """
         fewest = min((one for one in stored if one), default=chosen)
         steps = [fewest] if fewest < min(chosen, self.lowest) else []
@@ -84,10 +87,10 @@ def is_recovering(added: Mapping[bytes, int], reachable: Container[bytes], now: 
 
 
 def in_order(choices: Iterable[SignedBody[C]]) -> list[SignedBody[C]]:
-    """Sort an owner's signed choices from oldest to newest, so that the last is the one in effect."""
+    """Sort an owner's signed changes of a setting from oldest to newest, so that the last is the one in effect."""
     return sorted(choices, key=lambda one: (one.body.created, one.digest))
 
 
 def time_after(choices: Iterable[SignedBody[C]], now: float) -> int:
-    """Return a timestamp for a new choice that is later than all earlier choices, even those with a future time."""
+    """Return a timestamp with which a new change of a setting overrides all earlier ones, even future-dated ones."""
     return max((int(now), *(one.body.created + 1 for one in choices)))

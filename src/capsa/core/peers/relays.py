@@ -18,9 +18,9 @@ from capsa.errors import UsageError
 SCHEME: Final = "relay"
 PIECE_SIZE_MAX: Final = 128 * 1024
 PIECES_MAX: Final = 8
-"""The maximum number of unacknowledged pieces in each direction, so a relay buffers at most 2 MiB for a connection.
+"""The maximum number of unacknowledged data messages in each direction of a relayed connection.
 
-Where an answer takes 100 ms, 6 MB pass each way in a second.
+So a relay buffers at most 2 MiB for a connection. Where an answer takes 100 ms, 6 MB pass each way in a second.
 """
 RELAYS_TRIED: Final = 3
 """The maximum number of relays that are tried, one after the other, to reach a node."""
@@ -83,7 +83,7 @@ def is_relayed(address: str) -> bool:
 
 
 def parse_relay_address(address: str) -> RelayAddress:
-    """Return the two nodes of an address; raises `UsageError`."""
+    """Parse `relay://RELAY/NODE` into the ids of the relay and of the destination node. Raises `UsageError`."""
     relay, _, node = address.removeprefix(f"{SCHEME}://").partition("/")
     try:
         parsed = RelayAddress(NodeId(bytes.fromhex(relay)), NodeId(bytes.fromhex(node)))

@@ -62,10 +62,10 @@ def last_runs(backups: Iterable[Backup], until: int | None = None) -> dict[NodeI
 
 
 def run_order(backups: Iterable[Backup]) -> Callable[[Backup], tuple[int, int, int]]:
-    """Return the key that sorts these snapshots by their runs, the oldest first, whatever the clocks did.
+    """Return a sort key that orders snapshots as their backups ran, the oldest first, even if clocks were wrong.
 
-    A replacement's run comes after all runs of the computers that it replaces, even after late ones with higher
-    Lamport times. Snapshots without a run come first.
+    A replacement computer's backup comes after all backups of the computers that it replaces, even those with higher
+    Lamport times. Snapshots that no backup made come first.
     """
     last = last_runs(backups)
 
@@ -79,7 +79,9 @@ def run_order(backups: Iterable[Backup]) -> Callable[[Backup], tuple[int, int, i
 
 
 def continued_by(backup: Backup, known: Sequence[Backup], predecessors: Predecessors) -> dict[NodeId, int]:
-    """Return a folder's version vector after restoring it from a backup. `known` are all the folder's backups.
+    """Return which backup of each computer a folder builds on, as a Lamport time, after restoring it from `backup`.
+
+    `known` are all the folder's backups. The result is the folder's version vector.
 
     A run's record says nothing about the computers that its maker had not replaced at the time, and capsa 0.4.0
     recorded no vectors. The run is then assumed to continue the known runs that have lower Lamport times, except those
@@ -106,6 +108,9 @@ def find_vector(
 
 
 def find_late(backups: Sequence[B], vector: Vector) -> list[B]:
-    """Return the backups of replaced computers that are newer than a folder's version vector, newest first."""
+    """Return the replaced computers' backups that their replacement missed when it took over a folder, newest first.
+
+    `vector` has, for each replaced computer, the Lamport time of the last backup that the folder builds on.
+    """
     late = [one for one in backups if one.run and one.maker in vector and one.run.lamport > vector[one.maker]]
     return sorted(late, key=run_order(backups), reverse=True)

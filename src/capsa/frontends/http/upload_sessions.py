@@ -205,7 +205,8 @@ class Uploads(TaskOwner):
         return upload
 
     def offer(self, upload: Upload) -> int:
-        """Return the offset from which a new upload may resume: that of the latest matching upload, if that is idle.
+        """Return the byte offset at which a client may resume, by taking over the latest matching upload if that is
+        idle.
 
         The earlier upload may be of a different file. A client that cannot prove otherwise is rejected once, and its
         own upload is then the latest.

@@ -45,9 +45,10 @@ class Versions:
             return told
 
     def hold(self, path: str, file: OpenFile, status: Stat) -> OpenFile | None:
-        """Pin a path to a version, unless the path is already open, and return a new reader of the pinned version.
+        """Open a mounted file, so that all handles of its path read the same version; return the new handle's reader.
 
-        Returns None if the kernel has cached the size or time of a different version.
+        The first handle fixes the version as `file`. Returns None if the kernel has cached the size or time of a
+        different version.
         """
         with self._lock:
             if path not in self._open:

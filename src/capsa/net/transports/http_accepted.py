@@ -218,7 +218,10 @@ class AcceptedHttp(HttpConnection):
         self._whole = False
         """Whether the client has asked for complete responses, because a proxy buffers streamed ones."""
         self._answered: RequestStream | None = None
-        """The TCP connection of the last finished poll. Until the next poll, its loss shortens the timeout."""
+        """The TCP connection of the last answered long-poll request, which is watched until the next poll.
+
+        If it closes, the client is probably gone, and gets less time to poll again.
+        """
         self._asked = 0
         """The number of poll requests so far, which is also the sequence number of the next one."""
         self._written = False

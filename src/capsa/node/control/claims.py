@@ -38,21 +38,27 @@ from capsa.node.storage import Storage
 
 
 class Run(Struct, frozen=True):
-    """A sequence of consecutive blocks that was read from one claim part."""
+    """Consecutive blocks of one claim (pin), as read for a paginated listing or verification of the claim's blocks.
+
+    They come from one claim part (signed block list). Each has its id, its size in bytes, and its claim's terms.
+    """
 
     range: PartRange
     first: int
     """The index of the first block within the claim part."""
     blocks: Sequence[tuple[BlockId, int, ClaimItem]]
-    """Each block's id, size and claim item; empty if the claim part is unreadable."""
+    """Each block's id, size in bytes, and the terms of the claim that pins it; empty if the block list is
+    unreadable.
+    """
 
 
 async def read_runs(
     storage: Storage, ranges: Sequence[PartRange], number: int, index: int
 ) -> tuple[list[Run], tuple[int, int]]:
-    """List up to `LIST_MAX` blocks from ranges of claim parts, and return them with the cursor for the next call.
+    """Read the next `LIST_MAX` blocks, at most, of a paginated listing of the blocks that some claims pin.
 
-    The cursor is a claim part's `number` and a block's `index` in that part. It is `(0, 0)` at the end.
+    Returns groups of consecutive blocks, and the cursor for the next call. The cursor is the `number` of a claim part
+    (signed block list) and a block's `index` in that part. It is `(0, 0)` at the end.
     """
     runs, left, known, part = list[Run](), LIST_MAX, b"", None
     for one in ranges:
@@ -84,7 +90,10 @@ class ClaimHandlers(Component):
         self._offloader = replication.offloader
         self._releases = replication.releases
         self._listed: Sequence[bytes] = []
-        """The digests of the owner's claim parts, cached for a paginated listing whose command holds the head lock."""
+        """The digests of the owner's claim parts (signed block lists), cached between requests of a paginated listing.
+
+        The listing command holds the catalog's write lock.
+        """
         self.handlers: Handlers = {
             ListClaimBlocks: self._tell_blocks,
             Adopt: self._adopt,

@@ -93,7 +93,7 @@ class Auditor(Component):
         self._met: set[NodeId] = set()
         """The nodes that have reconnected since their last audit."""
         self._first_heard: set[NodeId] = set()
-        """The nodes for which this node has already tried to save that they were seen for the first time."""
+        """The newly seen nodes whose first last-seen time this node has tried to save, so that it tries only once."""
         self._asked_at: dict[NodeId, float] = {}
         self._audited: set[NodeId] = set()
         """The nodes that are being audited now. Two concurrent audits of one node would count a loss twice."""
@@ -292,7 +292,12 @@ class Auditor(Component):
             self._replicator.check([part], at_once=False)
 
     async def _find_others(self, giver: NodeId, digest: bytes, indexes: Sequence[int]) -> dict[NodeId, HeldBlocks]:
-        """Ask the likely holders other than `giver` to prove blocks of a claim part, and return their answers."""
+        """Find other nodes that prove to store the blocks which the node `giver` is deleting; return the blocks of
+        each.
+
+        `digest` identifies a claim part (signed block list), and `indexes` the blocks in it. Only likely holders are
+        asked.
+        """
         part = await self._storage.load_part(digest)
         present = set(self._liveness.present()) - {giver}
         preferring = self._placement.preferring(part.home, avoid={giver})
@@ -354,7 +359,10 @@ class Auditor(Component):
         return ()
 
     async def _still_claimed(self, node: NodeId, parts: Sequence[PartHolding]) -> dict[bytes, int]:
-        """Return bitmasks, by digest, of the blocks that a node should have kept of the claim parts it dropped."""
+        """Find the still needed blocks among the claim parts (signed block lists) that a holder no longer has.
+
+        Returns a bit mask of the blocks that the holder should have kept, by the digest of each claim part.
+        """
         claimed = {}
         for known in parts:
             part = await self._storage.readable_part(known.digest)
@@ -392,7 +400,9 @@ class Auditor(Component):
             await asyncio.sleep(self._timing.confirm_returned)
 
     def _sample(self, parts: Sequence[PartHolding], count: int) -> list[PartHolding]:
-        """Return up to `count` random blocks in each of `count` random parts that a node should have."""
+        """Choose the blocks that a holder must prove in an audit: up to `count` from each of `count` random claim
+        parts.
+        """
         drawn = [parts[self._random_below(len(parts))] for _ in range(count if parts else 0)]
         sample = []
         for part in {part.digest: part for part in drawn}.values():

@@ -33,10 +33,12 @@ class ClaimRecovery(Component):
 
     @asynccontextmanager
     async def taking(self, part: ClaimPart) -> AsyncIterator[Set[ClaimId]]:
-        """Create the copy records for a recovered claim part, which the caller stores within the context.
+        """Resume tracking the copies of a claim part (signed block list) that a rollback of the data directory had
+        lost.
 
-        Yields the released claims, whose blocks need not be downloaded. The records are created first, because an
-        interrupted refill does not revisit a claim part that is already stored.
+        The caller stores the claim part within the context. Yields the released claims, whose blocks need not be
+        downloaded. The copy records are created first, because an interrupted download of lost data does not revisit a
+        claim part that is already stored.
         """
         if part.home != self._config.node or not self._peers.members.chain.foreign:
             yield frozenset()
@@ -53,9 +55,10 @@ class ClaimRecovery(Component):
         await self._on_disk(self._state.claims.end, await self._storage.segments.released_in(part.digest))
 
     async def uncounted(self) -> set[bytes]:
-        """Return the digests of this node's stored claim parts that have unreleased claims but no copy records yet.
+        """Find this node's still claimed data whose copies are untracked after a rollback of its data directory.
 
-        Reconciliation may fetch a claim part before this node learns that its data directory was rolled back.
+        Returns the digests of the stored claim parts (signed block lists). Reconciliation with other nodes may fetch
+        them before this node learns of the rollback.
         """
         if not self._peers.members.chain.foreign:
             return set()
@@ -69,7 +72,10 @@ class ClaimRecovery(Component):
         return found
 
     async def under_replicated(self) -> set[bytes]:
-        """Return the claim parts that may only seem under-replicated, since a rollback lost their receipts."""
+        """Return the digests of the claim parts whose copies need a recount after a rollback of the data directory.
+
+        They may only seem under-replicated, since the rollback lost their holders' storage receipts.
+        """
         if not self._peers.members.chain.foreign:
             return set()
         return set(await self._on_disk(self._state.copies.under_replicated_parts))

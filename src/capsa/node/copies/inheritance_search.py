@@ -41,19 +41,22 @@ class SearchProgress(Struct, frozen=True, array_like=True):
     """The saved state of the search for the claims of the owner's revoked computers."""
 
     causes: frozenset[bytes] = frozenset()
-    """The ids of the revoked computers and rejoined nodes that triggered the search."""
+    """The ids of the revoked computers whose data is sought, and of rejoined nodes. A change restarts the search."""
     unasked: frozenset[bytes] = frozenset()
     """The ids of the nodes that have not been queried yet, possibly including this node."""
 
 
 class _Beginning(Struct, frozen=True, array_like=True):
-    """When the last search began, as a Unix time."""
+    """The Unix time at which the last search for revoked computers' data began, to limit waiting for offline nodes."""
 
     time: int = 0
 
 
 class InheritanceSearch(Component):
-    """Queries every node for claims of the owner's revoked computers. Offline nodes are queried when they return."""
+    """Asks every node which data of the owner's revoked computers it holds, so that this node can maintain that data.
+
+    Offline nodes are queried when they return.
+    """
 
     def __init__(
         self, context: NodeContext, peers: PeerStack, inheritance: Inheritance, replicator: Replicator
@@ -76,16 +79,18 @@ class InheritanceSearch(Component):
 
     @property
     def under_way(self) -> bool:
-        """Whether the search still has online nodes to query."""
+        """Whether the search for the data of the owner's revoked computers still has online nodes to query."""
         return self._asking or self._is_outdated()
 
     @property
     def unasked(self) -> list[NodeId]:
-        """Return the nodes that have not been queried yet, and so may hold claim parts that are unknown here."""
+        """Return the nodes that have not been asked yet, and so may hold revoked computers' data that is unknown
+        here.
+        """
         return [node for node in self._members.others() if node in self._progress.unasked]
 
     def awaited(self) -> list[NodeId]:
-        """Return the nodes that have not been queried yet, and are expected to return because they are not lost.
+        """Return the nodes that the search for revoked computers' data waits for: not yet queried, and not deemed lost.
 
         No node counts as lost while no other one answers, so the wait also ends by the clock.
         """
@@ -95,22 +100,25 @@ class InheritanceSearch(Component):
         return [node for node in self.unasked if statuses.get(node) is not HolderStatus.LOST]
 
     def awaits_offline_nodes(self) -> bool:
-        """Whether a node that was not queried yet is only briefly offline. It may have copies, or a newer catalog."""
+        """Whether a node that has yet to be asked for revoked computers' data is only briefly offline.
+
+        It may have copies, or a newer catalog.
+        """
         statuses = self._peers.liveness.holders()
         return any(statuses.get(node) is HolderStatus.OFFLINE for node in self.unasked)
 
     async def wait(self, seconds: float) -> None:
-        """Wait until the search has ended, or until the timeout has passed."""
+        """Wait until the online nodes have been asked for revoked computers' data, or until the timeout has passed."""
         give_up = loop_time() + seconds
         while self.under_way and loop_time() < give_up:  # noqa: ASYNC110 - no event signals the end
             await asyncio.sleep(_POLL_SECONDS)
 
     def wake(self) -> None:
-        """Wake the background search, so that it checks for new revocations and for nodes to query."""
+        """Wake the search for revoked computers' data, so that it checks for new revocations and for nodes to query."""
         self._worker.wake()
 
     async def open(self) -> None:
-        """Load the search's saved progress."""
+        """Load the saved progress of the search for the data of the owner's revoked computers."""
         self._progress = (
             await self._load_value(_PROGRESS, SearchProgress, size_max=_PROGRESS_SIZE_MAX) or SearchProgress()
         )
@@ -119,19 +127,23 @@ class InheritanceSearch(Component):
         self._asking = bool(self._progress.unasked)
 
     async def run(self) -> None:
-        """Run the search in the background until cancelled."""
+        """Search other nodes for the data of the owner's revoked computers, in the background, until cancelled."""
         await self._worker.run(at_once=True)
 
     def _causes(self) -> frozenset[NodeId]:
-        """Return the revoked computers, and the nodes that joined again: an earlier search may have missed them."""
+        """Return the nodes that trigger a search for revoked computers' data: those computers, and nodes that rejoined.
+
+        An earlier search may have missed the nodes that rejoined.
+        """
         if not (revoked := self._members.revoked_devices()):
             return revoked
         return revoked.union(filter(self._members.roster.has_rejoined, self._members.others()))
 
     def _is_outdated(self) -> bool:
-        """Whether the search must start over: a node was revoked or rejoined, or left before it was queried.
+        """Whether the search for revoked computers' data must start over, because the membership has changed.
 
-        A node that leaves hands its claim parts to other nodes, which may have been queried already.
+        That is so if a node was revoked or rejoined, or left before it was queried. A node that leaves hands its data
+        to other nodes, which may have been queried already.
         """
         causes, nodes = self._causes(), {self._config.node, *self._members.others()}
         return bool(causes) and (causes != self._progress.causes or not self._progress.unasked <= nodes)
@@ -209,7 +221,7 @@ class InheritanceSearch(Component):
             seen.add(part.digest)
 
     async def _revisit(self) -> None:
-        """Retry the repair of revoked computers' claims, since holders may have made copies or disk space was freed.
+        """Retry making the missing copies of revoked computers' data, since new copies or free space may have appeared.
 
         This node's snapshots of files without a local copy are retried too, because one of the owner's computers may
         have downloaded those files in the meantime.

@@ -43,9 +43,9 @@ from capsa.runtime import concurrently, wait_at_most
 
 _log = logging.getLogger(__name__)
 _KEY: Final = "publication "
-"""The prefix of the `state.db` keys of publications. The publication's digest follows it."""
+"""The prefix of the `state.db` keys of members' signed lists of published folders. The list's digest follows it."""
 _ROUNDS_MAX: Final = 64
-"""The maximum number of messages in one exchange of publications, which is enough for all that a node may store."""
+"""The maximum number of requests in one sync of the lists of published folders; enough for all that a node stores."""
 
 
 class PublicationExchange(Component):
@@ -57,21 +57,21 @@ class PublicationExchange(Component):
         self._members = members
         self._kept: dict[bytes, SignedPublication] = {}
         self._stored: set[bytes] = set()
-        """The digests of the publications that are saved in `state.db`."""
+        """The digests of the members' lists of published folders that are saved in `state.db`."""
         self._declined: set[bytes] = set()
-        """The digests of rejected publications, which are not requested again until the membership changes."""
+        """The digests of rejected lists of published folders, not requested again until the membership changes."""
         self._known_statements = -1
         self._saving = asyncio.Lock()
         self._changed = asyncio.Event()
         self._opened: asyncio.Queue[Session] = asyncio.Queue()
         self._asking: set[Session] = set()
-        """New sessions whose first exchange of publications has not finished yet."""
+        """New peer sessions whose first sync of the members' lists of published folders has not finished yet."""
         self._heard = asyncio.Event()
         self._heard.set()
         self.handlers: Handlers = {ListPublications: self._list, Publish: self._publish}
 
     async def open(self) -> None:
-        """Load the saved publications, skipping invalid ones."""
+        """Load the members' saved lists of published folders, skipping invalid ones."""
         kept = await self._on_disk(self._state.values_under, _KEY)
         self._stored = {bytes.fromhex(digest) for digest in kept}
         for signed in kept.values():
@@ -79,14 +79,16 @@ class PublicationExchange(Component):
                 self._take(signed)
 
     def opened(self, session: Session) -> None:
-        """Exchange publications over a new session."""
+        """Schedule a sync of the members' lists of published folders with a newly connected peer."""
         if session.peer.admitted and supports(session, PUBLICATIONS):
             self._asking.add(session)
             self._heard.clear()
             self._opened.put_nowait(session)
 
     async def run(self) -> None:
-        """Exchange publications with new sessions and random ones, and pass on news, until cancelled."""
+        """Gossip the members' lists of published folders until cancelled: on connecting, periodically, and on
+        changes.
+        """
         try:
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._ask_new(group))
@@ -99,7 +101,7 @@ class PublicationExchange(Component):
     # --- what is kept
 
     def _current(self) -> dict[bytes, SignedPublication]:
-        """Return the known publications by digest, after removing those of former members."""
+        """Return the known lists of published folders by digest, after removing those of former members."""
         if self._known_statements != self._members.changes:
             self._known_statements = self._members.changes
             self._declined.clear()
@@ -111,7 +113,7 @@ class PublicationExchange(Component):
         return self._kept
 
     def _take(self, signed: bytes) -> bool:
-        """Verify a signed publication, and keep it if it is new; return whether it was kept.
+        """Verify a member's signed list of published folders, and keep it if it is new; return whether it was kept.
 
         Raises `FormatError` or `SignatureError` if it is invalid.
         """
@@ -132,7 +134,10 @@ class PublicationExchange(Component):
         return True
 
     def _take_all(self, values: Iterable[bytes]) -> None:
-        """Merge a peer's publications, skipping any in a newer format. Raises `SignatureError` if one is forged."""
+        """Merge the signed lists of published folders that a peer sent, skipping any in a newer format.
+
+        Raises `SignatureError` if one is forged.
+        """
         for signed in values:
             try:
                 news = self._take(signed)
@@ -148,7 +153,7 @@ class PublicationExchange(Component):
         self._declined.add(digest)
 
     async def _save(self) -> None:
-        """Write the changed publications to `state.db`. Raises `NoSpaceError` or `DiskError`."""
+        """Write the changed lists of published folders to `state.db`. Raises `NoSpaceError` or `DiskError`."""
         async with self._saving:
             current = dict(self._current())
             new = {_KEY + digest.hex(): one.signed for digest, one in current.items() if digest not in self._stored}
@@ -179,14 +184,16 @@ class PublicationExchange(Component):
                 self._heard.set()
 
     async def _ask_some(self) -> None:
-        """Periodically exchange publications with a random node, in case an update was lost."""
+        """Periodically sync the members' lists of published folders with a random node, in case an update was lost."""
         while True:
             await asyncio.sleep(self._timing.announce)
             for session in self._some(1):
                 await self._exchange(session)
 
     async def _pass_on(self) -> None:
-        """Save and forward changed publications, at a limited rate, so that no member can keep this node busy."""
+        """Save and gossip changed lists of published folders, at a limited rate, so no member can keep this node
+        busy.
+        """
         while True:
             await self._changed.wait()
             self._changed.clear()
@@ -195,7 +202,7 @@ class PublicationExchange(Component):
             await asyncio.sleep(self._timing.sync)
 
     async def _tell(self) -> int:
-        """Exchange publications with up to `FANOUT` connected nodes, and return how many answered."""
+        """Sync the lists of published folders with up to `FANOUT` connected nodes, and return how many answered."""
         return sum(await concurrently(map(self._exchange, self._some(FANOUT))))
 
     def _some(self, count: int) -> list[Session]:
@@ -205,7 +212,7 @@ class PublicationExchange(Component):
         return SeededRandom(self._entropy.take(16)).shuffled(able)[:count]
 
     async def _exchange(self, session: Session) -> bool:
-        """Have this node and another keep the same publications; return whether the other one answered."""
+        """Sync the members' lists of published folders with a peer, in both directions; return whether it answered."""
         ask = self._timing.ask
         try:
             mine = dict(self._current())
@@ -231,7 +238,9 @@ class PublicationExchange(Component):
             return False
 
     async def compare(self, session: Session, message: ComparePublications, payload: memoryview) -> Answer:
-        """Answer a peer's checksum of its publications: confirm a match, or list the digests of those known here."""
+        """Answer a peer's checksum of its lists of published folders: confirm a match, or send the digests known
+        here.
+        """
         current = self._current()
         if message.sum == sum_of(current):
             return PublicationNames(same=True), ()
@@ -239,7 +248,7 @@ class PublicationExchange(Component):
         return PublicationNames(False, names[:LIST_MAX]), ()
 
     async def trade(self, session: Session, message: TradePublications, payload: memoryview) -> Answer:
-        """Merge the publications that a peer sends, and reply with those that it requests, in the requested order."""
+        """Merge the lists of published folders that a peer sends, and reply with those that it requests, in order."""
         self._take_all(message.values)
         current = self._current()
         found = [current[digest] for digest in message.wanted if digest in current]

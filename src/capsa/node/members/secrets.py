@@ -36,7 +36,9 @@ class NetworkSecrets(Component):
         self._first = commit(self._config.network, self._config.secret)
         self._held = {self._first: self._config.secret}
         self._heard: dict[OwnerId | None, bytes] = {}
-        """The last unverified secret from each member, kept only in memory until a gossiped statement confirms it."""
+        """The last network secret that each member sent, kept in memory until a signed membership record confirms
+        it.
+        """
         self._saving = asyncio.Lock()
         self._seen = -1
         self._order = SecretOrder()
@@ -72,7 +74,7 @@ class NetworkSecrets(Component):
         return self._sorted
 
     def known(self, commitments: Iterable[bytes]) -> list[bytes]:
-        """Return the saved secrets that match the given hash commitments, and that a known statement confirms."""
+        """Look up saved network secrets by their hashes, and return those that a signed membership record confirms."""
         order = self.order
         return [self._held[one] for one in commitments if one in self._held and one in order.ranks]
 
@@ -92,7 +94,7 @@ class NetworkSecrets(Component):
         return Standing.ENDED if rank < self.order.ended else Standing.CURRENT
 
     def hear(self, peer: Peer, secret: bytes) -> None:
-        """Remember an unverified secret from a peer, until a statement shows whether it is a network secret."""
+        """Remember an alleged network secret from a peer, until a signed membership record shows that it is genuine."""
         if len(secret) == SECRET_SIZE and secret not in self.held:
             self._heard.pop(peer.owner, None)
             self._heard[peer.owner] = secret
@@ -100,7 +102,10 @@ class NetworkSecrets(Component):
                 del self._heard[next(iter(self._heard))]
 
     async def save_confirmed(self) -> None:
-        """Save the secrets from peers that a statement has since confirmed. Raises `NoSpaceError` or `DiskError`."""
+        """Save the network secrets that peers sent, once a signed membership record has confirmed them.
+
+        Raises `NoSpaceError` or `DiskError`.
+        """
         if self._heard:
             named = [secret for secret in self._heard.values() if commit(self._network, secret) in self.order.ranks]
             if named:
@@ -122,9 +127,9 @@ class NetworkSecrets(Component):
         self._sort()
 
     def _sort(self) -> None:
-        """Sort the secrets newest first.
+        """Sort the known network secrets newest first, and drop those beyond `HELD_MAX`.
 
-        Among those without a statement, this data directory's original comes first.
+        Among those that no signed membership record announces, this data directory's original comes first.
         """
 
         def place(commitment: bytes) -> tuple[Rank, bool]:

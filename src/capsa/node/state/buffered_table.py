@@ -16,11 +16,11 @@ from capsa.core.batches import batched
 from capsa.node.state.database import Database
 
 LOGGED_MAX: Final = 32_768
-"""The number of rows at which the log is merged. They take about 7 MB of memory."""
+"""The number of buffered rows at which they are merged into the main table. They take about 7 MB of memory."""
 _BATCH_MIN: Final = 64
 """The smallest batch of rows that starts a write log. Smaller batches go directly into the table."""
 _MERGED_TOGETHER: Final = 2048
-"""The number of log rows merged per transaction. It is small, so that a merge works on a nearly full disk."""
+"""The number of buffered rows merged into the main table per transaction; small enough for a nearly full disk."""
 
 
 class BufferedTable:
@@ -34,7 +34,7 @@ class BufferedTable:
 
     @cached_property
     def _logged(self) -> dict[bytes, bytes]:
-        """Return the rows of the log. At first, these are what a process that was killed has left."""
+        """Return the buffered rows that are not yet merged into the main table, initially those of a killed process."""
         if not self._database.rows("SELECT 1 FROM sqlite_schema WHERE name=?", self._log):
             return {}
         return _as_dict(self._database.rows(f"SELECT name, value FROM {self._log} ORDER BY rowid"))
@@ -46,7 +46,7 @@ class BufferedTable:
         return _as_dict(self._database.among(sql, names)) | logged
 
     def count(self) -> int:
-        """Return the number of rows. One that the log replaces counts twice."""
+        """Return the approximate number of rows. A key that is in both the table and its write buffer counts twice."""
         return cast("int", self._database.rows(f"SELECT count(*) FROM {self._table}")[0][0]) + len(self._logged)
 
     def put(self, rows: Mapping[bytes, bytes]) -> None:
@@ -66,7 +66,7 @@ class BufferedTable:
         self._has_appended = True
 
     def remove(self, names: Sequence[bytes]) -> None:
-        """Commit the removal of these names."""
+        """Delete the rows with the given keys from the table and its write buffer, and commit."""
         logged = [name for name in names if name in self._logged]
 
         def delete() -> None:
@@ -78,7 +78,9 @@ class BufferedTable:
             self._logged.pop(name, None)
 
     def flush(self) -> None:
-        """Merge what this process has logged, before it ends. Older releases know only the table."""
+        """Merge this process's buffered writes into the main table before exit, as older releases read only that
+        table.
+        """
         if self._has_appended:
             self._merge()
 

@@ -37,7 +37,7 @@ class Database:
         self._connection.close()
 
     def set_reserve(self, reserve: Reserve) -> None:
-        """Let writes use this reserve when the disk is full."""
+        """Set the placeholder file whose reserved space is freed for database writes when the disk is full."""
         self._reserve = reserve
 
     def rows(self, sql: str, *values: apsw.SQLiteValue) -> list[tuple[apsw.SQLiteValue, ...]]:

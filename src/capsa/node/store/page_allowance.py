@@ -23,7 +23,7 @@ from capsa.node.context import Component, NodeContext
 ALLOWANCE: Final = 64 * 1024 * 1024
 """The bytes of catalog pages accepted beyond the quota for each owner. That is enough for about 200,000 files."""
 _CHARGE_MIN: Final = 16 * 1024
-"""The minimum bytes charged to the allowance for a catalog page or claim part, which limits their number."""
+"""The minimum bytes charged for each catalog page or claim part accepted beyond a quota, to limit their number."""
 _BLOCK_SIZE_MAX: Final = sealed_size(PAGE_SIZE_MAX)
 _KEY: Final = "allowance "
 _KEPT_SIZE_MAX: Final = 64 * (ALLOWANCE // _CHARGE_MIN)
@@ -50,9 +50,10 @@ class PageAllowance(Component):
             await self._store.put_pages(claim, batch)
 
     async def claim(self, part: ClaimPart, refusal: NoSpaceError) -> None:
-        """Store a claim part that a quota refused, if it covers binned blocks, or catalog pages within the allowance.
+        """Accept a claim part (request to keep blocks) despite a full quota if an exemption applies, or raise
+        `refusal`.
 
-        Otherwise, raise `refusal`.
+        Exempt are claims on blocks in the bin (trash), and claims on catalog pages within the owner's extra allowance.
         """
         # Blocks in the bin already use their disk space, and may be their owner's last copy.
         if await self._store.binned_since(part.ids):
@@ -65,9 +66,11 @@ class PageAllowance(Component):
             await self._store.claim(part)
 
     async def _charge(self, owner: OwnerId, sizes: dict[bytes, int], refusal: NoSpaceError) -> None:
-        """Charge blocks or claim parts to an owner's allowance, or raise `refusal` if they exceed it.
+        """Charge catalog data to the extra space that an owner gets beyond its quota; raise `refusal` if it does not
+        fit.
 
-        Call this before storing them, so that a crash in between cannot leave them uncharged.
+        `sizes` has the bytes of each block or claim part, by its id. Call this before storing them, so that a crash in
+        between cannot leave them uncharged.
         """
         if not self._config.has_page_allowance:
             raise refusal

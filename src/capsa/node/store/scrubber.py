@@ -58,7 +58,9 @@ class Scrubber(Component):
         await self._worker.run(at_once=True)
 
     async def scrub_until(self, until: float) -> None:
-        """Read without pauses until no pass is due, or until the loop's time `until`."""
+        """Verify stored blocks without pauses, until no more scrubbing is due or the event loop's time reaches
+        `until`.
+        """
         while loop_time() < until:
             await self._scrub_next()
             if not (await self.progress()).under_way:

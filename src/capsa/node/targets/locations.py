@@ -64,7 +64,10 @@ class TargetLocations(Component):
         self._recovered = recovered
         self._changing = asyncio.Lock()
         self._unchecked_gaps = defaultdict[str, dict[bytes, int]](dict)
-        """Bitmasks of the blocks found missing since the last `recheck` began, by target and claim part."""
+        """The blocks newly found missing on each backup target, which a running update may not have repaired.
+
+        These are bit masks by claim part, collected since the last `recheck` began.
+        """
 
     # --- reading the record
 
@@ -87,7 +90,10 @@ class TargetLocations(Component):
         ]
 
     async def find_safe(self, claims: Sequence[bytes], copies: Sequence[CopyStatus]) -> tuple[int, ...]:
-        """Return the indexes of the under-replicated claims that targets make safe, if there is no other node."""
+        """Return the indexes of the claims whose data has too few copies on nodes, but enough on backup targets.
+
+        The result is empty unless targets take the place of other nodes, because the network has none.
+        """
         if not (rule := self.rule()).replace_members:
             return ()
         having = await self.find_targets(claims)
@@ -112,7 +118,7 @@ class TargetLocations(Component):
         return find_counting_targets(spans, await self._find_gaps_of({one.part for one in spans}, rule), rule)
 
     async def find_lacking(self) -> dict[str, set[bytes]]:
-        """Return, for each usable target, the digests of the claim parts with a claim that it does not store in full.
+        """Return the data that each usable backup target does not store in full, as digests of claim parts.
 
         Other computers' claim parts with lost blocks are left out, since no target can get them.
         """
@@ -152,7 +158,9 @@ class TargetLocations(Component):
         return {part for part, gaps in (await self._on_disk(self._rows.of_target, target)).items() if gaps}
 
     async def has_unexplained_loss(self, target: str) -> bool:
-        """Whether a target has lost states, or blocks other than those that another computer has released."""
+        """Whether a backup target has lost manifests (state files) or blocks, other than what another computer
+        removed.
+        """
         if (listing := self._registry.get(target).listing) and listing.fault:
             return True
         for digest, gaps in (await self._on_disk(self._rows.of_target, target)).items():
@@ -165,7 +173,7 @@ class TargetLocations(Component):
     # --- following the states
 
     def known_states(self, target: str) -> set[str]:
-        """Return the names of the newest states that a target was last seen to have."""
+        """Return the names of the newest state files (manifests) that a backup target was last seen to have."""
         if (record := self._registry.records.get(target)) is None:
             return set()
         return {record.state, *(record.listing.states if record.listing else ())} - {""}
@@ -268,7 +276,11 @@ class TargetLocations(Component):
     async def _replace(
         self, target: str, before: Mapping[bytes, int], after: Mapping[bytes, int], **fields: object
     ) -> None:
-        """Replace a target's rows, and change these fields of its record in the same transaction."""
+        """Save a change to the local record of which data a backup target has.
+
+        `before` and `after` map the digests of claim parts to bit masks of their missing blocks. `fields` are set in
+        the target's `TargetRecord` in the same transaction.
+        """
         changed = {part: gaps for part, gaps in after.items() if before.get(part) != gaps}
         if (unlisted := before.keys() - after.keys()) or changed:
             rows = partial(self._rows.change, target, changed, unlisted)
@@ -317,10 +329,11 @@ class TargetLocations(Component):
     # --- updates
 
     async def recheck(self, connection: TargetConnection) -> None:
-        """Reread the blocks that are recorded as missing on a target, although one of its indexes lists them.
+        """Reread the blocks that were reported missing or damaged on a backup target, so that its update repairs them.
 
-        The read makes that index agree with the record, so that the update replaces a damaged block, and only then
-        counts it. A block that turns out to be intact takes the place of its lost local copy again.
+        The target's index may still list such a block. The read corrects that index, so that the update replaces the
+        block, and only then counts it. A block that turns out to be intact takes the place of its lost local copy
+        again.
         """
         self._unchecked_gaps.pop(connection.id, None)
         lost_here = set(await self._storage.tier.known_damaged())
@@ -333,10 +346,10 @@ class TargetLocations(Component):
     async def note_update(
         self, connection: TargetConnection, states: Sequence[AuthenticState], unrecorded: Iterable[ClaimSpan]
     ) -> None:
-        """Record a target's contents after an update, from its newest states.
+        """Record which data a backup target has after an update, from its newest state files (manifests).
 
-        `unrecorded` has the claims of unfinished puts, which do not count because the catalog in these states lacks
-        them. Damage that a reader found during the update stays on record, since the update may not have repaired it.
+        `unrecorded` has the claims of unfinished uploads, which do not count because the target's catalog lacks them.
+        Damage that a reader found during the update stays on record, since the update may not have repaired it.
         """
         async with self._changing:
             whole, with_gaps = _listed_parts(states)
@@ -365,9 +378,11 @@ class TargetLocations(Component):
             connection.forget_reported()
 
     async def _find_hidden(self, states: Sequence[AuthenticState], gaps: Mapping[bytes, int]) -> set[bytes]:
-        """Return the intact parts that do not count, because the catalog that names their files has lost a page.
+        """Find intact data on a backup target that does not count as a copy, since the catalog that lists it is
+        damaged.
 
-        That is the catalog of another computer on a shared target, which only that computer's update repairs.
+        That is the catalog of another computer on a shared target, which only that computer's update repairs. Returns
+        digests of claim parts (signed block lists). `gaps` has a bit mask of each claim part's missing blocks.
         """
         damaged = set[bytes]()
         for digest in sorted(digest for digest, bits in gaps.items() if bits):
@@ -382,13 +397,18 @@ class TargetLocations(Component):
         return {digest for digest in hidden - shown if not gaps.get(digest)}
 
     async def _find_gaps(self, connection: TargetConnection, part: ClaimPart) -> int:
-        """Return the needed blocks of a part that no store on a target has, as bits by their index."""
+        """Return a bit mask of the still needed blocks of a claim part (signed block list) that a backup target
+        lacks.
+        """
         missing = set(await connection.find_missing(list(await live_blocks(self._segments, part, self._clock.now()))))
         return bits_of(index for index, block in enumerate(part.ids) if block in missing)
 
 
 def _listed_parts(states: Sequence[AuthenticState]) -> tuple[set[bytes], set[bytes]]:
-    """Return the digests of the claim parts that target states list as complete, and of those with missing blocks."""
+    """Return the data that a target's state files (manifests) list: (fully stored, stored with missing blocks).
+
+    Both are sets of digests of claim parts (signed block lists).
+    """
     whole, with_gaps = set[bytes](), set[bytes]()
     for _, state in states:
         whole.update(set(state.parts) - state.with_gaps)
@@ -397,14 +417,20 @@ def _listed_parts(states: Sequence[AuthenticState]) -> tuple[set[bytes], set[byt
 
 
 def _find_gone_prefixes(expected: Iterable[str], found: StateListing) -> set[str]:
-    """Return the prefixes of a target's stores that have lost their expected state file, and have no newer one."""
+    """Find the computers whose backups on a target were lost or rolled back, and return their file name prefixes.
+
+    For these, the state file (manifest) named in `expected` is gone, and there is no newer one.
+    """
     newest = {one.name.prefix: one.name.number for one in found.newest}
     names = (name for name in map(parse_state_name, expected) if name)
     return {name.prefix for name in names if newest.get(name.prefix, 0) < name.number}
 
 
 def _find_fault(record: TargetRecord, found: StateListing) -> Condition | None:
-    """Return what has happened to a target if it lacks the last state that this computer wrote or recovered from."""
+    """Detect whether a backup target was damaged or emptied, and return which; None if neither.
+
+    The sign is that it lacks the last state file (manifest) that this computer wrote or recovered from.
+    """
     if not record.state and record.listing and record.listing.fault:
         # The recorded fault stays, because the listing that named the expected states has been replaced.
         return record.listing.fault

@@ -22,11 +22,14 @@ class Progress(Struct):
     may_lack_inherited: bool = False
     lacks_claims: bool = False
     awaited: list[NodeId] = []
-    """The members that may have claims of revoked computers which an update could not know."""
+    """The nodes that have yet to report which revoked computers' data they hold, so the target's update may lack it."""
     unasked: set[bytes] = set()
-    """The nodes that had not reported revoked computers' claims yet when the recovered backups were written."""
+    """The nodes that may hold revoked computers' data which the backups recovered from the target lack.
+
+    They had not reported that data yet when the backups were written.
+    """
     is_finished: bool = False
-    """Whether an update has left nothing out."""
+    """Whether the update of a backup target has copied all the data that it should."""
     was_ahead: bool = False
     """Whether the target had a backup that this computer did not know."""
     skipped: set[str] = set()

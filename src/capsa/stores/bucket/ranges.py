@@ -49,10 +49,13 @@ class RangeReader(TaskOwner):
         self._size = min(_WINDOW_SIZE, segment_size // _WINDOWS_JUDGED)
         self._windows_max = _WIDE_WINDOWS_MAX if is_wide else _WINDOWS_MAX
         self._trail_size = self._size * (2 * _WIDE_WINDOWS_MAX if is_wide else _WINDOWS_JUDGED)
-        """The distance in bytes behind a read within which windows are dropped. Earlier ones may serve other reads."""
+        """How many bytes behind the current read the prefetched data is evicted as already consumed.
+
+        Data further back stays, since it may serve other reads.
+        """
         self._downloading = asyncio.Semaphore(_WINDOWS_MAX)
         self._history = deque[tuple[int, int, float]](maxlen=_HISTORY)
-        """Position in the whole log, size and time of the last reads."""
+        """The recent reads as (byte position across all objects, size, time), used to detect sequential reading."""
         self._windows: dict[_Key, tuple[int, asyncio.Task[bytes], asyncio.TimerHandle]] = {}
 
     async def read(self, stored: StoredObject, start: int, stop: int) -> bytes:

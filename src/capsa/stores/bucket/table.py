@@ -42,7 +42,7 @@ class StoredObject:
     """An object in the bucket, as the local object table records it."""
 
     number: int
-    """The number of the object's segment in the index.
+    """The segment number by which the local block index refers to this bucket object.
 
     It may be higher than the number in the object's name, because two writers may have used the same number.
     """
@@ -50,7 +50,7 @@ class StoredObject:
     stamp: str
     """The object's size and ETag when it was last written or checked; empty if unknown."""
     secret: bytes = field(repr=False)
-    """The secret that the index records for the object's segment."""
+    """The key that authenticates the record headers in this object's segment file, as the block index stores it."""
 
     def place(self, record: Record) -> Place:
         return Place(self.number, record.start, record.header.length)
@@ -95,9 +95,10 @@ class ObjectTable:
     def add(
         self, objects: Iterable[tuple[StoredObject, Sequence[Record]]], partial: Container[ObjectName] = ()
     ) -> None:
-        """Durably insert objects and their records.
+        """Durably add bucket objects to the local cache, each with the list of records (such as blocks) that it
+        contains.
 
-        `partial` names the objects in which read errors have hidden records.
+        `partial` names the objects whose lists are incomplete because of read errors.
         """
         with self._lock, self._db as db:
             for one, records in objects:
@@ -110,7 +111,10 @@ class ObjectTable:
                     db.execute("REPLACE INTO facts VALUES (?, x'')", (f"{_PARTIAL}{one.number}",))
 
     def extend(self, number: int, records: Iterable[Record]) -> None:
-        """Add newly found records to an object, and mark it as partial. Call `mark_complete` once they are indexed."""
+        """Add newly found records (such as blocks) to the cached table of contents of the bucket object `number`.
+
+        The object is marked as incompletely read. Call `mark_complete` once the block index has the records.
+        """
         with self._lock, self._db as db:
             db.executemany("INSERT INTO records VALUES (?, ?, ?, ?, ?, ?, ?)", (_row(number, one) for one in records))
             db.execute("REPLACE INTO facts VALUES (?, x'')", (f"{_PARTIAL}{number}",))
@@ -119,7 +123,10 @@ class ObjectTable:
         self._rows("DELETE FROM facts WHERE name = ?", f"{_PARTIAL}{number}")
 
     def partial_objects(self) -> set[int]:
-        """Return the numbers of the objects of which a read error has hidden records. These may be readable later."""
+        """Return the numbers of the bucket objects whose contents are only partly known, because of read errors.
+
+        The rest may be readable later.
+        """
         return {int(name.removeprefix(_PARTIAL)) for name in self.facts() if name.startswith(_PARTIAL)}
 
     def is_partial(self, number: int) -> bool:
@@ -142,7 +149,7 @@ class ObjectTable:
         return [number for (number,) in self._rows("SELECT number FROM objects")]
 
     def highest(self) -> int:
-        """Return the highest object number; 0 if the table is empty or not open yet."""
+        """Return the highest sequence number of the known bucket objects; 0 if the table is empty or not open yet."""
         return int(self._rows("SELECT max(number) FROM objects")[0][0] or 0) if self._connection is not None else 0
 
     def find(self, number: int) -> StoredObject | None:
@@ -159,7 +166,7 @@ class ObjectTable:
         return self._objects("name > ? AND name <= ?", after, last)
 
     def records(self, number: int, start: int = 0, stop: int = _SPAN) -> list[Record]:
-        """Return an object's records whose headers begin in a range."""
+        """List the records (such as blocks) that begin in a byte range of a bucket object, from the local cache."""
         sql, base = "SELECT * FROM records WHERE position >= ? AND position < ?", number * _SPAN
         return [
             Record(position - base, RecordHeader(RecordKind(kind), *fields), payload)

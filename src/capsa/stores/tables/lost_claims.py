@@ -1,8 +1,8 @@
-"""Record that claims may have been lost without a trace, and delay garbage collection in that case.
+"""Record that claims (pins on blocks) may have been lost without a trace, and delay garbage collection in that case.
 
-A rebuilt index knows only the claim parts in the surviving segments, so a block that seems unclaimed may belong to a
-lost part. The grace periods of pending blocks and of blocks in the bin therefore start again. That gives other nodes
-time to send the lost parts back, or the owner time to notice.
+A rebuilt index knows only the claims in the surviving segment files, so a block that seems unclaimed may belong to a
+lost claim. The grace periods of unclaimed blocks and of blocks in the bin therefore start again. That gives other nodes
+time to send the lost claims back, or the owner time to notice.
 """
 
 from __future__ import annotations
@@ -12,7 +12,10 @@ from typing import Final
 import apsw
 
 _UNKNOWN_CLAIM: Final = b"\0"
-"""The placeholder claim id under which blocks are pending whose real claim may be lost. No real claim has this id."""
+"""A placeholder claim id that keeps blocks for a grace period if their real claim (pin) may have been lost.
+
+No real claim has this id.
+"""
 _RENEW: Final = (
     "UPDATE pending SET came = :now WHERE came < :now",
     # A lost part may also cover the blocks that are pending, or whose known claims are all released.
@@ -27,18 +30,24 @@ _RENEW: Final = (
 
 
 class LostClaimsFlag:
-    """The index's flag that says that unknown claims may have been lost. Change it only within a transaction."""
+    """A flag in the block index that delays garbage collection, because claims (pins on blocks) may have been lost.
+
+    Change it only within a transaction.
+    """
 
     def __init__(self, connection: apsw.Connection) -> None:
         self._db = connection
 
     def open(self) -> None:
-        """Record that unknown claims may have been lost. A new index starts with this flag set."""
+        """Record that claims (pins) may have been lost, to delay garbage collection.
+
+        A new index starts with this set.
+        """
         self._db.execute("UPDATE doubts SET open = 1 WHERE open = 0")
 
     @property
     def is_open(self) -> bool:
-        """Whether claims may have been lost, and the grace periods have not been restarted since."""
+        """Whether claims (pins) may have been lost, and the deletion of unclaimed blocks has yet to be postponed."""
         ((is_open,),) = list(self._db.execute("SELECT open FROM doubts"))
         return bool(is_open)
 

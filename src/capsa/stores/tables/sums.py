@@ -30,7 +30,10 @@ SELECT substr(blocks.id, 1, {ADDED_SIZE}) FROM items CROSS JOIN cover USING (ite
 
 
 class PartSum(Struct, frozen=True):
-    """The number of a claim part's stored blocks, and the checksum of their ids. Released claims are left out."""
+    """A summary of which blocks of a claim part (signed block list) are stored here, for comparing inventories.
+
+    It has the number of these blocks, and the checksum of their ids. Released claims are left out.
+    """
 
     position: int
     """The cursor with which a listing continues after this claim part."""
@@ -41,15 +44,19 @@ class PartSum(Struct, frozen=True):
 
 
 class SumRows:
-    """Read-only index queries that compute the checksum of each claim part's stored block ids."""
+    """Read-only index queries for the checksums of stored block ids, with which nodes compare their inventories.
+
+    There is one checksum for each claim part (signed block list).
+    """
 
     def __init__(self, connection: apsw.Connection) -> None:
         self._db = connection
 
     def behind(self, position: int) -> list[PartSum]:
-        """Return the checksums of the next claim parts after the cursor `position`, which starts at 0.
+        """Return the next batch of inventory checksums: one over the stored block ids of each claim part.
 
-        One call does a few milliseconds of work. The result is empty at the end.
+        `position` is the pagination cursor, which starts at 0. One call does a few milliseconds of work. The result is
+        empty at the end.
         """
         found: list[PartSum] = []
         blocks = 0

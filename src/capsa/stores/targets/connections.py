@@ -67,7 +67,7 @@ class SharedRemote:
 
 
 class _TrackedBucket:
-    """A `Bucket` that reports each of its requests to a `SharedRemote`."""
+    """A `Bucket` wrapper that keeps the shared server connection from being closed as idle during its requests."""
 
     def __init__(self, bucket: Bucket, remote: SharedRemote) -> None:
         self.location = bucket.location

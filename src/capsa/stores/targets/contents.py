@@ -43,7 +43,7 @@ class BorrowedDisk(Struct, frozen=True):
 
     disk: Disk
     statements: tuple[bytes, ...] = ()
-    """The signed membership statements with which that data directory was created."""
+    """The signed membership records with which the other node's data directory was created."""
 
 
 class Places(Protocol):
@@ -58,7 +58,10 @@ class Places(Protocol):
         ...
 
     def borrow(self, address: TargetAddress) -> AbstractAsyncContextManager[BorrowedDisk]:
-        """Return a view of the data directory at an address, which stays unchanged; for a bucket, an empty disk."""
+        """Provide a temporary view of another node's data directory, to open its block store without changing it.
+
+        If the address is a bucket, the view is an empty disk.
+        """
         ...
 
     async def close_idle(self, seconds: float) -> None:

@@ -87,7 +87,10 @@ class SpaceGuard(StoreWrapper):
         await self._inner.put(claim, blocks)
 
     async def put_pages(self, claim: ClaimId, blocks: Sequence[tuple[BlockId, Buffer]]) -> None:
-        """Store catalog pages of others, which are refused only at `Margin.LAST`, as their claims are."""
+        """Store other members' catalog pages, even on a disk that is too full for their file data.
+
+        Like their claims, the pages are refused only at the lowest threshold of free space, `Margin.LAST`.
+        """
         await self._take(sum(len(data) for _, data in blocks), Margin.LAST)
         await self._inner.put(claim, blocks)
 

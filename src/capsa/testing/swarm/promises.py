@@ -50,10 +50,12 @@ class Promise:
     wanted: int
     retain_until: int
     holders: tuple[frozenset[str], ...]
-    """For the part and for each block, the hosts that had it when it was acknowledged."""
+    """The simulated hosts that really had the data when it was acknowledged: a set for its claim and for each block."""
 
     def was_on(self, hosts: Collection[str]) -> bool:
-        """Whether the hosts together had the claim part and all its blocks at the time of the acknowledgement."""
+        """Whether the given simulated hosts together had all the promised data, and its claim, when it was
+        acknowledged.
+        """
         return not any(holders.isdisjoint(hosts) for holders in self.holders)
 
 
@@ -95,7 +97,9 @@ class Promises:
         self._newest: dict[tuple[str, NodeId], int] = {}
 
     def kept(self, now: float) -> Iterator[Promise]:
-        """Yield the acknowledged claims that are unreleased or still retained at the Unix time `now`."""
+        """Yield the acknowledged writes that must still exist at the Unix time `now`: not released, or still
+        retained.
+        """
         for promise in self._promises.values():
             if promise.claim not in self._released or promise.retain_until > now:
                 yield promise
@@ -140,7 +144,10 @@ class Promises:
     # The following methods implement `capsa.testing.world.members.CommandObserver`.
 
     def asked(self, home: str, message: Message) -> None:
-        """Observe a command's request to its node. Releases and catalog heads in it count as signed from now on."""
+        """Record the blocks, releases and catalog commits in a simulated command's request, for checking invariants.
+
+        `home` names the command's computer. Releases and catalog heads in the request count as signed from now on.
+        """
         if isinstance(message, StoreBlocks):
             self._given[home].update(map(BlockId, message.ids))
         elif isinstance(message, EndClaims):

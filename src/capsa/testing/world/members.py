@@ -49,9 +49,12 @@ TIMING: Final = Timing(tick=4.0, sync=30.0, transfer=5.0, ask=5.0, dial_retry=0.
 With even longer ticks, a quiet node would be suspected before it was pinged.
 """
 BRISK: Final = Timing(replicate=2.0, transfer=5.0, ask=5.0, dial_retry=0.5, dial_retry_max=4.0)
-"""The ticks and the gossip of a real node, for tests of how soon something happens."""
+"""Timing for simulated nodes with a real node's tick and gossip intervals, for tests of how soon something happens."""
 PAGE_SIZE: Final = 1000
-"""The size up to which a node treats a block as a tree page: above all pages of `SHAPE`, and below a chunk."""
+"""The size in bytes up to which a simulated node takes a block for a Merkle tree page rather than file data.
+
+It is above the size of all pages of `SHAPE`, and below that of a chunk.
+"""
 SEGMENT_SIZE: Final = 32 * 1024
 CAPACITY: Final = 10**9
 PEER_PORT: Final = 1

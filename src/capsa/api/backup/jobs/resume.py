@@ -102,7 +102,7 @@ _TIME_RESOLUTION_NS: Final = 2 * 10**9
 
 
 class _WholeBackup(Struct, frozen=True):
-    """The newest state of a paused folder that can be read in full."""
+    """The newest fully readable backup of a replaced computer's folder, chosen for restoring it on this computer."""
 
     snapshot: StoredSnapshot | None
     """The snapshot to restore; None if the folder's last stored state is restored instead."""
@@ -110,7 +110,7 @@ class _WholeBackup(Struct, frozen=True):
     later: LaterChanges
     """The changes that were stored after the chosen snapshot or checkpoint."""
     is_outdated: bool = False
-    """Whether a later run has finished, and cannot be read in full."""
+    """Whether a newer finished backup exists, which was passed over because it cannot be read in full."""
 
 
 async def restore_backup(
@@ -209,7 +209,11 @@ def _with_notes(result: _Result, notes: Sequence[Hint]) -> _Result:
 async def _plan_restore(
     connection: CommandContext, stored_path: str, folder: str | os.PathLike[str] | None, device: str
 ) -> tuple[tuple[FoundBackup, UnfinishedRestore, CatalogView, Restoration], Choice]:
-    """Return the files of a paused folder that are to be restored, and their totals."""
+    """Plan the restore of a folder that another computer backed up, by default a computer that this one replaces.
+
+    Returns the plan, and the reason why its snapshot was chosen. The plan consists of the backup, the record for
+    resuming an interrupted restore, the files to restore, and a progress report with their totals.
+    """
     states = ("paused", "stopped", "elsewhere") if device else ("paused",)
     backup = (await _find(connection, stored_path, *states, device=device))[0]
     stored_path, place = backup.shown.key, _place(backup, folder, connection.home.root)
@@ -358,9 +362,10 @@ async def copy_settings(connection: CommandContext, targets: Sequence[str]) -> N
 
 
 async def find_named_backup(connection: CommandContext, stored_path: str, *, any_computer: bool = False) -> FoundBackup:
-    """Return the paused backup with a stored path. Raises `NotFoundError` or `RefusedError` if there is none.
+    """Look up, by stored path, a replaced computer's backup that is paused until this computer takes it over.
 
-    If `any_computer` is true, fall back to the newest backup by a computer that this computer has not replaced.
+    If `any_computer` is true, fall back to the newest backup by a computer that this computer has not replaced. Raises
+    `NotFoundError` or `RefusedError` if there is no such backup.
     """
     named = await _list_named(connection, stored_path)
     if any_computer and named and not any(one.shown.state in ("here", "paused") for one in named):
@@ -459,7 +464,7 @@ def _has_watch_runs(backup: FoundBackup) -> bool:
 
 
 async def _choose(connection: CommandContext, backup: FoundBackup) -> _WholeBackup:
-    """Choose the newest state of a paused backup that can be restored completely.
+    """Choose the newest backup of a replaced computer's folder that can be restored completely.
 
     Backups of a watched folder, and backups by capsa 0.2.0, can finish without a snapshot. Their files are included if
     none of them is lost.

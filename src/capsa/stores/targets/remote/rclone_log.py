@@ -95,7 +95,7 @@ class _Line(msgspec.Struct):
 
 
 class RcloneLog:
-    """Passes the causes in the log of one process to the requests that wait for them."""
+    """Parses an rclone process's log, and tells each failed request the cause that rclone has logged for it."""
 
     def __init__(self) -> None:
         self._watchers: dict[asyncio.Future[str], tuple[str, str]] = {}

@@ -52,10 +52,10 @@ class ActionKind(StrEnum):
 
 
 _COMMANDS: Final = (ActionKind.ROTATE, ActionKind.AWAY, ActionKind.LEAVE)
-"""The kinds of actions that are generated from a separate random stream, after all others."""
+"""The simulated actions that are added to a test plan last, and drawn from a separate random stream."""
 _COMMANDS_MAX: Final = 4
 _WITHOUT_COMMANDS: Final = 5
-"""Seeds that are multiples of this number get no actions from `_COMMANDS`.
+"""Test plans whose seeds are multiples of this number contain no `ROTATE`, `AWAY` or `LEAVE` actions.
 
 Some bugs only show if few nodes have their copies replaced.
 """

@@ -51,7 +51,10 @@ from capsa.testing.swarm.years.plans import ActionKind, RareEvent
 from capsa.testing.swarm.years.sentences import named_targets
 
 _ROUNDS_MAX: Final = 3
-"""How often the owner follows the advice. The advice of one command may only appear after that of another."""
+"""How many times the simulated owner follows capsa's repair advice before a remaining warning fails the test.
+
+The advice of one command may only appear after that of another.
+"""
 _CLEARANCE_RUNS_MAX: Final = 6
 _UNVERIFIED: Final = "fails to verify"
 
@@ -77,7 +80,10 @@ class FinalChecks:
         self._rng = random.Random(cluster.plan.seed)
 
     async def check(self) -> None:
-        """Raise a `ViolationError` unless all ends well at the newest computer, if the owner can get one."""
+        """End all simulated faults, follow capsa's advice, and raise a `ViolationError` if a problem is still reported.
+
+        This runs on the owner's newest computer, and is skipped if none exists or can be recovered.
+        """
         cluster = self._cluster
         cluster.log("all faults end")
         self._faults.end_all()
@@ -132,7 +138,9 @@ class FinalChecks:
             owner.folder(home).change(self._rng, cluster.host(home).clock.now())
 
     async def _rewrite_worn_files(self, how: Command) -> None:
-        """Run `target sync --check`, which must rewrite all that parity corrects in this computer's own files."""
+        """Run `target sync --check`, and check that it rewrites this computer's target files with simulated bad
+        sectors.
+        """
         await self._owner.sync_targets(how, check=True)
         prefix = short_id(self._cluster.node(how.home))
         left = [one.name for medium in self._shelf for one in medium.wear if f"/{prefix}" in one.name]
@@ -141,7 +149,11 @@ class FinalChecks:
             violated(Invariant.BACKUP_HEALS, f"a check by {how.home} has left the bad sectors in {left[0]}")
 
     async def _acknowledge(self, home: str, connection: CommandContext) -> None:
-        """Give up unfinished restores and paused backups, and accept mass changes and late backups."""
+        """Dismiss, as the simulated owner, all health warnings that wait for the owner's decision.
+
+        These concern unfinished restores, mass changes, and the paused or belatedly found backups of replaced
+        computers.
+        """
         for folder in sorted({one.prefix for one in await list_snapshots(connection)}):
             with suppress(NotFoundError):
                 await dismiss_restore(connection, folder)
@@ -275,7 +287,10 @@ class FinalChecks:
         return ""
 
     async def _checks_alarm(self, home: str) -> str:
-        """Run `verify` and a drill. An earlier drill that failed is reported until one has passed."""
+        """Run `verify` and a test restore on a simulated computer, and describe the first failure; empty if both pass.
+
+        An earlier test restore that failed is reported until one has passed.
+        """
         owner, how = self._owner, Command(home)
         if (report := await owner.run_verify(how, deep=False)) is None or not is_all_verified(report):
             return f"{_UNVERIFIED}: {report and report.verification!r}"

@@ -34,7 +34,7 @@ File: TypeAlias = tuple[str, bytes]
 
 
 class Recovery(Struct):
-    """What a new computer got from a medium."""
+    """The result of a trial recovery from a simulated backup target: what a new computer could read from it."""
 
     failure: str = ""
     """Why `recover` failed; empty if it did not."""

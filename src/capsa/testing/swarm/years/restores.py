@@ -69,7 +69,10 @@ class Restores:
         return bool(snapshots)
 
     async def _prepare(self, how: Command, rng: random.Random) -> bool:
-        """Give a computer the chance to know all damage; return False if it still waits for a lost computer."""
+        """Before a restore check, bring all simulated members online, and let a computer detect any data loss.
+
+        Returns False if the check must be skipped, because the computer still waits for a lost computer.
+        """
         await self._conditions.reunite(how, rng)
         if not self._cluster.is_complete(how.home):
             return False

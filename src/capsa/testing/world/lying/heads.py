@@ -24,10 +24,13 @@ class Heads:
         self._liar = liar
         self._oldest: dict[Chain, Head] = {}
         self._own: Head | None = None
-        """The newest head of this very device."""
+        """The lying node's own newest catalog head (signed root pointer), from which it forges conflicting heads."""
 
     def hear(self, sync: Sync) -> None:
-        """Remember the oldest head of each device, and the newest of this one."""
+        """Collect catalog heads (signed root pointers) from a gossip message, to replay or fork them later.
+
+        It keeps the oldest head of each device, and the newest of the lying node.
+        """
         for blob in sync.heads:
             with suppress(IntegrityError):
                 head = Head.parse(blob, self._liar.config.network)
@@ -51,7 +54,7 @@ class Heads:
         return sync
 
     def _first(self, keys: OwnerKeys) -> Head:
-        """Return the head of an empty catalog."""
+        """Sign a head (root pointer) of an empty catalog, for the lying node to fork if it has no real head yet."""
         return make_head(
             keys,
             self._liar.config.network,

@@ -89,7 +89,7 @@ class Handle(Struct, frozen=True):
     """An open file or folder."""
 
     field: bytes
-    """The handle, encoded as the field of a request."""
+    """The SFTP server's handle for an open file or folder, already encoded for use in request packets."""
 
 
 class Attributes(Struct, frozen=True):
