@@ -33,9 +33,9 @@ class GapLog:
         Pass an earlier value to `since` to get the newer gaps.
         """
         self.pruned: dict[BlockId, Page] = {}
-        """In-memory variants of inner catalog pages from which the missing children were removed."""
+        """In-memory copies of catalog tree nodes without their missing children, so that the rest can be read."""
         self.silent: Sequence[NamedNode] = ()
-        """The owner's computers that did not answer when the heads were read last."""
+        """The owner's computers that did not answer when their newest catalogs were last looked up."""
         self.reads = 0
         """The number of times that the catalog heads were read."""
         self._has_other_members = False
@@ -48,7 +48,10 @@ class GapLog:
         self._met[gap.device] = self.mark, gap
 
     def since(self, mark: int = 0) -> list[Gap]:
-        """Return the gaps that any reader met since `mark` had this value."""
+        """Return the unreadable parts of the catalog that readers have met since an earlier moment; by default, all.
+
+        `mark` is the value that the counter `self.mark` had at that moment.
+        """
         return [gap for met, gap in self._met.values() if met > mark]
 
     def note_heads(self, reply: HeadsReply) -> None:
@@ -72,7 +75,10 @@ class GapLog:
         self._met.clear()
 
     def add_pruned(self, pages: dict[BlockId, Page]) -> None:
-        """Cache catalog pages whose missing children were removed, and evict the oldest such pages."""
+        """Cache copies of catalog tree nodes without their missing children, so that the rest can still be read.
+
+        The oldest cached copies are evicted.
+        """
         old = [block for block in self.pruned if block not in pages]
         for block in old[: max(0, len(old) - _PRUNED_MAX)]:
             del self.pruned[block]

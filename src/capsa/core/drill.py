@@ -164,9 +164,10 @@ class Sample:
                 self._left += len(heapq.heappop(self._chosen)[2])
 
     def chosen(self) -> Iterable[tuple[VersionEntry, VersionEntry, list[range]]]:
-        """Return the sampled versions, each with its source entry and the byte ranges to fetch.
+        """Return the file versions that were sampled for a test restore, with earlier failures first.
 
-        Earlier failures are first.
+        Each tuple has the version, the catalog entry that keeps it (itself or its snapshot), and the byte ranges to
+        fetch.
         """
         parts = {key: some.copy() for key, some in self._again.items()}
         for *_, part, version, source in sorted(self._chosen, key=lambda one: -one[1]):
@@ -202,9 +203,9 @@ class DrillHistory(Struct, frozen=True):
     problem: Annotated[str, Meta(max_length=200)] = ""
     """Why the last drill failed. It is cleared when a drill passes."""
     suspects: Annotated[Mapping[str, Annotated[int, Meta(ge=0)]], Meta(max_length=NAMED_MAX)] = {}
-    """The byte offsets that could not be recovered, by the id of the version's root page.
+    """The files that a test restore could not recover, which the next test restore tries again.
 
-    The next drill retries them.
+    The mapping leads from the id of a file version's root block to the byte offset that failed.
     """
     began: float = 0.0
     """When the node's current automatic drill began."""
@@ -221,7 +222,10 @@ class DrillHistory(Struct, frozen=True):
         return bool(self.problem) or not 0 <= now - self.passed < _MONTH
 
     def trying(self, now: float, seed: bytes) -> DrillHistory:
-        """Return the history at the start of an attempt, which continues a drill or begins one with this seed."""
+        """Return the history after recording the start of an attempt at an automatic test restore.
+
+        The attempt continues a recent test restore, or else begins a new one whose random sample is drawn with `seed`.
+        """
         if self.tries and 0 <= now - self.began < (_WEEK if self.problem else _MONTH):
             return replace(self, tries=self.tries + 1, tried=now)
         return replace(self, began=now, seed=seed, tries=1, tried=now)

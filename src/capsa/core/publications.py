@@ -89,7 +89,10 @@ class _Signed(msgspec.Struct, frozen=True, array_like=True):
 
 @dataclass(frozen=True, slots=True)
 class SignedPublication:
-    """A publication whose signature holds, and its verbatim bytes, which have the keys of its listings."""
+    """An owner's list of published folders whose signature was verified, with its original signed bytes.
+
+    These bytes contain the decryption keys of the folders' file lists.
+    """
 
     owner: OwnerId
     publication: Publication
@@ -171,7 +174,10 @@ def check_folder_name(name: str) -> str:
 
 
 class Published(Struct, frozen=True):
-    """An owner's published folders, merged from all its devices, with the highest number seen from each device."""
+    """The folders that an owner lets all members read, merged from the lists that the owner's devices have signed.
+
+    `seen` has the sequence number of each device's newest list.
+    """
 
     folders: tuple[Folder, ...] = ()
     seen: Mapping[bytes, int] = {}
@@ -254,7 +260,10 @@ class PublicationNames(Message, frozen=True, array_like=True):
 
 
 class TradePublications(Message, frozen=True, array_like=True):
-    """Ask for the publications of these digests, and bring others in return. The reply is `Publications`."""
+    """Exchange members' signed lists of published folders with another node. The reply is `Publications`.
+
+    `wanted` has the digests of the lists to fetch, and `values` has the lists that are sent in return.
+    """
 
     code = 92
     wanted: Ids = ()
@@ -299,7 +308,10 @@ class PublicationList(Message, frozen=True, array_like=True):
 
 
 class Publish(Message, frozen=True, array_like=True):
-    """Store the owner's signed publication, and send it to all connected members. The reply is `PublishReply`."""
+    """Have the node store the owner's signed list of published folders, and send it to all connected members.
+
+    The reply is `PublishReply`.
+    """
 
     code = 242
     value: Value

@@ -33,7 +33,7 @@ from capsa.runtime import Entropy
 
 OPEN_SECONDS: Final = 8.0
 PIECE_SECONDS: Final = 30.0
-"""The timeout for the acknowledgement of a relayed piece, counted from when the piece has been sent."""
+"""How long to wait for the acknowledgement of data sent through a relay, counted from the end of the sending."""
 _WINDOW_SIZES: Final = (32 * 1024, PIECES_MAX * PIECE_SIZE_MAX)
 """The smallest and the largest send window of a relayed connection, in unacknowledged bytes."""
 _FAST_SECONDS: Final = 2.0

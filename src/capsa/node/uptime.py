@@ -77,7 +77,10 @@ class UptimeHistory(Component):
         await self._save_value(_KEY, _StoredUptimes(shown, tuple(self._of.items())))
 
     def returning_too_late(self) -> set[NodeId]:
-        """Return the offline holders that still count, but will probably return only after this node stops."""
+        """Return the offline storage peers that will probably return only after this node has gone offline too.
+
+        Their blocks may need extra copies. Peers whose copies already count as lost are left out.
+        """
         liveness = self._peers.liveness
         absences, me = self._peers.members.table.absences(), self._uptime(self._config.node)
         repair_after = self._timing.repair_after

@@ -89,8 +89,8 @@ class Scrub:
     async def _write_again(self, headless: Sequence[tuple[ListedRecord, bytes]]) -> None:
         """Rewrite intact payloads whose record headers are damaged, because a rebuild of the index would miss them.
 
-        The claim for which a block was put is lost with its header, so the new record is pending for seven days from
-        now.
+        The header named the claim (pin) for which a block was stored. Since that is lost, the new record is kept for
+        seven days from now even if nothing claims it.
         """
         came = int(self._clock.now())
         found = [
@@ -105,7 +105,10 @@ class Scrub:
 
 
 def _scrub_batch(reader: SegmentReader, position: int, size: int) -> _BatchResult:
-    """Read and verify about `size` bytes of the indexed records after `position`. Runs on the care lane."""
+    """Read and verify about `size` bytes of stored records after `position` in the index, to detect bit rot.
+
+    Runs in the worker thread for maintenance.
+    """
     look = _BatchResult(position)
     listed = reader.index.listed(position, _STEP_RECORDS)
     for segment, some in groupby(_up_to(listed, size), key=lambda one: one.place.segment):

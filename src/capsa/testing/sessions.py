@@ -49,7 +49,7 @@ Joiner = Callable[[Handler, Handler], AbstractAsyncContextManager[tuple[Session,
 SessionCheck = Callable[[Joiner], Awaitable[None]]
 
 MESSAGES: Final = tuple(message for message in PEER_MESSAGES if message is not Released)
-"""Messages that both sides know; `Released` stands for an unknown kind."""
+"""The message types that the sessions under test know. `Released` is left out, to test an unknown type."""
 
 _MIB: Final = 1024 * 1024
 _TIMEOUT: Final = 30.0

@@ -44,7 +44,7 @@ class Overlap(Struct, frozen=True):
 
 
 def find_overlaps(connection: CommandContext, backups: Iterable[str]) -> list[Overlap]:
-    """Return the overlaps of some backed-up folders with this computer's access keys."""
+    """Pair backed-up folders with the writable access keys (S3 or WebDAV logins) whose folders overlap them."""
     return _pair(_writing_keys(connection), backups)
 
 
@@ -76,7 +76,11 @@ async def check_new_access_key(connection: CommandContext, key: AccessKey) -> li
 
 
 async def check_backup_folder(connection: CommandContext, folder: str) -> list[str]:
-    """Return warnings about backing up into a folder; raise `RefusedError` if a new backup would shut out a program."""
+    """Check a backup's stored folder for overlaps with the folders of S3 or WebDAV logins, and return warnings.
+
+    These logins (access keys) can only read a backup. Raises `RefusedError` if a new backup would contain the whole
+    folder of a writable access key.
+    """
     if not (overlaps := find_overlaps(connection, [folder])):
         return []
     named = [one for one in overlaps if one.shuts_out]

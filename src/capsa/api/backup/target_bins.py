@@ -46,22 +46,26 @@ class EmptiedTargetBin(Struct, frozen=True):
     dropped_names: tuple[str, ...]
     """The paths of some of the files that were removed since the target's last finished update."""
     retained: int
-    """The bytes that stay, because no other member's clock confirms that their retention has ended."""
+    """The bytes that stay in the target's bin, because no other member's clock confirms that their retention ended."""
     full: bool = False
     """Whether the target still has no space for its update. This is false in a preview."""
 
 
 class _Deletable(Struct, frozen=True):
-    """The data that emptying a target's bin would delete. Fields that `TargetBin` also has mean the same there."""
+    """The data that emptying a backup target's bin (trash) would delete."""
 
     size: int
+    """The number of bytes that emptying the bin would delete."""
     retained: int
+    """The bytes that would stay in the bin, because no other member's clock confirms that their retention ended."""
     claims: Set[bytes]
+    """The ids of the released (unpinned) claims whose blocks would be deleted from the target."""
     only_there: Set[bytes]
     """The released claims for which the target has a block that this computer does not have."""
     dropped: Set[str]
     """The paths of the files on the target that were removed since its last finished update."""
     hindrance: str = ""
+    """Why the target's bin may not be emptied now; empty if it may."""
     advice: str = ""
 
     def without(self, left: _Deletable) -> _Deletable:

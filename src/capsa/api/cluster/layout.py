@@ -41,7 +41,7 @@ _ANOTHER_FOLDER: Final = at_terminal("Choose another folder with --dir.")
 
 
 class Manifest(Struct, frozen=True):
-    """The content of `capsa-cluster.json`."""
+    """The description of a cluster of nodes on this computer, as stored in `capsa-cluster.json`."""
 
     format: int
     nodes: Annotated[
@@ -127,7 +127,10 @@ def write_manifest(folder: Path, manifest: Manifest) -> None:
 
 
 def is_cluster_home(home: Path) -> bool:
-    """Whether `reserve` created this folder. The user may have put something else in its place since."""
+    """Whether a folder is a data directory that was created for a local cluster, as its marker file shows.
+
+    The user may have put something else in its place since.
+    """
     return not home.is_symlink() and (home / _MARK_FILE).exists()
 
 

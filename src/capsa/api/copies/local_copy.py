@@ -31,7 +31,10 @@ _SAMPLE: Final = 64
 # The possible contents of the state file that records whether a folder has a local copy.
 _KEEPS: Final = b"yes"
 _DROPS: Final = b"no"
-"""The state of a folder whose last backup kept no local copy, though the setting `auto` may keep one later."""
+"""The content of a folder's state file if its last backup kept no local copy.
+
+The setting `auto` may still keep a local copy in a later backup.
+"""
 _DECLINED: Final = b"never"
 """The owner has chosen to keep no local copy, and `auto` follows that choice."""
 _FETCH_PENDING: Final = b"fetch"

@@ -187,9 +187,9 @@ async def renew_for_targets(connection: CommandContext) -> int:
 
 
 async def follow_compactions(connection: CommandContext) -> list[str]:
-    """Fix up the removals, shares and publications that ran concurrently with a compaction.
+    """Resolve the conflicts that arise if one computer repacks files while another removes, shares or publishes them.
 
-    Returns the paths of the files whose shared caps have become invalid.
+    Returns the paths of the files whose caps (share tokens) have become invalid.
     """
     invalid = await resolve_conflicts(connection.files())
     with suppress(IncompleteError):  # listings cannot be written while the catalog has gaps

@@ -55,12 +55,18 @@ _NAMES_TRIED: Final = 20
 
 
 class BackupRun(Struct, frozen=True):
-    """One run of a scheduled backup. The fields mean the same as in `capsa.core.backup.history.PastRun`."""
+    """One past run of a scheduled backup, as the web UI shows it."""
 
     began: datetime
     outcome: str
+    """How the backup run ended: `stored`, `uncopied`, `incomplete` or `failed`.
+
+    An `uncopied` run stored all files, but reached too few targets. An `incomplete` run left out files or steps.
+    """
     new_bytes: int
+    """The number of bytes that the backup run added, after deduplication."""
     reason: str
+    """Why the backup run failed or was incomplete."""
 
 
 class BackupOrigin(Struct, frozen=True):

@@ -323,7 +323,10 @@ class ClashResolver:
 
     @property
     def paths(self) -> set[str]:
-        """Return the paths to store again after the removals, including parent folders that were briefly empty."""
+        """Return the paths to store again, now that the stored files or folders that clashed with them are removed.
+
+        This includes parent folders that were briefly empty.
+        """
         above = {folder for place in self._cleared for folder in folders_of(place)}
         return self._files | above | self.admitted_folders
 
@@ -405,7 +408,10 @@ class _OriginRecorder:
             self._under_way[job.path] = job
 
     async def note(self, stored: Stored, journal: Journal) -> None:
-        """Queue a stored file's origin for the journal, or remember the size and time of a file that failed."""
+        """Queue a record of the path on disk that a stored file came from, so that its deletion can be mirrored.
+
+        If storing the file failed, its size and modification time are remembered instead.
+        """
         job = self._under_way.pop(stored.path, None)
         if job is None or stored.is_origin_noted:
             return
@@ -419,7 +425,10 @@ class _OriginRecorder:
             await self.flush(journal)
 
     async def flush(self, journal: Journal) -> None:
-        """Write the queued origins that are new to the journal. If the disk is full, the next put writes them."""
+        """Save in the local journal which path on disk each recently stored file came from, unless that is known.
+
+        If the disk is full, the next put saves these records.
+        """
         unchanged, new = self._unchanged, self._new
         self._unchanged, self._new = [], []
         known = await journal.came_from(unchanged)

@@ -46,7 +46,10 @@ class Topic(Enum):
     """A group of warnings that the owner acknowledges together. No topic implies another."""
 
     CHANGES = auto()
-    """Warnings about a folder's files: mass changes, files that a backup missed, and late backups."""
+    """Warnings about a backed-up folder's files.
+
+    They report unusually many changes, files that a backup missed, or an unrestored backup by a replaced computer.
+    """
     CONFLICTS = auto()
     LOST_CATALOGS = auto()
     UNREADABLE_RECORDS = auto()
@@ -54,10 +57,10 @@ class Topic(Enum):
 
 
 class Acknowledged(Struct):
-    """The outcome of an acknowledgement."""
+    """A summary of the health warnings that the owner has just dismissed, as with `capsa acknowledge`."""
 
     left: int = 0
-    """How many files in other folders still count as a mass change."""
+    """How many files outside the acknowledged folder still count towards the warning of unusually many changes."""
     conflicts: int = 0
     """How many files are no longer in conflict."""
     lost_catalogs: list[str] = []
@@ -69,7 +72,10 @@ class Acknowledged(Struct):
 
 
 class WarningKind:
-    """A kind of warning. In all methods, `folder` is a stored path as the catalog spells it, or empty for all files."""
+    """The base class for a kind of health warning, which defines how it is detected, described and dismissed.
+
+    In all methods, `folder` is a stored path as the catalog spells it, or empty for all files.
+    """
 
     topic: ClassVar[Topic | None] = None
     """The topic under which the owner acknowledges the warning; None if it ends only when its cause does."""
@@ -81,7 +87,7 @@ class WarningKind:
         """A function that returns the warnings in a data directory's readable records. It needs no unlocked keys."""
 
     async def describe(self, connection: CommandContext, folder: str) -> list[str]:
-        """Return a line for each thing that `acknowledge` would accept now."""
+        """Return a line of text for each current warning of this kind that the owner could dismiss for the folder."""
         return []
 
     async def acknowledge(self, connection: CommandContext, folder: str, outcome: Acknowledged) -> None:
@@ -101,7 +107,10 @@ R = TypeVar("R", bound=_FolderRecord)
 
 
 class _FolderWarnings(WarningKind, Generic[R]):
-    """Warnings with a record for each folder. Acknowledging removes the record, unless `accepted` returns a new one."""
+    """A kind of health warning that is saved as one record for each affected folder.
+
+    Acknowledging the warning removes its record, unless the callback `accepted` returns a replacement.
+    """
 
     topic = Topic.CHANGES
 
@@ -202,10 +211,10 @@ class _Conflicts(WarningKind):
 
 
 class _LostCatalogs(WarningKind):
-    """Warnings that the last catalog of a revoked computer is lost.
+    """Health warnings that the last catalog (file list) of a revoked computer is lost.
 
-    The node stores them with its count of the files, because it needs them to update targets.
-    If that count is damaged, the files are reported as not counted, and the next count finds the loss again.
+    The node stores them with its statistics of replicated files (`FileCount`), because it needs them to update targets.
+    If these statistics are damaged, the files are reported as not counted, and the next count finds the loss again.
     """
 
     topic = Topic.LOST_CATALOGS

@@ -319,7 +319,7 @@ class HomeSettings(Struct, frozen=True):
     A relative path is relative to the data directory. Default: none.
     """
     tls_key: str | None = None
-    """A PEM file with that certificate's private key, which must not have a passphrase.
+    """A PEM file with the private key of this node's TLS certificate. The key must not have a passphrase.
 
     Default: the file of `tls_certificate`.
     """
@@ -341,7 +341,7 @@ class HomeSettings(Struct, frozen=True):
     Default: none.
     """
     forget: KeepRules | None = None
-    """The [keep rules](#snapshots-to-keep) for the snapshots of those folders, as a `[forget]` table.
+    """The [keep rules](#snapshots-to-keep) for the snapshots of scheduled backups, as a `[forget]` table.
 
     Default: all snapshots are kept.
     """

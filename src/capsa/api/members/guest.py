@@ -23,7 +23,7 @@ _TRIED_MAX: Final = 12
 
 
 def direct_addresses(card: ContactCard) -> list[str]:
-    """Return the addresses on a card that a guest can try: relays serve only members."""
+    """Return the members' addresses on a contact card that need no relay, since a non-member cannot use relays."""
     found = [address for member in card.members for address in member.addresses if not is_relayed(address)]
     return list(dict.fromkeys(found))[:_TRIED_MAX]
 
@@ -31,7 +31,10 @@ def direct_addresses(card: ContactCard) -> list[str]:
 async def ask_as_guest(
     guest: GuestIdentity, addresses: Sequence[str], request: Message, seconds: float
 ) -> Message | None:
-    """Return the first member's answer; None if all refuse the request, or do not answer within `seconds`."""
+    """Send a request to a network's members as a non-member, and return the first answer from any of the addresses.
+
+    Returns None if all members refuse the request, or do not answer within `seconds`.
+    """
     if not addresses:
         return None
     pool = Pool(make_transports(TlsFiles()), guest, _serve_nothing, entropy=SystemEntropy())

@@ -77,7 +77,7 @@ class LossCount:
                 names[copies.version.key] = None
 
     def result(self) -> Loss:
-        """Return the totals as a `Loss` whose list of nodes is empty."""
+        """Return the accumulated prediction of how many files would be lost. Its list of nodes is left empty."""
         names = tuple(self._names[False] | self._names[True])[:_NAMED_MAX]
         silent, targets = tuple(sorted(self.silent)), tuple(sorted(self._targets))
         return replace(Loss((), 0, 0, 0, 0, 0), names=names, silent=silent, targets=targets, **self._counts)
@@ -187,7 +187,11 @@ async def predict_bin_loss(connection: CommandContext) -> Loss:
 
 
 async def _kept_versions(needed: NeededData) -> AsyncIterator[tuple[VersionEntry, str]]:
-    """Yield each version in the catalog or a snapshot, with the name of the field of `Loss` that would count it."""
+    """Yield each file version in the catalog or a snapshot, with its category in a prediction of data loss.
+
+    The category names a field of `Loss`: `lost` for a current version, `older` for an earlier version, and
+    `in_snapshots` for a version that only snapshots have.
+    """
     async for version, need in needed.distinct_versions():
         if not version.is_folder_metadata:
             yield (

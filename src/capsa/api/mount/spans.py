@@ -107,7 +107,7 @@ class SpanCache:
         return span
 
     def _read_ahead(self, file: OpenFile, index: int) -> None:
-        """Record that a span is being read, and read ahead if the access is sequential."""
+        """Prefetch a file's next spans (cache units) if it is read sequentially. `index` is the span being read."""
         step = index - file.index
         # The kernel's own read-ahead requests can arrive out of order, so one step back is not a seek.
         if step in (-1, 0):

@@ -1,4 +1,7 @@
-"""Keep snapshots from depending on another computer's store on a shared target (`capsa.node.targets.borrowed`)."""
+"""Keep snapshots from depending on data that another computer has stored on a shared backup target.
+
+That computer deletes the data that it does not need itself. See `capsa.node.targets.borrowed`.
+"""
 
 from __future__ import annotations
 

@@ -156,7 +156,8 @@ async def _find_keep_reasons(
 ) -> list[KeptSnapshot[StoredSnapshot]]:
     """Apply the keep rules and safeguards to the selected snapshots; return each with the reasons for keeping it.
 
-    `found` lists all existing snapshots.
+    `found` lists all existing snapshots. `computer` returns the id of the computer that made a snapshot, or of its
+    replacement.
     """
     late = {one.id for one in await find_all_late_backups(connection, found)}
     # Late backups do not count towards the keep rules, so that they cannot displace the folder's own backups.
@@ -197,11 +198,13 @@ async def _find_unreplaced(
 async def _estimate_copies(
     connection: CommandContext, judged: Sequence[KeptSnapshot[StoredSnapshot]]
 ) -> list[Mapping[str, int]]:
-    """Return several estimates of each snapshot's number of copies; an empty list if all are fully replicated.
+    """Estimate how well snapshots are replicated, so that the keep rules can spare those with the most copies.
 
-    The estimates come from the node's count and, if that is uncertain, also from the snapshots' own records.
+    Returns several estimates, each a number of copies by snapshot id; an empty list if all snapshots are fully
+    replicated. They come from the node's count and, if that is uncertain, also from the snapshots' own records.
 
-    Like the release check, this ignores a lowered goal, and therefore does not rely on the summary after a lowering.
+    Like the check before data is released, this ignores that the owner may have lowered the wanted number of copies. In
+    that case it therefore does not rely on the node's replication summary.
     """
     link, is_lowered = connection.link, bool(connection.facts.lowered)
     snapshots = [one.snapshot for one in judged]

@@ -44,18 +44,27 @@ _NAMED_MAX: Final = 10
 
 
 class _Folder(Struct, frozen=True, array_like=True):
-    """The saved record of which backups by replaced computers a local folder includes, and which it lacks."""
+    """The saved record of which backups by lost and replaced computers were restored into a local folder.
+
+    It also names the newer backups whose changes the folder lacks, so that the owner can be warned of them.
+    """
 
     lamport: int = 0
-    """The highest Lamport time in `continues`. capsa 0.4.0 notes only this time, for all computers together."""
+    """The Lamport time (logical clock) of the newest backup whose changes the folder includes.
+
+    capsa 0.4.0 saves only this time, for all computers together, instead of the version vector `continues`.
+    """
     late: str = ""
     """The id of the newest backup by a replaced computer whose changes the folder lacks."""
     continues: tuple[RunMark, ...] = ()
     """The folder's version vector: for each computer, the last backup whose changes the folder includes."""
     further_late: tuple[str, ...] = ()
-    """The ids of the other late backups, the newest first."""
+    """The ids of replaced computers' backups whose changes the folder lacks, except the newest, from new to old."""
     is_in_use: bool = True
-    """Whether this computer has restored the folder or backed it up. If not, the note only names late backups."""
+    """Whether this computer has restored the folder or backed it up.
+
+    If not, this record only names the unrestored backups of replaced computers.
+    """
 
 
 LINEAGE: Final = RecordKind(
@@ -73,11 +82,17 @@ class _Series(Struct, frozen=True):
     backups: Sequence[StoredSnapshot]
 
     def vector(self, roster: Roster, note: _Folder | None = None) -> dict[NodeId, int]:
-        """Compute the folder's version vector from its backups and the computer's optional saved record."""
+        """Return for each computer the Lamport time of its last backup whose changes the folder includes.
+
+        This version vector is computed from the folder's backups, and from its saved record `note` if there is one.
+        """
         return find_vector(self.computer, self.backups, roster.predecessors, self.noted(note))
 
     def noted(self, note: _Folder | None) -> Vector:
-        """Return the part of the folder's version vector that follows from a saved record."""
+        """Return for each computer the last backup that a local folder includes, according to its saved record.
+
+        The result is empty without a record, or if this computer has neither restored nor backed up the folder.
+        """
         if note is None or not note.is_in_use:
             return {}
         if note.continues:
@@ -151,9 +166,9 @@ async def find_continued(
 async def note_continued_from(connection: CommandContext, snapshot: StoredSnapshot, *, is_restored: bool) -> None:
     """Record that a local folder is based on another computer's snapshot, so that newer snapshots count as unrestored.
 
-    If the snapshot is itself a late backup, it is acknowledged only if it was restored completely (`is_restored`), and
-    if this computer has no backups of the folder yet. Such backups would show that the folder has changed in other
-    ways.
+    If the snapshot itself was reported as unrestored, that warning ends only if it was now restored completely
+    (`is_restored`), and if this computer has no backups of the folder yet. Such backups would show that the folder has
+    changed in other ways.
     """
     root, here, path = connection.home.root, connection.home.node, snapshot.prefix
     if snapshot.run is None or snapshot.imported or snapshot.maker == here:
@@ -206,7 +221,7 @@ def _name_further(ids: Sequence[str]) -> str:
 
 
 def _group(snapshots: Sequence[StoredSnapshot], roster: Roster) -> dict[tuple[NodeId, str], _Series]:
-    """Return the series of backups by the computer that continues them, and by their folder."""
+    """Group backup snapshots by computer and stored folder. A replaced computer's count as its replacement's."""
     groups = defaultdict[tuple[NodeId, str], list[StoredSnapshot]](list)
     for one in snapshots:
         if one.run and not one.imported:
@@ -230,10 +245,11 @@ def _name_of(prefix: str) -> bytes:
 
 
 def _notes_in(reading: Reading[dict[bytes, _Folder]], snapshots: Sequence[StoredSnapshot]) -> dict[bytes, _Folder]:
-    """Return the saved backup lineage of each folder, with cautious defaults if the file is unreadable.
+    """Return the saved records of which backups each local folder includes, or cautious defaults if unreadable.
 
-    A folder without a record is assumed to include its newest backup, which may be a late backup. So if the records are
-    unreadable, each folder is assumed to include only what this computer's own backups have recorded.
+    A folder without a record is assumed to include its newest backup, although that may be an unrestored backup by a
+    replaced computer. So if the records are unreadable, each folder is assumed to include only what this computer's own
+    backups have recorded.
     """
     assumed = {_name_of(one.prefix): _Folder() for one in snapshots if one.run} if reading.unreadable else {}
     return assumed | reading.records.get("", {})

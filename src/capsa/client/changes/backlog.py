@@ -11,9 +11,12 @@ from typing import Final
 from capsa.client.scan.jobs import BATCH_BYTES, BATCH_FILES, Job, Planned
 
 _SIZE_MAX: Final = BATCH_BYTES // 8
-"""The total size in bytes at which waiting files are sent, because the overhead of a commit is then negligible."""
+"""The total size in bytes at which queued changed files are uploaded without waiting for more.
+
+At this size, the overhead of a catalog commit is negligible.
+"""
 WAIT_SECONDS: Final = 30.0
-"""The time after which waiting files are sent in any case.
+"""The longest time for which a backup holds changed files back, to upload them together with later files.
 
 A backup that is interrupted repeatedly must make progress, and files may change while they wait.
 """
@@ -27,13 +30,13 @@ class Backlog:
         self._since = 0.0
 
     def take_unless_fitting(self, files: Sequence[Planned]) -> list[Planned]:
-        """Remove and return the waiting files if they do not fit into one batch together with `files`."""
+        """Remove and return the files that are queued for upload, if adding `files` would overfill one batch."""
         return self._take() if len(self._waiting) + len(files) > BATCH_FILES else []
 
     def take_due(self, files: Sequence[Planned], following: Sequence[Job], now: float) -> list[Planned]:
-        """Add files to the backlog, and then remove and return all waiting files if they should be sent now.
+        """Queue changed files for upload, and then remove and return all queued files if they should be sent now.
 
-        The result is empty if they can wait for the next batch, `following`. `now` is in seconds.
+        The result is empty if they can wait to share a commit with the next batch, `following`. `now` is in seconds.
         """
         self._since = self._since if self._waiting else now
         self._waiting += files

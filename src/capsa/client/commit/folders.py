@@ -13,7 +13,7 @@ from capsa.core.catalog.scan import PathRange
 from capsa.core.files.names import SEPARATOR, folders_of
 
 _FOLDERS_MAX: Final = 8192
-"""The maximum number of folders whose metadata one commit removes. Leftover metadata is never shown."""
+"""The maximum number of emptied folders whose metadata one catalog commit removes. Leftovers are never shown."""
 
 
 def folders_around(paths: Iterable[str]) -> list[str]:

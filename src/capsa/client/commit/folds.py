@@ -28,7 +28,7 @@ class MergeBatch(Struct, frozen=True):
     """A batch of entries to merge from another catalog into this device's catalog."""
 
     fold: MergeProgress
-    """The progress of the merge: the source's head, and how many of its entries are merged after this batch."""
+    """Which version of another device's catalog is being merged, and how many entries are done after this batch."""
     entries: tuple[StoredEntry, ...] = ()
 
     def dropped(self) -> MergeBatch:
@@ -39,9 +39,10 @@ class MergeBatch(Struct, frozen=True):
 async def find_entries_to_merge(
     before: CurrentContents, taken: HeadLockTaken, own: NodeId, now: float
 ) -> list[MergeBatch]:
-    """Return a bounded number of entries from inactive devices' catalogs, to be merged by the next commit.
+    """Return a bounded number of entries from inactive devices' catalogs, for the next commit to copy into our own.
 
-    The search stops at the first unavailable page.
+    `taken` tells how far earlier commits have merged each catalog. The search stops at the first unavailable catalog
+    page.
     """
     begun = {fold.head: fold.entries for fold in taken.folds}
     whole = [head for head in before.newest.values() if head.device not in before.partial]
@@ -63,8 +64,10 @@ async def find_entries_to_merge(
 
 
 def reduce_after_conflict(shares: Sequence[MergeBatch]) -> list[MergeBatch]:
-    """Reduce the batches to merge after a conflict with this device's entries: to the first batch, and then to none.
+    """Return the batches to retry after other devices' catalog entries could not be merged into this device's.
 
-    Conflicts arise if a device's catalog has forked. Both sides stay visible as long as they are read separately.
+    Of several batches, only the first is retried. A single batch is given up, and its catalog is marked as unmergeable.
+
+    Such conflicts arise if a device's catalog has forked. Both sides stay visible as long as they are read separately.
     """
     return list(shares[:1]) if len(shares) > 1 else [share.dropped() for share in shares]

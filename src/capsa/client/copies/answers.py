@@ -47,7 +47,10 @@ class Answers(Struct, frozen=True):
 
 
 async def ask_holders(link: ControlClient, request: Message) -> Answers:
-    """Send a request whose reply is a `HoldersReply`."""
+    """Ask through the local node which nodes have some blocks; return their answers, and who did not answer.
+
+    `request` is any control message whose reply is a `HoldersReply`.
+    """
     reply = await link.ask(request, HoldersReply)
     silent = {line.node: line.name for line in reply.silent or ()}
     # A running node of an older release does not report who failed to answer, so the offline nodes are used instead.

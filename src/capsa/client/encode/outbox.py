@@ -37,7 +37,11 @@ class Outbox:
         spread: bool,
         route: Route = Route.HOME,
     ) -> None:
-        """Send in tasks of the group `tasks`. If `spread` is false, the packs are not copied to other nodes yet."""
+        """Prepare to send finished packs to the local node, in background tasks of the group `tasks`.
+
+        `index` is the deduplication index. If `spread` is false, the packs are not copied to other nodes yet. `route`
+        says whether the node writes them to its store, to backup targets, or to both.
+        """
         self._link = link
         self._index = index
         self._tasks = tasks
@@ -47,13 +51,17 @@ class Outbox:
         self._sends: set[asyncio.Task[None]] = set()
         self._usable: dict[BlockId, bool] = {}
         self._first: dict[Pack, tuple[ClaimId, int]] = {}
-        """For each unsent pack, the claim and the number of copies of the first version in it."""
+        """The claim id and the number of copies with which to store each unsent pack: those of its first file."""
         self._rows: dict[Pack, list[Row]] = {}
         self.fresh: dict[bytes, Piece] = {}
-        """The new pieces that are not in the deduplication index yet, by their names in that index."""
+        """The newly packed pieces (blobs) that are not in the deduplication index yet, by their names in that index."""
 
     def expect(self, piece: Piece, claim: ClaimId, copies: int, name: bytes = b"") -> None:
-        """Register a new piece. Once its pack is sent, the piece is added to the deduplication index under `name`."""
+        """Register a newly packed piece (blob), to be added to the deduplication index once its pack is sent.
+
+        `name` is its name in that index; a piece without a name is not indexed. The pack is stored with the claim id
+        and the number of copies of its first piece.
+        """
         self._first.setdefault(piece.pack, (claim, copies))
         if name:
             self._rows.setdefault(piece.pack, []).append((name, piece))
@@ -97,7 +105,7 @@ class Outbox:
                     self._usable |= {pack: size > 0 for pack, size in zip(taken, reply.sizes, strict=True)}
 
     def is_usable(self, pack: BlockId) -> bool:
-        """Whether `secure` found a pack available, so that new files may refer to it."""
+        """Whether an existing pack was confirmed to be available, so that new files may deduplicate against it."""
         return self._usable.get(pack, False)
 
 
@@ -114,14 +122,14 @@ class PackClaim:
         self.size = self.new_bytes = 0
 
     def add(self, pieces: Iterable[Piece]) -> None:
-        """Record that the version uses these pieces, so that their packs are claimed."""
+        """Record that the file version uses these pieces (blobs), so that their packs get claimed (pinned)."""
         for piece in pieces:
             self.size += piece.stored
             if piece.pack.id not in self._claimed:
                 self._unclaimed[piece.pack.id or piece.pack] = piece.pack
 
     def add_new(self, piece: Piece, name: bytes = b"") -> None:
-        """Record a piece that was newly written for this version.
+        """Count a piece (blob) as newly written data of this file version, and register it for deduplication.
 
         `name` is its name in the deduplication index, if any.
         """
@@ -129,14 +137,20 @@ class PackClaim:
         self._outbox.expect(piece, self.open.id, self.open.copies, name)
 
     async def add_tree(self, tree: PackedTree, packer: Packer) -> None:
-        """Record the pieces that were added to the file's Merkle tree since the last call, and send the full packs."""
+        """Record the chunks and nodes added to a file's Merkle tree since the last call, and send the full packs.
+
+        The packs that contain them are later claimed (pinned) for this file version.
+        """
         self.add(pieces := tree.take_pieces())
         for page in (piece for piece in pieces if not piece.digest):
             self.add_new(page)
         await self._outbox.send(packer)
 
     async def claim_above(self, size: int | None = None) -> bool:
-        """Claim the finished packs if they total `size` bytes or half a claim part; return whether it did so."""
+        """Claim (pin) a file's finished packs early if enough have accumulated, and return whether that was done.
+
+        The packs are enough if they total `size` bytes, or fill half of one signed list of blocks (claim part).
+        """
         if 2 * len(self._unclaimed) < PART_BLOCKS_MAX and (
             size is None or sum(pack.size for pack in self._unclaimed.values()) < size
         ):
@@ -147,14 +161,20 @@ class PackClaim:
         return True
 
     def take_among(self, packs: Container[BlockId]) -> SizedBlocks:
-        """Remove and return the unclaimed packs that are in `packs`. The caller must claim them."""
+        """Hand those of the given packs that the file version uses, but has not claimed (pinned), over to the caller.
+
+        Returns their ids and sizes. The caller must claim them, as compaction does for old packs without fetching them.
+        """
         taken = [pack for pack in self._unclaimed.values() if pack.id in packs]
         self._unclaimed = {name: pack for name, pack in self._unclaimed.items() if pack.id not in packs}
         self._claimed.update(pack.id for pack in taken)
         return [(pack.id, pack.size) for pack in taken]
 
     def finish(self) -> int:
-        """Add the last packs, which must be finished, to the claim; return the version's number of packs."""
+        """Add a file version's remaining packs to its claim (pin), and return how many packs the version uses.
+
+        All of these packs must be finished.
+        """
         self._add_sealed()
         return len(self._claimed)
 

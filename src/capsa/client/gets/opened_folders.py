@@ -12,7 +12,7 @@ from capsa.platform.status import read_status
 
 
 class OpenedFolders:
-    """Folders that were given all permissions for their owner, with the modes that they had."""
+    """Temporarily makes read-only folders writable during a restore, and remembers their modes to put them back."""
 
     def __init__(self) -> None:
         self._modes: dict[str, int] = {}

@@ -37,7 +37,7 @@ _STRETCH_SIZE = 24 * 1024 * 1024
 """The memory budget for a packed file's fetched chunks, in bytes. Each chunk also counts `_PIECE_COST`."""
 _PIECE_COST = 1024
 FLUSH_SIZE = 32 * 1024 * 1024
-"""Plaintext bytes after which a growing part file is flushed."""
+"""The number of bytes by which a partly downloaded file grows between two flushes to the disk."""
 
 
 class Writable(Protocol):
@@ -74,9 +74,9 @@ class FileReader:
         return open_root(cap, await self._blocks.fetch(cap.root) if block is None else block, self._shape)
 
     async def inlined(self, root: Root) -> Root:
-        """Return a small file's root page with its content inline, fetching its only chunk if necessary.
+        """Return the root of a small file's Merkle tree with the content embedded, fetching its only chunk if needed.
 
-        The root page of a larger file is returned unchanged. Raises the errors of `read`.
+        The root of a larger file is returned unchanged. Raises the errors of `read`.
         """
         if root.size > self._shape.inline_max or len(root.entries) != 1 or root.height:
             return root
@@ -261,7 +261,7 @@ async def open_part(workers: Workers, lane: Lane, make: Callable[[], PartFile]) 
 
 
 class _Flusher:
-    """Flushes a part file while it grows, so that little is left to sync at its end."""
+    """Flushes a file to the disk while it is being downloaded, so that little is left to sync at the end."""
 
     def __init__(self, part: PartFile, workers: Workers, tasks: asyncio.TaskGroup) -> None:
         self._part = part
@@ -320,7 +320,7 @@ class _Sink:
 
 
 def check_root(root: Root, version: VersionEntry) -> None:
-    """Raise `IntegrityError` unless a root page is what the catalog says of it."""
+    """Raise `IntegrityError` unless the kind, size and digest in a file's root block match its catalog entry."""
     same = (root.kind, root.size) == (version.kind, version.size)
     if not same or (root.kind is Kind.FILE and root.digest != version.digest):
         raise IntegrityError("The catalog and the stored file contradict each other.", "Put the file again.")

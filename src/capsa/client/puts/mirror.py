@@ -75,7 +75,10 @@ class StoredFolder:
         scan_limits: ScanLimits = NO_SCAN_LIMITS,
         former: Sequence[str] = (),
     ) -> None:
-        """Use the same exclusion rules and limits as the backup's walk. `former` has the folder's earlier locations."""
+        """Prepare to check which stored paths below `prefix` still exist in the local folder `folder`.
+
+        The exclusion rules and limits must be those of the backup's scan. `former` has the folder's earlier locations.
+        """
         self._former = former
         self.folder = folder
         self.prefix = f"{prefix}{SEPARATOR}" if prefix else ""
@@ -190,7 +193,7 @@ class MirrorBatch(Struct, frozen=True):
     retained: Sequence[Removed]
     """The files that were deleted locally, but are under retention."""
     staying: Mapping[str, Staying]
-    """The other missing files that stay stored, each with the reason."""
+    """The files that are missing locally but stay stored for a reason other than retention, each with that reason."""
 
 
 class FolderMirror:
@@ -286,9 +289,10 @@ class FolderMirror:
         return MirrorBatch(sum(states[stored_path] is LocalState.THERE for stored_path in own), gone, retained, staying)
 
     def _placed(self, view: PathView) -> Sequence[VersionEntry]:
-        """Return the versions of a path whose recorded locations can show that the file was in this folder.
+        """Return the versions of a missing file to check for evidence that it was stored from this local folder.
 
-        For an inherited file, all versions count, because a restore skips the versions of an interrupted backup.
+        That is normally only the newest version. For a file of a computer that this computer replaced, all versions
+        count, because a restore skips the versions of an interrupted backup.
         """
         return view.versions if self._is_inherited(view) else view.versions[:1]
 

@@ -103,7 +103,10 @@ class StoragePolicy(Struct, frozen=True):
     """The Unix time until which the version cannot be removed; 0 for no retention."""
     private: bool = False
     beside: bytes | None = None
-    """The digest of the current, non-private version. The new private version is added even if it has this digest."""
+    """The content digest of the current version, if a non-private file is being stored again as private.
+
+    The private version, which has a random encryption secret, is then added even if its content is the same.
+    """
     follows: VersionEntry | None = None
     """The file's previous version, with which the new version may share chunks."""
     new_metadata: bool = False
@@ -163,7 +166,10 @@ class Stored(Struct, frozen=True):
 
     @classmethod
     def of(cls, version: VersionEntry, durable: int, known_by: int | None = None, *, new_bytes: int = 0) -> Stored:
-        """Return the outcome for a new version. Its copies are capped at `known_by`, the nodes that have the commit."""
+        """Build the result of a put that has added a new file version, whose data has `durable` copies.
+
+        The reported copies are capped at `known_by`, the number of nodes that have the updated catalog.
+        """
         wanted = Redundancy(version.copies).wanted
         return cls(
             version.key,
@@ -178,9 +184,9 @@ class Stored(Struct, frozen=True):
         )
 
     def with_goal(self, goal: Callable[[int], int]) -> Stored:
-        """Return this outcome with its wanted copies adjusted.
+        """Return this result of a put with its wanted copies adjusted, in case the owner has lowered their number.
 
-        `goal` maps the claimed remote copies to those needed.
+        `goal` maps the number of remote copies with which the file was stored to the number that is enough now.
         """
         wanted = Redundancy(goal(self.wanted - 1)).wanted
         return replace(self, durable=min(self.durable, wanted), wanted=wanted)

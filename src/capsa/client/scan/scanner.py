@@ -29,7 +29,10 @@ _LONG_PATH: Final = 240
 """The length in characters below which a path never needs shortening, however many bytes its characters take."""
 
 Rows: TypeAlias = dict[str, bytes]
-"""The scan cache: for each folder's path, the encoded metadata hashes of its entries by name, and of `ITSELF`."""
+"""The cache by which a scan detects changes: for each folder's path, the encoded metadata hashes of its entries.
+
+The hashes are keyed by name. The hash of the folder itself has the empty name (`ITSELF`).
+"""
 _Stamps: TypeAlias = dict[str, int]
 _DECODER: Final = msgpack.Decoder(_Stamps)
 

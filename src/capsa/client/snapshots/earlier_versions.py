@@ -75,10 +75,10 @@ class EarlierVersions:
         self._gate = ReleaseGate(staying)
 
     async def remove(self, versions: Sequence[VersionEntry], *, by_rules: bool) -> None:
-        """Move the superseded versions among `versions`, which are sorted by path, to the bin.
+        """Move the superseded file versions among `versions`, which are sorted by path, to the bin (trash).
 
-        A version whose copies are still needed is postponed. With `by_rules`, for keep rules, a newer version must also
-        have as many copies.
+        A removal is postponed while the version's copies are still needed. `by_rules` says that the keep rules caused
+        the removal, which then also waits until a newer version has as many copies.
         """
         if postponed := await self._remove_replaceable(versions, by_rules=by_rules):
             self._notes.write(_NOTE, self._notes.read(_NOTE) + b"".join(postponed))
@@ -111,7 +111,7 @@ class EarlierVersions:
 
 
 def _with_newer(view: PathView, version: VersionEntry) -> list[ClaimId]:
-    """Return the claim of an earlier version, then those of all newer ones."""
+    """Return the claim ids of an old file version and then of all newer versions, to compare their replication."""
     return [one.claim for one in view.versions[view.versions.index(version) :: -1]]
 
 

@@ -63,7 +63,7 @@ class Difference(Struct, frozen=True):
 
 
 class _Rewrite(Struct):
-    """The state of rewriting some snapshots."""
+    """The progress of rewriting a set of snapshots, for example to remove paths or to follow repacked files."""
 
     revision: Revision
     showing: Collection[str]
@@ -232,7 +232,7 @@ class SnapshotService:
         revision: Revision = UNREVISED,
         shown: Shown = current_of,
     ) -> SnapshotRecord:
-        """Write and claim a snapshot's file tree, and return its finished record.
+        """Write a snapshot's file tree from `contents`, claim (pin) its data, and return its finished record.
 
         `changed` has the paths that may differ from the snapshot `before`; None means all.
         """
@@ -266,10 +266,11 @@ class SnapshotService:
         revision: Revision = UNREVISED,
         showing: Collection[str] = (),
     ) -> set[str]:
-        """Rewrite the snapshots in `some` with new claims, applying `revision`; return the ids of those left unchanged.
+        """Rewrite the snapshots in `some`, to remove paths, to follow repacked files, or only to claim them again.
 
-        `found` has all snapshots, and `showing` has the ids of those that contain the paths to remove. A snapshot is
-        left unchanged if removing the paths would cost its last remote copy.
+        `revision` describes the change. `found` has all snapshots, and `showing` has the ids of those that contain the
+        paths to remove. Returns the ids of the snapshots that were left unchanged, because removing the paths would
+        cost their last remote copy.
 
         Each snapshot is written as a new snapshot with the same name and time, in the original order. A folder's first
         snapshot is claimed completely, and each later snapshot is a patch of its predecessor.
@@ -294,7 +295,10 @@ class SnapshotService:
         return rewrite.spared
 
     async def _replace(self, old: StoredSnapshot, begun: StoredSnapshot, rewrite: _Rewrite) -> StoredSnapshot | None:
-        """Write a snapshot's replacement; return None if the snapshot is damaged or would lose its last copy."""
+        """Rewrite the snapshot `old` into its unfinished replacement `begun`, and return the finished replacement.
+
+        Returns None if the old snapshot is damaged, or if rewriting would lose its last remote copy.
+        """
         revision = rewrite.revision
         if (new := await self._write_again(begun, old, rewrite.last.get(old.prefix), revision)) is None:
             return None
@@ -313,7 +317,10 @@ class SnapshotService:
     async def _begin_again(
         self, olds: Sequence[StoredSnapshot], numbered: list[SnapshotRecord], revision: Revision
     ) -> list[StoredSnapshot]:
-        """Commit an unfinished record for each old snapshot's replacement, and append the records to `numbered`."""
+        """Start rewriting snapshots: record an unfinished replacement for each in the catalog, and return these.
+
+        `numbered` has the records whose snapshot numbers are taken, and the new records are appended to it.
+        """
         records = []
         for old in olds:
             record = replace(self._begin(old.prefix, old.name, numbered), created=old.created)
@@ -332,7 +339,11 @@ class SnapshotService:
         before: tuple[StoredSnapshot, StoredSnapshot] | None,
         revision: Revision,
     ) -> StoredSnapshot | None:
-        """Write the file tree of an old snapshot's replacement; return None if the old snapshot has lost pages."""
+        """Copy the file tree of the snapshot `old` into its unfinished replacement `begun`, applying `revision`.
+
+        `before` is the folder's previously rewritten snapshot and its replacement, on which the new tree builds.
+        Returns the finished replacement, or None if a part of the old tree is lost.
+        """
         contents, changed = open_snapshot(self._recorder.link, old), None
         old_before, new_before = before or (None, None)
         try:

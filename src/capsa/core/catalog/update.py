@@ -114,7 +114,11 @@ class _Writer:
     def insert_into(
         self, page: Page, known_as: Child, below: Order | None, added: Sequence[StoredEntry]
     ) -> Steps[list[Child]]:
-        """Insert entries into a subtree. Return the pages that replace its top page, or that page if nothing is new."""
+        """Insert entries into the catalog's subtree at `page`, and return references to the pages that replace it.
+
+        `known_as` is the parent's reference to the page, which is returned if nothing is new. `below` is the exclusive
+        upper bound of the subtree's sort keys.
+        """
         if isinstance(page, Leaf):
             merged = _merge(page.items, added)
             if len(merged) == len(page.items):

@@ -57,7 +57,7 @@ from capsa.core.peers.absences import Absent, AbsentReply
 from capsa.core.publications import ListPublications, PublicationList, Publish, PublishReply
 
 RELEASES_MAX: Final = 32
-"""The maximum number of signed releases that are published together with one catalog head."""
+"""The maximum number of signed releases (requests to unpin data) that accompany one catalog commit."""
 PAGES_MAX: Final = 12 * 1024
 """The maximum number of catalog pages that one commit adds or replaces. This is more than its entries can need."""
 KEYS_SECONDS_MAX: Final = 30 * 24 * 3600
@@ -110,9 +110,15 @@ class Greeted(Message, frozen=True, array_like=True):
     shut_out: bool = False
     """Whether members close their connections to this node, as they do with a revoked node."""
     raised_by: Count = 0
-    """By how much the owner has raised the default number of copies. Claims within that range are raised too."""
+    """By how much the owner's default number of copies exceeds the lowest default that the owner ever had.
+
+    Data that was stored with a number in that range now gets the current default.
+    """
     lowered: Counts = ()
-    """The copy counts that the owner has lowered. For claims that ask for such a count, the default is enough."""
+    """The owner's earlier default numbers of copies that are higher than the current default.
+
+    Data that was stored with such a number counts as fully replicated once it has the current default.
+    """
 
     @property
     def copy_rule(self) -> CopyRule:
@@ -139,13 +145,17 @@ class OpenPuts(Message, frozen=True, array_like=True):
     claims: Claims16
     """For each put, a claim id that was never used before."""
     secrets: Secrets = ()
-    """For each private put, its encrypted secret, which the node keeps until the put is closed."""
+    """For each upload of a private file, the file's random encryption secret, itself encrypted.
+
+    The node keeps the secret until the upload has ended, so that a repeated attempt can use it again.
+    """
 
 
 class PutsOpened(Message, frozen=True, array_like=True):
-    """The reply to `OpenPuts`: for each private put, the secret to use and the claim id it was encrypted with.
+    """The node's reply to the start of uploads (`OpenPuts`), with the encryption secret for each private file.
 
-    The secret is that of an earlier attempt, if there was one. The reply is empty for other puts.
+    The secret is that of an earlier attempt, if there was one. `claims` has the claim id with which each secret was
+    itself encrypted. The reply is empty for files that are not private.
     """
 
     code = 107
@@ -167,15 +177,24 @@ class Route(IntEnum):
 
 
 class Offer(Message, frozen=True, array_like=True):
-    """Ask which of these blocks the command must send, to claim them under this id. The reply is `Wanted`."""
+    """Ask the local node before an upload which of these blocks it needs, so that the others need not be sent.
+
+    `claim` is the id of the claim (pin) that is to keep the blocks. The reply is `Wanted`.
+    """
 
     code = 149
     claim: Claim16
     ids: Ids
     may_borrow: bool = False
-    """Whether a block in another computer's store on a target is enough, because the command lacks the content."""
+    """Whether a block counts as present if only another computer has stored it on a shared backup target.
+
+    This is set when the command lacks the content, and so could not send the block.
+    """
     route: Route = Route.HOME
-    """Where the blocks are to be written. With `TARGETS`, a block that was already written there need not be sent."""
+    """Whether the blocks are to be written to the local store, to the backup targets, or to both.
+
+    With `TARGETS`, a block that was already written there need not be sent.
+    """
 
 
 class Wanted(Message, frozen=True, array_like=True):
@@ -218,9 +237,10 @@ class Kept(Message, frozen=True, array_like=True):
 
 
 class Commit(Message, frozen=True, array_like=True):
-    """Collect receipts for a signed claim part from all wanted holders. The reply is `Committed`.
+    """Have the node get all wanted holders' confirmations (receipts) that they store a signed list of blocks.
 
-    If `wait` is false, the node replies at once and collects the receipts in the background.
+    `part` is that list, a claim part. If `wait` is false, the node replies at once and collects the receipts in the
+    background. The reply is `Committed`.
     """
 
     code = 104
@@ -229,7 +249,10 @@ class Commit(Message, frozen=True, array_like=True):
 
 
 class Committed(Message, frozen=True, array_like=True):
-    """For each item of a claim part, the durable copies of its least replicated block, including the local copy."""
+    """The reply to `Commit`: how many durable copies the data of each claim (pin) in the request has.
+
+    Each number is that of the least replicated block, and includes the local copy.
+    """
 
     code = 105
     durable: Counts
@@ -255,7 +278,10 @@ class Staged(Message, frozen=True, array_like=True):
 
 
 class ForgetPuts(Message, frozen=True, array_like=True):
-    """Release the claim ids of these open puts, whose content turned out different. The reply is `Done`."""
+    """Abandon unfinished puts (uploads) that cannot be resumed with the same content, and release their claim ids.
+
+    `names` has the keyed hashes of their stored paths. The reply is `Done`.
+    """
 
     code = 108
     names: Ids
@@ -286,7 +312,7 @@ class Recall(Message, frozen=True, array_like=True):
     names: Ids
     """The keyed hash of each file's stored path."""
     stamps: Ids
-    """The keyed hash of each file's current fingerprint."""
+    """For each file, a keyed hash of its current size, times and inode, which shows whether the file has changed."""
 
 
 class Recalled(Message, frozen=True, array_like=True):
@@ -297,9 +323,10 @@ class Recalled(Message, frozen=True, array_like=True):
 
 
 class Remember(Message, frozen=True, array_like=True):
-    """Store the fingerprints by which a later put detects unchanged files, replacing any earlier.
+    """Have the node save the files' metadata hashes, by which a later put detects unchanged files.
 
-    The reply is `Done`.
+    `names` has the keyed hashes of the stored paths, and `stamps` has the metadata hashes, which replace any earlier
+    ones. The reply is `Done`.
     """
 
     code = 142
@@ -362,7 +389,7 @@ class HeadsReply(Message, frozen=True, array_like=True):
     last: Blob = b""
     """The device after which the next request continues; empty at the end."""
     silent: NamedNodes = ()
-    """The owner's other computers that do not answer, and so may have newer heads."""
+    """The owner's other computers that do not answer, and so may have newer catalogs than this node knows."""
     has_other_members: bool = False
     """Whether the network has other owners, whose files are in catalogs of their own."""
 
@@ -378,22 +405,28 @@ class HeadLockTaken(Message, frozen=True, array_like=True):
 
     code = 115
     sequence: Count
-    """The sequence number for the next head. The node has already recorded it durably."""
+    """The sequence number for this computer's next catalog version (head). The node has already saved it durably."""
     heads: Blobs
-    """The newest known head of each of the owner's devices, paginated as in `HeadsReply`."""
+    """The newest known catalog head (signed root pointer) of each of the owner's devices; a long list is paginated."""
     complete: Blob = b""
-    """The digest of this computer's newest head whose pages had all wanted receipts; empty if there is none."""
+    """The digest of this computer's newest catalog version (head) that was fully replicated; empty if none was."""
     due: PageClaims = ()
-    """The claims of catalog pages that earlier heads replaced, which are to be released with the next head."""
+    """The claims (pins) of catalog tree nodes that earlier commits made obsolete, for the next commit to release."""
     last: Blob = b""
     folds: Annotated[tuple[MergeProgress, ...], Meta(max_length=LIST_MAX)] = ()
     """How much of each other device's catalog is already merged into this computer's catalog."""
     revoked: Ids = ()
     """The owner's revoked devices."""
     keeps_replaced: bool = False
-    """Whether the node also tracks the catalog pages that a fully replicated head replaces without releasing them."""
+    """Whether the node remembers obsolete catalog blocks, so that a command may leave their release to a later commit.
+
+    This concerns only commits whose new catalog is fully replicated. After other commits, the node always does so.
+    """
     offered: PageClaims = ()
-    """The claims on the pages of a head that was offered to members but not published. The next must supersede it."""
+    """The claims (pins) on the blocks of a catalog version that was sent to members, but never committed.
+
+    The next catalog version must supersede that version.
+    """
     has_other_writers: bool = False
     """Whether the owner has, or had, another computer. Only then can writes conflict."""
 
@@ -403,39 +436,50 @@ class FreeHeadLock(Message, frozen=True, array_like=True):
 
 
 class PublishHead(Message, frozen=True, array_like=True):
-    """Store a new catalog head, send it to all members, and close the open puts that it records."""
+    """Commit a new version of the catalog: store its head (signed root pointer), and send that to all members.
+
+    `closes` has the claim ids of the puts (uploads) that this commit finishes.
+    """
 
     code = 117
     head: Blob
     closes: Claims16
     complete: bool
-    """Whether all of the catalog's pages have all wanted receipts."""
+    """Whether the new catalog is fully replicated: all wanted holders have confirmed that they store its blocks."""
     releases: Annotated[tuple[Blob, ...], Meta(max_length=RELEASES_MAX)] = ()
-    """Signed releases, which the node holds back until another member has the new head.
+    """Signed releases (unpins) of removed data, which the node holds back until another member has the new catalog.
 
-    This ensures that no member's newest head refers to released data. The only node of a network does not wait.
+    This ensures that no member's newest catalog refers to released data. The only node of a network does not wait.
     """
     written: PageClaims = ()
     """The claims of the new catalog pages."""
     replaced: PageClaims = ()
-    """If the head is not fully replicated: the claims of pages that it no longer needs, but an older head may."""
-    folds: Annotated[tuple[MergeProgress, ...], Meta(max_length=MERGES_MAX)] = ()
-    """How much of the catalogs of the owner's other devices this head has merged."""
-    needs_holder: bool = False
-    """Whether the head is stored only after a member has confirmed it (`capsa.node.members.offers`).
+    """The claims (pins) of catalog tree nodes that this commit makes obsolete, for the node to remember until later.
 
-    Without a confirmation, the reply is an error.
+    While the new catalog is not fully replicated, an older version of the catalog may still need them.
+    """
+    folds: Annotated[tuple[MergeProgress, ...], Meta(max_length=MERGES_MAX)] = ()
+    """How much of the catalogs of the owner's other devices is merged into the new version of this catalog."""
+    needs_holder: bool = False
+    """Whether the new catalog version is committed only after another node has confirmed that it stores it.
+
+    Without a confirmation, the reply is an error. See `capsa.node.members.offers`.
     """
     needs_target: bool = False
-    """Whether that confirmation comes from an independent target instead of a member (`capsa.node.targets.writes`)."""
+    """Whether a backup target on another disk, instead of a member, must have the new catalog before its commit.
+
+    See `capsa.node.targets.writes`.
+    """
 
 
 class HeadPublished(Message, frozen=True, array_like=True):
-    """The reply to `PublishHead`: how many other members have the head, and whether its releases are held back."""
+    """The node's reply after it has stored a new catalog version (`PublishHead`), and sent it to the members."""
 
     code = 118
     members: Count
+    """The number of other members that have the new catalog version."""
     withheld: bool = False
+    """Whether the node delays releasing (unpinning) removed data until another member has the new catalog version."""
 
 
 # --- claims and their copies
@@ -480,9 +524,15 @@ class CopiesReply(Message, frozen=True, array_like=True):
     offloaded: Indexes = ()
     """The indexes of the claims that have all their copies on other nodes."""
     blocks: Counts = ()
-    """How many blocks of each claim were counted. A node that inherits claims may not have found all their parts."""
+    """For each requested claim, the number of blocks whose copies were counted.
+
+    This may be fewer than the claim has, while the node is still taking over another computer's claims.
+    """
     safe_on_targets: Indexes = ()
-    """The indexes of the claims that lack only members' copies, in a network where targets stand in for members."""
+    """The indexes of the requested claims that lack copies on other nodes, but are safe on backup targets.
+
+    This applies only in a network without other nodes.
+    """
 
 
 class ScheduleRelease(Message, frozen=True, array_like=True):
@@ -504,7 +554,7 @@ class CancelRelease(Message, frozen=True, array_like=True):
 
 
 class EndClaims(Message, frozen=True, array_like=True):
-    """Store a signed release, and send it to all holders of the released claims. The reply is `Done`."""
+    """Unpin data: have the node store a signed release of claims, and send it to all holders. The reply is `Done`."""
 
     code = 121
     release: Blob

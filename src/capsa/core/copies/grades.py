@@ -64,7 +64,10 @@ class Replication(Struct, frozen=True, array_like=True, gc=False):
     """Whether the count of remote copies is exact. It is not if an unreachable member may have further copies."""
     released: bool = False
     waived: Count = 0
-    """By how many copies the owner has lowered the goal since. Releases and keep rules ignore this."""
+    """By how much the owner has lowered the wanted number of copies since the data was stored.
+
+    Decisions to release old data, and the keep rules, ignore this reduction.
+    """
     watched: bool = False
     """Whether the node only watches the claim, because another computer of the owner repairs it."""
     targets: TargetIds = ()
@@ -72,7 +75,7 @@ class Replication(Struct, frozen=True, array_like=True, gc=False):
     is_only_on_targets: bool = False
     """Whether the claim's data exists only on targets, and on no node."""
     has_enough_targets: bool | None = None
-    """Whether the claim is on enough targets; None unless targets stand in for other members."""
+    """Whether the claim's data is on enough backup targets; None unless the network has targets but no other node."""
 
     @property
     def is_lost_at_nodes(self) -> bool:
@@ -146,11 +149,11 @@ def grade_other(
     me: NodeId,
     computers: Set[NodeId] = frozenset(),
 ) -> Grade:
-    """Grade the replication of a claim that another of the owner's computers (`home`) made.
+    """Rate how safely the data of a claim (pin) by another of the owner's computers (`home`) is replicated.
 
     `held` has each node's blocks as a bit mask. `computers` are the owner's other computers, which arrive at the same
     grade. If the claim's computer is not among them, it was revoked, and its copy is not counted as missing: its claims
-    are counted in full when they are inherited.
+    are counted in full when another computer takes them over.
     """
     every, statuses = claim.bits, {**statuses, me: HolderStatus.PRESENT}
     counting = {node for node in held if statuses.get(node, HolderStatus.LOST) is not HolderStatus.LOST}
@@ -176,23 +179,26 @@ def grade_other(
 
 
 def pause_after_count(seconds: float) -> float:
-    """Return the pause after a file count or search of this duration, which limits these to 5 % of the time."""
+    """Return the seconds to wait before repeating a replication check that took `seconds`.
+
+    This limits counting the files, and searching for claims, to 5 % of the time.
+    """
     return 20 * seconds if seconds > _QUICK_SECONDS else 0.0
 
 
 class CountFingerprint(Struct, frozen=True, array_like=True):
-    """Hashes of the inputs of a file count (`FileCount`), which tell whether that count is still current.
+    """Hashes that tell whether the cached statistics of how well files are replicated (`FileCount`) are current.
 
-    A count loses these hashes when one of its lost catalog pages reappears, since that page may list files that nothing
-    claims.
+    They cover the inputs of these statistics. They are cleared when a lost catalog page reappears, since that page may
+    list files that nothing claims.
     """
 
     heads: Root = b""
     """A hash of the newest catalog heads of the owner's computers."""
     faults: Root = b""
-    """A hash of the claims that lack copies, and of the catalog heads that may refer to them."""
+    """A hash that changes when the set of under-replicated claims changes, or a catalog that may refer to them."""
     knowledge: Root = b""
-    """A hash of the claim parts that the node knows, and of which holders are online."""
+    """A hash that changes when the node's known claims (lists of pinned blocks) or the online holders change."""
     interference: Root = b""
     """A hash that changes when another computer, or a copy of this one, may have released this computer's claims."""
 
@@ -214,7 +220,10 @@ class LostCatalog(Struct, frozen=True, array_like=True):
 
 
 def unacknowledged(lost: Iterable[LostCatalog], acknowledged: Container[bytes]) -> tuple[LostCatalog, ...]:
-    """Return up to `LIST_MAX` lost catalogs whose loss the owner has not acknowledged, given the acknowledged heads."""
+    """Return up to `LIST_MAX` of the lost catalogs whose warning the owner has not dismissed.
+
+    `acknowledged` has the digests that identify the catalogs whose warning was dismissed.
+    """
     return tuple(one for one in lost if one.head not in acknowledged)[:LIST_MAX]
 
 
@@ -250,7 +259,7 @@ class FileCount(Struct, frozen=True, array_like=True):
     files: Annotated[tuple[Count, ...], Meta(min_length=_GRADES, max_length=_GRADES)]
     """The number of current files with each grade, indexed by `Grade`."""
     rest: Grade = Grade.SAFE
-    """The worst grade among all other needed data: earlier versions, snapshots and catalog pages."""
+    """The worst replication grade of the data other than current files: earlier versions, snapshots and the catalog."""
     marks: CountFingerprint = CountFingerprint()
     at: Count = 0
     """The Unix time at which the files were counted."""
@@ -259,11 +268,20 @@ class FileCount(Struct, frozen=True, array_like=True):
     damaged: Annotated[tuple[Text, ...], Meta(max_length=LIST_MAX)] = ()
     """The ids of the first snapshots that cannot be restored completely."""
     lost_pages: Annotated[tuple[Id, ...], Meta(max_length=LIST_MAX)] = ()
-    """The first catalog pages that were given up as lost. The count is valid only while they stay missing."""
+    """The ids of the catalog blocks that were given up as lost while the files were counted, up to a limit.
+
+    The count is valid only while they stay missing.
+    """
     unclaimed: Annotated[tuple[NeededClaim, ...], Meta(max_length=LIST_MAX)] = ()
-    """The first claims of revoked computers that the node does not know in full, or has not taken over yet."""
+    """The claims (pins) of revoked computers that are still needed, but that this node does not maintain yet.
+
+    The node either does not know all their blocks, or has not taken them over. A long list is cut off.
+    """
     lost_catalogs: Annotated[tuple[LostCatalog, ...], Meta(max_length=LIST_MAX)] = ()
-    """The catalogs that the count had to skip, wholly or in part, whether or not the owner has acknowledged that."""
+    """The lost catalogs of revoked computers, some or all of whose files could not be counted.
+
+    This includes the losses that the owner has acknowledged.
+    """
     shares: Annotated[tuple[TargetShare, ...], Meta(max_length=TARGETS_MAX)] = ()
     """How much of the data each target had. Targets that had nothing are left out."""
     conflicts: Count = 0
@@ -317,15 +335,19 @@ class GradeSummary(Message, frozen=True, array_like=True):
     searching: bool = False
     """Whether the node is asking the members for the claims of the owner's other computers."""
     unchecked: bool = False
-    """Whether another of the owner's computers has a catalog head that may need claims which this node does not know.
+    """Whether the summary may be incomplete, because another of the owner's computers may have data unknown here.
 
-    Either that computer or a file count can rule this out.
+    That computer's newest catalog may need claims that this node does not know. Either that computer, or a command that
+    reads the catalog to count the files, can rule this out.
     """
     marks: CountFingerprint = CountFingerprint()
     count: FileCount | None = None
-    """The last file count, which may be out of date."""
+    """The cached statistics of how many files have each replication grade. They may be out of date."""
     resting: bool = False
-    """Whether the last file count was so recent that only an outdated report of a loss justifies another."""
+    """Whether the files' replication statistics were computed so recently that computing them again must wait.
+
+    The wait does not apply if they report missing data that may no longer be needed.
+    """
     has_only_copy: bool = False
     """Whether this node has the one wanted copy of data that another computer stored without a local copy."""
     damaged_own: Count = 0
@@ -333,7 +355,7 @@ class GradeSummary(Message, frozen=True, array_like=True):
     unanswered: NamedNodes = ()
     """The members that have not told which blocks of the owner's other computers they have."""
     acknowledged: Ids = ()
-    """The heads of the lost catalogs that the owner has acknowledged on this computer."""
+    """The digests that identify the lost catalogs whose warning the owner has dismissed on this computer."""
     coverage: TargetCoverage | None = None
     """What the targets have; None from a node of capsa 0.4.0 or earlier. Read it through `targets`."""
     watched_short: Annotated[tuple[ShortLine, ...], Meta(max_length=SHORT_LINES_MAX)] = ()
@@ -341,7 +363,7 @@ class GradeSummary(Message, frozen=True, array_like=True):
     awaits_writer: bool = False
     """Whether missing copies wait for the offline computer that stored the data."""
     watched_away: Away = ()
-    """The nodes that do not answer, and whose copies of the other computers' blocks still count."""
+    """The offline nodes that hold data of the owner's other computers, and whose copies do not count as lost yet."""
 
     @property
     def targets(self) -> TargetCoverage:
@@ -350,12 +372,12 @@ class GradeSummary(Message, frozen=True, array_like=True):
 
     @property
     def lost_catalogs(self) -> tuple[LostCatalog, ...]:
-        """Return the lost catalogs of the last count that the owner has not acknowledged."""
+        """Return the revoked computers' catalogs that were found to be lost, unless the owner dismissed the warning."""
         return unacknowledged(self.count.lost_catalogs, self.acknowledged) if self.count else ()
 
     @property
     def current(self) -> FileCount | None:
-        """Return the last file count if it is still up to date; otherwise None."""
+        """Return the cached statistics of how well the files are replicated, or None unless they are up to date."""
         return self.count if self.count is not None and self.count.marks == self.marks else None
 
     @property
@@ -365,7 +387,10 @@ class GradeSummary(Message, frozen=True, array_like=True):
 
     @property
     def is_loss_outdated(self) -> bool:
-        """Whether the last file count found data missing, which the changed catalog may no longer need."""
+        """Whether the cached replication statistics report missing data, but the catalog has changed since.
+
+        The missing data may then no longer be needed.
+        """
         return (
             self.count is not None and self.count.worst >= Grade.UNKNOWN and self.count.marks.heads != self.marks.heads
         )
@@ -385,16 +410,19 @@ class GradeSummary(Message, frozen=True, array_like=True):
 
     @property
     def is_count_due(self) -> bool:
-        """Whether the files should be counted now. During a put or a search, the result would be outdated at once."""
+        """Whether the statistics of how well the files are replicated should be computed again now.
+
+        During a put, or a search for other computers' claims, the result would be outdated at once.
+        """
         resting = self.resting and not self.is_loss_outdated
         return not (self.uploading or self.searching or resting) and (self.unchecked or self.current is None)
 
 
 def effective_grade(summary: GradeSummary) -> tuple[Grade, FileCount | None]:
-    """Return the worst replication grade of the needed data, and the last file count if it agrees with that grade.
+    """Return the worst replication grade of the needed data, and the cached file statistics if they agree with it.
 
-    Without a current count, the grades of the claims decide, with two corrections from the last count. Data that it
-    found missing stays missing until the next count. Claims for which it found no file, such as those of an unfinished
+    If these statistics are outdated, the grades of the claims decide, with two corrections. Data that was found missing
+    stays missing until the files are counted again. Claims for which no file was found, such as those of an unfinished
     put, still do not lower the grade.
     """
     count, worst = summary.count, summary.worst
@@ -408,9 +436,10 @@ def effective_grade(summary: GradeSummary) -> tuple[Grade, FileCount | None]:
 
 
 def is_loss_temporary(count: FileCount, before: FileCount | None, summary: GradeSummary) -> bool:
-    """Whether the data that a file count missed is only temporarily unreachable, as the claims' grades show too.
+    """Whether the data that new replication statistics (`count`) report as missing is only temporarily unreachable.
 
-    In that case the node can tell without the owner's keys when the data is back.
+    `before` has the previous statistics. The node's own `summary` must show the outage too, so that the node can tell
+    without the owner's keys when the data is back.
     """
     knew_all = not summary.unchecked and (before is None or before.worst < Grade.UNKNOWN)
     return count.worst is Grade.UNKNOWN and knew_all and (summary.asleep or summary.worst >= Grade.UNKNOWN)
@@ -434,7 +463,11 @@ class Grades(Message, frozen=True, array_like=True):
 
 
 class KeepCount(Message, frozen=True, array_like=True):
-    """Have the node cache a file count and its duration, unless the catalog has changed since. The reply is `Done`."""
+    """Have the node cache statistics of how well the files are replicated, for commands that run without keys.
+
+    `milliseconds` is how long they took to compute. Nothing is cached if the catalog has changed since. The reply is
+    `Done`.
+    """
 
     code = 254
     count: FileCount
@@ -449,14 +482,20 @@ class AcknowledgeCatalogs(Message, frozen=True, array_like=True):
 
 
 class StoredCount(Struct, frozen=True, array_like=True):
-    """The last file count and its related state, as stored in `state.db`."""
+    """The node's cached statistics of how well the files are replicated, and related facts, as saved in `state.db`."""
 
     count: FileCount | None = None
     checked: tuple[Id, ...] = ()
-    """The digests of the catalog heads whose claims are all known to the node (see `GradeSummary.unchecked`)."""
+    """The digests of the catalog versions (heads) that were checked to need no claims (pins) unknown to the node."""
     discoveries: Count = 0
-    """How many file counts found unclaimed data or reappeared catalog pages. Each makes all targets outdated."""
+    """How often a scan of the catalog found needed data that was not claimed (pinned), or lost pages that are back.
+
+    Each such discovery makes all backup targets count as outdated.
+    """
     acknowledged: Ids = ()
-    """The heads of the lost catalogs that the owner has acknowledged on this computer."""
+    """The digests that identify the lost catalogs whose warning the owner has dismissed on this computer."""
     reports_lost_catalogs: bool = False
-    """Whether the release that wrote this record reports lost catalogs. Earlier ones marked their heads as checked."""
+    """Whether this record was written by a version of capsa that warns of lost catalogs.
+
+    Earlier versions marked such catalogs as checked instead.
+    """

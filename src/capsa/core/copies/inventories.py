@@ -41,34 +41,37 @@ def unpack_sums(packed: bytes, count: int) -> tuple[int, ...]:
 
 
 class GroupSums:
-    """Accumulates the checksums of an owner's claim parts into 256 groups."""
+    """Builds 256 checksums of the blocks that a node stores for an owner, so that nodes can compare them cheaply."""
 
     def __init__(self) -> None:
         self._sums = [0] * GROUPS
 
     def add(self, part: bytes, added: int) -> None:
-        """Add a claim part's checksum (`added`) to its group. `part` is the claim part's digest."""
+        """Add the checksum (`added`) of one signed list of blocks to one of the 256 checksums of a node's inventory.
+
+        `part` is the digest of that list (claim part), and selects the checksum.
+        """
         self._sums[group_of(part)] = (self._sums[group_of(part)] + added) % _MODULUS
 
     def packed(self) -> bytes:
-        """Encode the 256 group checksums for a message."""
+        """Encode the 256 checksums that summarize a node's stored blocks, to send them to another node."""
         return pack_sums(self._sums)
 
 
 def group_of(part: bytes) -> int:
-    """Return the group of a claim part: the first byte of its digest."""
+    """Return which of a node's 256 inventory checksums covers a signed list of blocks, given that list's digest."""
     return part[0]
 
 
 def root_of(packed: bytes) -> bytes:
-    """Return one short hash of all of an owner's encoded group checksums."""
+    """Hash the 256 encoded checksums of an owner's stored blocks to one short value, which shows if any has changed."""
     return blake3(packed).digest(ROOT_SIZE)
 
 
 def changed_groups(before: bytes, after: bytes) -> set[int]:
-    """Compare two encoded lists of group checksums, and return the groups that differ; all if `before` is empty.
+    """Return the indexes at which two encoded lists of 256 checksums of a node's stored blocks differ.
 
-    Raises `ProtocolError` if a list has the wrong length.
+    All indexes are returned if `before` is empty. Raises `ProtocolError` if a list has the wrong length.
     """
     sums = unpack_sums(after, GROUPS)
     known = unpack_sums(before, GROUPS) if before else (None,) * GROUPS

@@ -104,13 +104,16 @@ def picks(
 
 
 class _WeightedNode(NamedTuple):
-    """A node with its weight for rendezvous hashing. Its score is −log2 of its hash, shifted left by `shift`."""
+    """A node that may hold blocks, with its weight for the rendezvous hashing that chooses the holders.
+
+    Its score is −log2 of its hash, shifted left by `shift`.
+    """
 
     shift: int
     doubt: float
     """The largest possible rounding error of the node's score in floating point."""
     drawn: bytes
-    """The node's part of the hash input, which follows the placement group."""
+    """The node's length-prefixed id, which rendezvous hashing appends to the number of a group of blocks."""
     candidate: Candidate
 
 
@@ -126,7 +129,10 @@ def _weigh(candidates: Iterable[Candidate]) -> list[_WeightedNode]:
 
 
 def _rank(group: int, weighed: Sequence[_WeightedNode]) -> tuple[Candidate, ...]:
-    """Sort nodes by their rendezvous score for a group. Exact integers are used only if rounding could matter."""
+    """Rank nodes as holders for a group of blocks by rendezvous hashing, the preferred holder first.
+
+    Scores are computed in floating point, and in exact integers only if rounding could change the order.
+    """
     head = length_prefixed(_LABEL, group.to_bytes(GROUP_BITS // 8, "big"))
     drawn = [(_hash_to_number(head + one.drawn), one) for one in weighed]
     rough = sorted([(math.ldexp(_HASH_BITS - math.log2(luck), one.shift), one) for luck, one in drawn], key=_first)

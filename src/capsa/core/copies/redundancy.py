@@ -37,9 +37,9 @@ class Redundancy(Struct, frozen=True, gc=False):
     If that node has offloaded the claim, is lost or is unreliable, an additional remote copy replaces the local copy.
     """
     without_local_copy: bool = False
-    """Whether the local copy is dropped without a replacement.
+    """Whether the owner keeps no encrypted local copy, and wants no additional remote copy in its place.
 
-    The original file stands in for it, but is not counted.
+    The original file stands in for the local copy, but is not counted.
     """
 
     @property

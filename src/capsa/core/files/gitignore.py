@@ -89,7 +89,11 @@ def _of_part(pieces: list[bytes]) -> bytes:
 
 
 def _parts(pattern: bytes) -> Iterator[tuple[list[bytes] | None, bytes]]:
-    """Yield the expressions between the stars of each part, or None for `**`, and the slash that ends the part."""
+    """Split a gitignore pattern into its path components, and translate each into regular expressions.
+
+    Yields a pair for each component: the expressions between its `*` wildcards (None for `**`), and the slash that ends
+    it (empty for the last component).
+    """
     pieces, start, at = [bytearray()], 0, 0
     while True:
         found = _TOKEN.match(pattern, at)

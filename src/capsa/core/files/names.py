@@ -139,7 +139,10 @@ def spellings(text: str) -> Spellings:
 
 
 def prefix_spellings(text: str) -> Spellings:
-    """Return the forms under which a typed path prefix may be stored, like `spellings`. Raises `UsageError`."""
+    """Return the Unicode and escaped forms under which a typed path prefix may be stored, in the order of lookup.
+
+    Raises `UsageError` for an invalid prefix.
+    """
     return _forms(as_stored_path(text), check_prefix)
 
 

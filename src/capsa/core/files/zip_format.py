@@ -139,7 +139,11 @@ class ZipLayout:
     def _fields(
         self, member: Member, flags: int, crc: int, sizes: tuple[int, int], large: tuple[int, ...]
     ) -> tuple[bytes, bytes]:
-        """Return the fields that a header and the directory have in common, and the name with the extra fields."""
+        """Encode the bytes that a ZIP member's local header and its central directory entry have in common.
+
+        Returns the fixed-size fields, and the name followed by the extra fields. `sizes` has the compressed and the
+        original size, and `large` has the 64-bit values for the ZIP64 extra field, if that is needed.
+        """
         name, sizes = member.name, (_SIZE_MARK, _SIZE_MARK) if large else sizes
         method = _DEFLATED if flags & _HAS_DESCRIPTOR else _STORED
         extra = struct.pack(f"<HH{len(large)}Q", 1, 8 * len(large), *large) if large else b""

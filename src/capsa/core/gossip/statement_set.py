@@ -94,7 +94,7 @@ class Members(Protocol):
         ...
 
     def comes_too_late(self, signed: Signed) -> bool:
-        """Whether a new statement would retroactively change who took over from a former leader."""
+        """Whether a signed membership record must be ignored, because it would alter a past change of the leader."""
         ...
 
 
@@ -121,7 +121,7 @@ class StatementSet(Generic[R]):
 
     @property
     def roster(self) -> R:
-        """Return the members according to the statements; evaluated again only after they changed."""
+        """Return the network's members, as computed from the signed membership records and cached until they change."""
         if self._roster is None:
             self._roster = self._evaluate(self._network, (each.signed for each in self._statements.values()))
         return self._roster
@@ -149,9 +149,10 @@ class StatementSet(Generic[R]):
         return (owner, device) in self._certified
 
     def take(self, new: Mapping[bytes, Kept]) -> tuple[list[Kept], list[bytes]]:
-        """Add verified values. Return those that were kept, and the digests of earlier values that were evicted.
+        """Add verified membership records (statements), given by their digests, and enforce the size quotas.
 
-        All are examined together: a statement may come before the one that makes its signer a member.
+        Returns the new records that were kept, and the digests of earlier records that were evicted. All are examined
+        together, because a record may come before the one that makes its signer a member.
         """
         before: dict[bytes, Kept] = {**self._statements, **self._unread}
         new = {digest: value for digest, value in new.items() if digest not in before and not self._late(value)}
@@ -214,11 +215,14 @@ class StatementSet(Generic[R]):
         return not self._enables(value)
 
     def _enables(self, value: Kept) -> bool:
-        """Whether a statement may authorize a signer or another statement that this node already knows."""
+        """Whether a signed membership record may authorize a known signer or record, and so must not be refused."""
         return isinstance(value, Statement) and (value.enables in self._signers or value.enables in self._statements)
 
     def _enforce_member_quotas(self) -> dict[bytes, tuple[int, bytes]]:
-        """Drop each member's newest statements that exceed its quota. Return each signer's oldest dropped statement."""
+        """Drop each member's newest signed membership records that exceed its size quota, to limit flooding.
+
+        Returns the creation time and the digest of the oldest dropped record of each signer.
+        """
         refused: dict[bytes, tuple[int, bytes]] = {}
         if self._size <= SHARE_SIZE_MAX:
             return refused

@@ -112,7 +112,7 @@ class Ranking(Struct, frozen=True):
 
     @property
     def heading(self) -> str:
-        """The sentences that introduce the items."""
+        """The heading of the disk usage report, which says where space is short, or that space can be freed."""
         if not self.place.short:
             return "This space can be freed:"
         lack = "This computer is short of disk space."
@@ -130,9 +130,10 @@ def is_out_of_space(target: str, failure: str) -> bool:
 
 
 def rank(uses: Iterable[SpaceUse], place: Place, bin_days: int) -> Ranking:
-    """Return the largest things in a place; if it is not short of space, the largest that can be freed anywhere.
+    """Build the disk usage report for this computer, a target or holders: the largest items, and how to free them.
 
-    `bin_days` is the shortest time for which holders keep removed files.
+    If that place is not short of space, the report has the largest items that can be freed anywhere. `bin_days` is the
+    shortest time for which holders keep removed files.
     """
     sized = (replace(one, size=_size_in(one, place)) for one in uses)
     large = sorted((one for one in sized if one.size >= SIZE_MIN), key=lambda one: (-one.size, one.name, one.use))
@@ -143,7 +144,10 @@ def rank(uses: Iterable[SpaceUse], place: Place, bin_days: int) -> Ranking:
 
 
 def _choose(uses: Sequence[SpaceUse]) -> list[SpaceUse]:
-    """Shorten a sorted list of uses. A folder's current files are left out if its local copy is listed."""
+    """Select the largest entries for the disk usage report, from a list that is sorted by size.
+
+    A folder's current files are left out if its local copy is listed.
+    """
     copied = {one.name for one in uses if one.use is Use.LOCAL_COPY}
     current = [one for one in uses if one.use is Use.CURRENT and one.name not in copied][:_CURRENT_MAX]
     freeable = [one for one in uses if one.use is not Use.CURRENT][:_FREEABLE_MAX]

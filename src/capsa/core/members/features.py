@@ -37,7 +37,7 @@ SUMS: Final = "sums"
 """The feature flag of nodes that report checksums of the blocks they store (`capsa.core.copies.inventories`)."""
 
 RETENTION: Final = "retention"
-"""The feature flag of nodes that prove and accept the blocks of released claims while these are retained."""
+"""The feature flag of nodes that still accept, and answer audits of, removed data under retention (object lock)."""
 
 RELAYED: Final = "relayed"
 """The feature flag of nodes that accept connections through a relay (`capsa.core.peers.relays`)."""

@@ -64,7 +64,10 @@ class SecretChange(msgspec.Struct, frozen=True, array_like=True):
 
 
 class SecretAuthorities(Protocol):
-    """The part of a roster (`capsa.core.members.roster`) that decides whose changes count."""
+    """The facts about members and leaders that decide who may rotate the network's shared secret.
+
+    The roster (`capsa.core.members.roster`) provides them.
+    """
 
     @property
     def leaders(self) -> Collection[OwnerId]: ...
@@ -77,17 +80,17 @@ class SecretOrder(msgspec.Struct, frozen=True):
 
     ranks: Mapping[bytes, Rank] = {}
     ended: Rank = _UNKNOWN
-    """The rank below which secrets are retired, and no longer accepted for ordinary sessions."""
+    """The sort key below which the network's old shared secrets are retired, and refused for ordinary sessions."""
     changes: Mapping[OwnerId, int] = {}
     """The number of valid changes of the network's secret that each owner has made."""
 
     def rank(self, commitment: bytes) -> Rank:
-        """Return the sort key of a secret, given its commitment. An unknown secret has the lowest."""
+        """Return the key that sorts a network secret from old to new, given its hash. Unknown secrets sort first."""
         return self.ranks.get(commitment, _UNKNOWN)
 
     @property
     def newest(self) -> tuple[int, bytes]:
-        """Return the number and the commitment of the newest secret; 0 and nothing if it was never changed."""
+        """Return the sequence number and the hash of the network's newest secret; `(0, b"")` if it never changed."""
         if not self.ranks:
             return 0, b""
         commitment = max(self.ranks, key=self.rank)
@@ -149,10 +152,13 @@ def order_secrets(
 def repeat_change(
     before: SecretOrder, after: SecretOrder, *, needs: Iterable[bytes], created: int
 ) -> SecretChange | None:
-    """Return a change that keeps the newest secret in force after its signer is revoked; None if none is needed.
+    """Build a record that keeps the network's newest secret in force when the member who introduced it is revoked.
 
-    `before` and `after` are the orders without and with the revocation; `needs` is as `SecretChange.after`. The number
-    follows what is left: else a revoked member could use up the numbers of all.
+    Returns None if no record is needed. `before` and `after` are the orders of the secrets without and with the
+    revocation. `needs` has the digests of the membership statements that a node must know before it accepts the secret.
+
+    The sequence number continues from the changes that remain valid. Otherwise a revoked member could use up
+    everybody's numbers.
     """
     number, commitment = before.newest
     if not number or (commitment, before.final) == (after.newest[1], after.final):
@@ -162,7 +168,10 @@ def repeat_change(
 
 
 class GetSecrets(Message, frozen=True, array_like=True):
-    """Ask a member for the secrets of these commitments; without any, for the newest. The reply is `Secrets`."""
+    """Ask a member for the network's shared secrets with these hashes (`commitments`), or else for the newest.
+
+    The reply is `Secrets`.
+    """
 
     code = 74
     commitments: Annotated[tuple[Id, ...], Meta(max_length=ASKED_MAX)] = ()
@@ -179,7 +188,7 @@ class Secrets(Message, frozen=True, array_like=True):
 
 
 class TakeSecret(Message, frozen=True, array_like=True):
-    """Hand a member the newest secret. The reply is a `Pong`, once it is kept."""
+    """Send the network's newest shared secret to a member, who replies with `Pong` once the secret is saved."""
 
     code = 76
     secret: Id

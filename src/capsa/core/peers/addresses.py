@@ -35,7 +35,7 @@ class KnownAddress(Struct, frozen=True, array_like=True):
     """The Unix time at which the node last answered at this address."""
     failed_days: Count = 0
     failed: Count = 0
-    """The Unix time at which the last day of failure was counted."""
+    """The Unix time of the last failed connection to this address that was counted. At most one counts per day."""
 
 
 class Addresses(Struct, frozen=True, array_like=True):

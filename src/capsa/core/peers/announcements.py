@@ -33,13 +33,16 @@ class Announcer:
         self._key = derive(secret, Label.LAN)
 
     def name(self, host: bytes, port: int, *, nonce: bytes, now: float) -> str:
-        """Return a name for a node that listens at this host and port; `nonce` is random, and new for each name."""
+        """Encode a node's host and port as the multicast DNS name that it announces on the local network.
+
+        `nonce` is random, and new for each name.
+        """
         assert len(nonce) == NONCE_SIZE and len(host) == HOST_SIZE
         said = nonce + host + port.to_bytes(2, "big")
         return base64.b32encode(said + self._tag(said, int(now // _DAY_SECONDS))).decode().rstrip("=").lower()
 
     def read(self, name: str, now: float) -> tuple[bytes, int] | None:
-        """Return the host and port of the node with this name; None if it is of another network, or outdated."""
+        """Decode the host and port in a node's multicast DNS name; None if it is of another network, or outdated."""
         if len(name) != _TEXT_SIZE:
             return None
         try:

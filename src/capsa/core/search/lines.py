@@ -40,7 +40,11 @@ _FACTS: Final = Layout(f"<BBBIQq{ROW_SIZE - Layout('<BBBIQq').size}x")
 Facts: TypeAlias = tuple[int, int, int, int, int, int]
 """The first fields of an index `Row`: state, kind, copies, media type, size and modification time."""
 Fields: TypeAlias = tuple[int, int, int, int, int, int, bytes, int, bytes, int, int]
-"""All fields of an index `Row`, as a plain tuple."""
+"""The search index's record of one file version (`Row`), as a plain tuple.
+
+It has the state, kind, copies, media type, size, modification time and content hash, and then four fields that identify
+the version and order it by age.
+"""
 ID_PART: Final = 8
 """The number of leading bytes of device ids and digests that the index stores, which is enough for one owner."""
 _CONTENT_NONE: Final = bytes(ID_PART)
@@ -87,7 +91,7 @@ class Part(msgspec.Struct, frozen=True, array_like=True):
         return cast(Iterator[Facts], _FACTS.iter_unpack(self.rows))
 
     def all_rows(self) -> Iterator[Fields]:
-        """Yield the unpacked row of every line, as a plain tuple with the fields of `Row`."""
+        """Yield the record of each file version in this block of the search index, as a tuple with `Row`'s fields."""
         return cast(Iterator[Fields], _ROW.iter_unpack(self.rows))
 
 
@@ -105,7 +109,10 @@ class Lines:
             self.rows = [part.rows[start:end] for start, end in bounds]
 
     def merge(self, path: str, entries: Iterable[StoredEntry], type_of: Callable[[str], int]) -> int:
-        """Merge a path's catalog entries, in any order and with any duplicates. Return the position of the path."""
+        """Add one path's catalog entries to the search index, and return its position among the sorted paths.
+
+        The entries may have any order, and duplicates. `type_of` gives the index's number for a media type.
+        """
         last = not self.paths or path > self.paths[-1]
         place = len(self.paths) if last else bisect_left(self.paths, path)
         known = not last and self.paths[place] == path
@@ -132,7 +139,10 @@ class Lines:
 
 
 def merge_rows(known: bytes, entries: Iterable[StoredEntry], type_of: Callable[[str], int]) -> bytes:
-    """Merge more catalog entries of one path into its packed index rows, and return the new rows."""
+    """Update the search index's encoded records of one file's versions (`known`) with more catalog entries.
+
+    Returns the new encoded records. `type_of` gives the index's number for a media type.
+    """
     entries = [one for one in entries if not (isinstance(one, RemovalEntry) and is_note(one) and not marker_in(one))]
     # Nearly all paths have a single version, so that case has a fast path.
     if len(entries) == 1 and isinstance(entries[0], VersionEntry):
@@ -190,7 +200,10 @@ def _pack(entry: VersionEntry, type_of: Callable[[str], int]) -> bytes:
 
 
 def _age(row: Row) -> tuple[object, ...]:
-    """Return a key that sorts index rows by age, like `PathView`. The whole row breaks the ties after a fork."""
+    """Return a key that sorts a file's versions in the search index from old to new, as the catalog does.
+
+    If a forked catalog has given two versions the same id, the other fields break the tie.
+    """
     return row[7:], row
 
 

@@ -31,7 +31,10 @@ UPKEEP_SECONDS: Final = 20 * 3600
 _SETBACK_SECONDS_MAX: Final = 86400
 """A clock may be put back by this much without consequences, as when a wrong time zone is corrected."""
 _STEP_SECONDS_MAX: Final = 365 * 86400
-"""A longer time between two collections counts as a correction of the clock, even if no collection saw it fall."""
+"""The longest gap between two garbage collections that is believed to be real time.
+
+A longer gap counts as the correction of a clock that was behind, even if that clock was never seen to jump back.
+"""
 _FALLS_MAX: Final = 8
 _SLOTS_IN_A_BIN: Final = 8
 _SLOTS_MAX: Final = 64
@@ -56,7 +59,7 @@ class Observation(Struct, frozen=True):
 
 
 def compute_allowance(observations: Iterable[Observation], *, owners: int) -> Allowance:
-    """Return what may be collected by our clock, given what other owners' nodes say of it.
+    """Decide which expired blocks garbage collection may delete, by whether other owners' clocks agree with ours.
 
     `owners` is the number of other owners whose nodes are expected to answer. Each owner has one vote, however many
     nodes it has. With an even number of votes, both in the middle must agree with our clock: so half of the owners
@@ -130,10 +133,17 @@ class UnconfirmedBinTimes(msgspec.Struct, frozen=True, array_like=True):
     up_seconds: float = 0.0
     """The total time for which this node has been running."""
     slots: _Slots = ()
-    """Pairs of a slot of uptime (an eighth of the bin's period) and the earliest Unix time of binning in that slot."""
+    """When blocks entered the bin (trash), by the node's uptime and by its possibly wrong clock.
+
+    Uptime is divided into intervals of an eighth of the bin's period. Each pair has an interval's number, and the
+    earliest Unix time at which blocks entered the bin in that interval.
+    """
 
     def passed(self, seconds: float, bin_seconds: float) -> UnconfirmedBinTimes:
-        """Return the state after some more seconds of uptime, without the slots whose bin period is over."""
+        """Return a copy with `seconds` more uptime, which no longer protects blocks whose time in the bin is over.
+
+        `bin_seconds` is the uptime for which removed blocks must stay in the bin (trash).
+        """
         up = self.up_seconds + max(0.0, seconds)
         width = bin_seconds / _SLOTS_IN_A_BIN
         slots: dict[int, int] = {}
@@ -145,7 +155,10 @@ class UnconfirmedBinTimes(msgspec.Struct, frozen=True, array_like=True):
         return UnconfirmedBinTimes(up, tuple(slots.items()))
 
     def binning(self, now: float, bin_seconds: float) -> UnconfirmedBinTimes:
-        """Return the state after blocks have entered the bin at a Unix time that no other member confirms."""
+        """Return a copy which records that blocks entered the bin (trash) while no other node confirmed our clock.
+
+        These blocks expire only after `bin_seconds` of the node's uptime.
+        """
         slot = int(self.up_seconds / (bin_seconds / _SLOTS_IN_A_BIN))
         slots = dict(self.slots)
         slots[slot] = min(int(now), slots.get(slot, int(now)))

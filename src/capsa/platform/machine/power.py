@@ -43,7 +43,7 @@ class Sensors(Protocol):
 
 
 def system_sensors() -> Sensors:
-    """Return the sensors of this operating system."""
+    """Return this operating system's reader of the battery level, and of whether the connection is metered."""
     if sys.platform == "win32":
         return windows.WindowsSensors()
     elif sys.platform == "darwin":
@@ -110,7 +110,7 @@ class MacSensors:
 
 
 def parse_pmset(output: bytes) -> float | None:
-    """Return `Sensors.battery_percent` for the output of `pmset -g batt`."""
+    """Parse the battery percentage from the output of macOS's `pmset -g batt`; None unless running on battery."""
     found = re.search(rb"'Battery Power'.*?InternalBattery.*?(\d+)%", output, re.DOTALL)
     return int(found[1]) if found else None
 

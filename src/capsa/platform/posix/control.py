@@ -65,7 +65,10 @@ def _short_socket_path(path: Path) -> Iterator[str]:
 
 
 def make_stand_in(path: Path) -> Path:
-    """Write a redirect file at `path` that points to a new temporary socket path, and return that socket path."""
+    """Return a new temporary path for a Unix socket, and write a file at `path` that redirects clients there.
+
+    This is for file systems that do not support sockets.
+    """
     real = Path(tempfile.mkdtemp(prefix="capsa-"), "socket")
     try:
         descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
@@ -183,7 +186,10 @@ def enlarge_send_buffer(transport: asyncio.BaseTransport) -> None:
 
 
 async def listen(path: Path, factory: ProtocolFactory) -> Callable[[], Awaitable[None]]:
-    """See `capsa.platform.control.listen_control`."""
+    """Accept this user's connections on the node's Unix control socket, and return a function that stops listening.
+
+    Raises `OSError` if a process already listens at the path.
+    """
     listening, real = _open(path)
     made = real.lstat().st_ino
     # `create_unix_server` is avoided: since Python 3.13, it removes the file by the name that the socket was bound to,
@@ -206,6 +212,6 @@ async def listen(path: Path, factory: ProtocolFactory) -> Callable[[], Awaitable
 
 
 async def dial(path: Path, protocol: asyncio.BaseProtocol) -> None:
-    """See `capsa.platform.control.dial_control`."""
+    """Connect an asyncio protocol to the local node's control socket at `path`. Raises `OSError` if nothing listens."""
     with _short_socket_path(socket_of(path)) as name:
         await asyncio.get_running_loop().create_unix_connection(lambda: protocol, name)

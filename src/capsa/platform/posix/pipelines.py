@@ -61,7 +61,7 @@ def passes_unchecked_pipeline(command: str) -> bool:
 
 
 def _with_inner_pipefail(command: str) -> str:
-    """Apply `with_pipefail` to each simple command of a shell command, and leave all else as it was written."""
+    """Turn on `pipefail` for each nested shell that a command passes a pipeline to, and leave all else as written."""
     for tokens in reversed([*_simple_commands(command)]):
         replaced = _find_replacements([_unquoted(token[0]) for token in tokens])
         for place in sorted(replaced, reverse=True):
@@ -85,7 +85,10 @@ def _simple_commands(command: str) -> Iterator[list[re.Match[str]]]:
 
 
 def _find_replacements(words: Sequence[str]) -> dict[int, list[str]]:
-    """If the words pass a pipeline to a local shell, return what must replace some of them, by their indexes."""
+    """Return the edits that turn on `pipefail` in a command such as `sh -c PIPELINE`; none for other commands.
+
+    The result maps the index of a word to the words that replace it.
+    """
     shell = next((place for place, word in enumerate(words) if not _PREFIX.fullmatch(word)), None)
     if shell is None or _name_of(words[shell]) not in (*_PLAIN_SHELLS, *_FULL_SHELLS):
         return {}

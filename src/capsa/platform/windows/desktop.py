@@ -59,7 +59,7 @@ _SHQueryUserNotificationState = declare(_shell32, "SHQueryUserNotificationState"
 
 
 def show_error(text: str) -> None:
-    """See `capsa.platform.desktop.show_error`."""
+    """Show an error in a Windows message box, and wait until the user dismisses it."""
     _MessageBoxW(None, text, "capsa", _MB_ICONERROR | _MB_SETFOREGROUND)
 
 

@@ -29,36 +29,45 @@ class LossAlarm:
         self._checked = asyncio.Event()
         self.triggered = asyncio.Event()
         self.count = 0
-        """How often the alarm was triggered. A listing can only clear the triggers that came before it began."""
+        """How often the bucket was suspected of having lost objects.
+
+        A listing of the bucket can only clear the suspicions that arose before it began.
+        """
         self.failure: CapsaError | None = None
-        """The error of the last listing that should have cleared the alarm."""
+        """Why the last attempt to list the bucket, in order to check it for lost objects, has failed."""
 
     async def load(self) -> None:
-        """Trigger the alarm if an earlier process did not clear it."""
+        """Restore the saved flag that the bucket may have lost objects, if an earlier process left it set."""
         if (await self._context.run(Lane.DISK, self._context.table.facts)).get(_FACT):
             self.triggered.set()
 
     async def trigger(self) -> None:
-        """Trigger the alarm durably. Call this before a new marker hides the evidence."""
+        """Record durably that the bucket may have lost objects, because the writer's lock object has disappeared.
+
+        Call this before a new lock object (marker) hides the evidence.
+        """
         self.count += 1
         self.triggered.set()
         await self._save(b"yes")
 
     async def clear(self, count: int) -> None:
-        """Clear the alarm after a listing, unless it was triggered again. Pass the `count` from before the listing."""
+        """End the suspicion that the bucket has lost objects, after a listing has checked them all.
+
+        Pass the value of `self.count` from before the listing. If the alarm was triggered again since, it stays.
+        """
         if count == self.count:
             self.triggered.clear()
             self.report(None)
             await self._save(b"")
 
     def report(self, failure: CapsaError | None) -> None:
-        """Wake the waiting callers with the outcome of a listing."""
+        """Wake the callers that wait for the bucket to be checked for lost objects, with the check's error or None."""
         self.failure = failure and copy_error(failure)
         self._checked.set()
         self._checked.clear()
 
     async def wait_until_clear(self) -> None:
-        """Wait until the alarm is cleared, or raise the error of the listing that failed to clear it."""
+        """If the bucket may have lost objects, wait until a listing has checked that; raise the error if it fails."""
         while self.triggered.is_set():
             if self.failure is not None:
                 raise copy_error(self.failure)

@@ -71,7 +71,10 @@ class Inspection:
         self._former_places: dict[BlockId, list[tuple[int, Record]]] = {}
         """A cache that maps each damaged block to the object numbers and records under which it was stored."""
         self._searched_up_to = 0
-        """The highest object number when `_former_places` was filled. A newer object may have another copy."""
+        """The number of the bucket's newest object when the locations of damaged blocks were last cached.
+
+        A newer object may have another copy of such a block, and so invalidates that cache (`_former_places`).
+        """
         self.suspects: dict[int, ObjectInfo | None] = {}
         """The objects that seem missing or changed, by number, each with its listed metadata if there is any."""
         self.patience_s = _UNREADABLE_SECONDS
@@ -260,7 +263,7 @@ class Inspection:
         await context.run(Lane.DISK, take)
 
     def _add_to_index(self, stored: StoredObject, records: Sequence[Record]) -> None:
-        """Add an object's records to the index. Runs on the disk lane.
+        """Add the records found in a bucket object to the local block index. Runs in the disk's worker thread.
 
         Records that discard blocks or move them to the bin are ignored, as in any segment that is found out of order.
         """
@@ -273,11 +276,14 @@ class Inspection:
         self._segments.index.commit(applied, [segment])
 
     def _may_regain(self, stored: StoredObject) -> bool:
-        """Whether checking an object might recover blocks that are damaged or unknown now. Runs on the disk lane."""
+        """Whether reading a bucket object again might recover blocks that are now marked damaged, or are not indexed.
+
+        Runs in the disk's worker thread.
+        """
         return self._table.is_partial(stored.number) or bool(self._damaged_in(stored))
 
     def _damaged_in(self, stored: StoredObject) -> list[Record]:
-        """Return an object's records of the blocks that count as damaged. On the disk lane."""
+        """Return a bucket object's records of the blocks that are marked damaged. Runs in the disk's worker thread."""
         blocks = {BlockId(one.header.id): one for one in self._table.records(stored.number) if one.is_block}
         return [blocks[block] for block in self._segments.index.damaged_among([*blocks])]
 
@@ -285,7 +291,10 @@ class Inspection:
         self._reinstate(stored, [one for one in self._damaged_in(stored) if one.matches(data[one.start : one.stop])])
 
     def _reinstate(self, stored: StoredObject, intact: Sequence[Record]) -> None:
-        """Return damaged blocks to service, unless their object was deleted meanwhile. On the disk lane."""
+        """Make blocks that were marked damaged available again, after they were read intact from a bucket object.
+
+        Nothing is done if the object was deleted meanwhile. Runs in the disk's worker thread.
+        """
         damaged = set(self._segments.index.damaged_among([BlockId(one.header.id) for one in intact]))
         if damaged and self._table.find(stored.number) is not None:
             back = [(one.header, stored.place(one), None) for one in intact if one.header.id in damaged]

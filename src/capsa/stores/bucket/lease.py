@@ -29,14 +29,17 @@ RENEW_SECONDS: Final = 20.0
 Nothing is confirmed, written or deleted if the last renewal is older.
 """
 _IDLE_SECONDS: Final = 70.0
-"""How long an idle store skips renewals. That leaves 1,080 reads a day, of the 2,500 that are free at Backblaze."""
+"""The minimum time between two renewals of the bucket's write lock while the store is idle.
+
+That leaves 1,080 reads a day, of the 2,500 that are free at Backblaze.
+"""
 SETTLE_SECONDS: Final = 120.0
 """How long a process waits after taking the lease before it deletes objects.
 
 An earlier process that is still running, but idle, needs up to 90 seconds to notice that it has lost the lease.
 """
 _BUSY_SECONDS: Final = 180.0
-"""How long a store counts as busy after its start, a write, or a missing marker."""
+"""How long a store renews its bucket's write lock at the full rate after its start, a write, or a lost lock object."""
 _SILENT_SECONDS: Final = 30.0
 """The time after which an unanswered renewal of the lease counts as an outage, until it succeeds."""
 _BRIEF_SECONDS: Final = 8.0
@@ -62,30 +65,36 @@ class Lease:
         self._settle_s = settle_s
         self._own: Writer | None = None
         self._former = set[Writer]()
-        """Markers that were there at the start, until they are deleted."""
+        """The lock objects that earlier writers had left in the bucket at our start, and that are not deleted yet."""
         self._deleted = set[Writer]()
-        """Markers that this process has deleted. One that returns belongs to a process that still runs."""
+        """Other writers' lock objects that this process has deleted. If one reappears, its writer is still running."""
         self._watched: Writer | None = None
-        """The marker that each renewal reads instead of listing all markers, which costs twelve times as much."""
+        """The lock object in the bucket that each renewal of the lease reads.
+
+        Listing all costs twelve times as much.
+        """
         self._list_at = -math.inf
         self._renewed_at = -math.inf
         self._busy_at = loop_time()
         self._is_unmarked = False
-        """Whether the last listing found no marker at all."""
+        """Whether the last listing of the bucket found no lock object (marker) of any writer."""
         self._waiting: list[asyncio.Timeout] = []
         self._renewal_lock = asyncio.Lock()
         self._stopped: CapsaError | None = None
         self.alarm = LossAlarm(context)
         self.ignores_markers = False
-        """Whether a renewal only shows that the bucket answers. That is enough for a process that never writes."""
+        """Whether renewals skip the bucket's write lock, and only check that the bucket answers.
+
+        That is enough for a process that never writes.
+        """
         self.since = math.inf
         """The event loop's time since which no other writer was seen; infinite while the lease is not held."""
         self.found_empty = False
-        """Whether the prefix had neither markers nor objects."""
+        """Whether the bucket's prefix was found unused, with neither lock objects nor data."""
         self.outage: CapsaError | None = None
         """Why the bucket could not be read when it was asked last."""
         self.refusal: CapsaError | None = None
-        """Why the marker cannot be written. Objects can still be read."""
+        """Why this process cannot write its lock object (marker) to the bucket. Objects can still be read."""
 
     @property
     def is_settled(self) -> bool:
@@ -136,7 +145,10 @@ class Lease:
             raise copy_error(self.outage or timeout_error()) from None
 
     async def renew_briefly(self, *, marking: bool) -> None:
-        """Try for a few seconds to renew the lease, and record a failure or a timeout in `outage` without raising."""
+        """Try for a few seconds to renew the bucket's write lock; record a failure in `outage` instead of raising.
+
+        A timeout counts as a failure. If `marking` is false, a process that never held the lock does not take it.
+        """
         try:
             async with asyncio.timeout(_BRIEF_SECONDS):
                 with suppress(BucketError):
@@ -153,7 +165,7 @@ class Lease:
             raise copy_error(self.refusal)
 
     async def renew(self, *, marking: bool = True, unless_fresh: bool = False) -> None:
-        """Check that this process's marker is in the bucket, and write the marker if it is not.
+        """Renew the exclusive right to write to the bucket: check our lock object (marker), and write it if missing.
 
         If `marking` is False, a process that never had a marker only lists the markers. If `unless_fresh` is set,
         nothing is done shortly after another renewal. Raises `BucketError` in an outage. Once another process has taken
@@ -193,7 +205,7 @@ class Lease:
                 waiting.reschedule(loop_time())
 
     def relist_on_next_renewal(self) -> None:
-        """Let the next renewal try again to write a marker that was refused."""
+        """Make the lease's next renewal try again to write the lock object (marker) that the bucket has refused."""
         self._list_at = -math.inf
 
     async def _renew(self) -> None:
@@ -231,7 +243,7 @@ class Lease:
                 self._deleted.add(other)
 
     def _watch(self, marker: Writer | None, refusal: CapsaError | None) -> None:
-        """Record which marker to poll, and schedule the next listing of the markers.
+        """Record which lock object (marker) the lease's renewals poll, and schedule the next listing of all markers.
 
         `marker` is this process's own, unless `refusal` says why that could not be written. Objects may still be
         deleted from a bucket that is too full for a marker, because it accepts no other process's claims either.
@@ -276,7 +288,7 @@ class Lease:
         return writers
 
     async def _check_unmarked(self) -> None:
-        """Raise if the objects in a prefix without markers show that it is not this node's prefix.
+        """Raise if a bucket prefix without lock objects (markers) has only another node's data, or has lost all ours.
 
         If all known objects are gone, a wrong address is more likely than a total loss.
         """

@@ -53,7 +53,7 @@ class Salvaged(Struct, frozen=True):
     """The bytes of the range, with zeros in place of the unreadable pieces."""
     info: ObjectInfo
     is_whole: bool
-    """Whether every piece could be read."""
+    """Whether the whole byte range of the object was read without a media error."""
 
 
 class Requests:
@@ -97,7 +97,10 @@ class Requests:
         return etag
 
     async def publish(self, name: str, pieces: Sequence[bytes], seconds: float = 0.0) -> None:
-        """Write an object, and wait until it can be read and is listed. Its folder should be small."""
+        """Upload the joined `pieces` as an object, and wait until it is readable and appears in listings.
+
+        Its folder is listed for that, and so should be small. `seconds` is the first attempt's time for the upload.
+        """
         await self.send(name, pieces, seconds)
         if self.may_lag:
             async with flat_task_group() as group:
@@ -105,7 +108,10 @@ class Requests:
                 group.create_task(self.wait_until_listed(name.rpartition("/")[0]))
 
     async def send(self, name: str, pieces: Sequence[bytes], seconds: float = 0.0) -> str:
-        """Write an object, and return its ETag as soon as the bucket has accepted it. It may not be readable yet."""
+        """Upload the joined `pieces` as an object, and return its ETag without waiting until it is readable.
+
+        `seconds` is the first attempt's time for the upload.
+        """
 
         async def attempt() -> str:
             self.usage.puts += 1
@@ -146,16 +152,19 @@ class Requests:
         await wait_until_shown(are_listed)
 
     def note_unlisted(self, name: str) -> None:
-        """Note that a listing has left out an object that should exist. It is either delayed or lost.
+        """Record that an eventually consistent bucket did not list an expected object, which is delayed or lost.
 
-        Its absence counts from now, so that the loss of many objects does not cost `get` a wait for each of them.
+        The object's grace period starts now, so that reads need not wait in turn for each of many lost objects.
         """
         if self.may_lag:
             self._unlisted.add(name)
             self._missing_since[name] = loop_time()
 
     async def get(self, name: str, start: int, stop: int) -> tuple[bytes, ObjectInfo] | None:
-        """Read a range of an object that should exist, as `Bucket.get` does."""
+        """Return a byte range and the metadata of an object that should exist; None if the object is missing.
+
+        In an eventually consistent bucket, a missing object is first polled for a while.
+        """
         read = partial(self._get, name, start, stop)
         if (found := await read()) or not self.may_lag:
             return found
@@ -208,7 +217,10 @@ class Requests:
         return Salvaged(*found, is_whole=True) if found else None
 
     async def _read_around_errors(self, name: str, cuts: Sequence[int]) -> bytes:
-        """Read a range with bad sectors in ever smaller pieces, and return it with zeros for the unreadable ones."""
+        """Read an object's range that has bad sectors in ever smaller pieces, with zeros for the unreadable pieces.
+
+        `cuts` has the range's start, the ascending offsets at which it may be divided, and its end.
+        """
         if (last := len(cuts) - 1) == 1:
             return bytes(cuts[1] - cuts[0])
         pieces = list[bytes]()

@@ -23,7 +23,10 @@ from capsa.stores.tables.queries import Place
 _log = logging.getLogger(__name__)
 _RECORDS_MAX: Final = 4096
 _SIZE_MAX: Final = 4 * 1024 * 1024
-"""The maximum bytes of claim parts, releases and id lists that are held in memory before they are indexed."""
+"""The maximum bytes of metadata records that crash recovery buffers before it writes them to the index.
+
+These records are claim parts, releases and id lists.
+"""
 _TORN_MAX: Final = 65_536
 _PIECE_SIZE: Final = 1024 * 1024
 _READ_ONLY_ERRORS: Final = (errno.EACCES, errno.EPERM, errno.EROFS)
@@ -75,15 +78,16 @@ class Tail(Struct):
     late: bool
     """Whether records of later segments are already in the index."""
     doubtful: bool
-    """Whether the tail may exist only in the kernel's cache, so that it must be written again."""
+    """Whether the segment file's last records may exist only in the kernel's cache, and so must be written again."""
     torn: set[BlockId] = field(default_factory=set)
     """The blocks with a valid header but a wrong payload. They were either never acknowledged, or are damaged."""
 
     def index_records(self, index: Index, discards: DeferredDiscards, progress: Callable[[int], None]) -> bool:
-        """Index the tail's intact records, and return whether the whole tail was readable and is now durable.
+        """Recover the intact records at the end of a segment file that the block index lacks, and index them.
 
-        On success, the newest segment is truncated after its last record, and any other segment is sealed. Otherwise,
-        the segment must not be written to, and is examined again when the store is next opened.
+        Returns whether all of that end was readable and is now durable. If so, the newest segment is truncated after
+        its last record, and any other segment is sealed. Otherwise, the segment must not be written to, and is examined
+        again when the store is next opened. Deletion records are collected in `discards`, to be applied later.
         """
         segment = self.segment
         start, unreadable = segment.frontier, UnreadableBytes()
@@ -147,7 +151,10 @@ class Tail(Struct):
             self.torn.add(BlockId(found.header.id))
 
     def _state(self, discards: DeferredDiscards) -> SegmentState:
-        """Return the segment's state for the index, with its frontier held back at the first deferred deletion."""
+        """Return the recovery progress to save in the index: up to which offset this segment file is indexed.
+
+        The offset stops at the first deletion record that has not been applied yet (`discards`).
+        """
         segment = self.segment
         first = discards.first(segment.header.number)
         return SegmentState(
@@ -158,7 +165,10 @@ class Tail(Struct):
         )
 
     def _make_durable(self, unreadable: UnreadableBytes) -> bool:
-        """Rewrite and sync the tail, and cut off a torn end. Returns False if the file is not writable."""
+        """Rewrite and sync the unindexed end of a segment file after a crash, and cut off a partly written record.
+
+        Returns False if the file is not writable.
+        """
         segment, file = self.segment, self.segment.file
         try:
             if self.doubtful:

@@ -49,7 +49,7 @@ class PlaceTable:
 
     @property
     def exists(self) -> bool:
-        """Whether the table has ever had a row."""
+        """Whether the database of blocks that are kept only on backup targets exists. Its first row creates it."""
         return self._connection is not None
 
     async def open(self) -> None:
@@ -100,7 +100,7 @@ class PlaceTable:
             await self._change("DELETE FROM places WHERE block = ? AND target = ?", [(one, target) for one in blocks])
 
     async def remove_blocks(self, blocks: Collection[BlockId]) -> None:
-        """Note, durably, that these blocks keep their local copy."""
+        """Durably forget which backup targets have these blocks, so that their local copies are not dropped."""
         if self._connection is not None:
             await self._change("DELETE FROM places WHERE block = ?", [(block,) for block in blocks])
 
@@ -148,7 +148,10 @@ class TargetTier(StoreWrapper):
 
     @property
     def sole_target(self) -> str:
-        """Return the id of the only target whose blocks count as present; empty while all targets count."""
+        """Return the id of the backup target that is being filled from the original files; empty if there is none.
+
+        Meanwhile, blocks that are only on other targets do not count as present.
+        """
         return self._only
 
     async def stop_relying(self, target: str, blocks: Sequence[BlockId]) -> bool:
@@ -164,7 +167,10 @@ class TargetTier(StoreWrapper):
         return bool(relied_on)
 
     async def rely_only_on(self, target: str) -> None:
-        """Count the blocks that are only on other targets as damaged, until `rely_on_all`."""
+        """Treat blocks that exist only on other backup targets as damaged, so that a backup stores them again.
+
+        This serves to fill the given target from the original files, and lasts until `rely_on_all` is called.
+        """
         self._only, self._disregarded, after = target, (disregarded := list[BlockId]()), b""
         while blocks := await self.places.absent_from(target, after, _AT_ONCE):
             after = max(blocks)

@@ -15,13 +15,15 @@ _PIECE: Final = 64
 
 @cache
 def content(number: int, size: int) -> bytes:
-    """Return `size` bytes, the same for the same number, with the canary in every part of them."""
+    """Generate `size` bytes of test data from the seed `number`, with a repeated marker that reveals plaintext
+    leaks.
+    """
     entropy = SeededEntropy(number, "content")
     pieces = [CANARY + entropy.take(_PIECE - len(CANARY)) for _ in range(0, size, _PIECE)]
     return b"".join(pieces)[:size]
 
 
 def look_for_plaintext(source: str, target: str, data: bytes) -> None:
-    """Raise a `ViolationError` if the canary is in bytes that one host sends to another."""
+    """Raise `ViolationError` if traffic between two simulated hosts contains the test files' plaintext marker."""
     if CANARY in data:
         violated(Invariant.NO_PLAINTEXT, f"from {source} to {target}")

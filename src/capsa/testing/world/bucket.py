@@ -173,9 +173,10 @@ class SimService:
 
 
 class SimRemote:
-    """One client's `Bucket` at a `SimService`, which keeps its objects and its quota in a `storage`.
+    """One client's connection to a simulated, eventually consistent cloud drive, with the `Bucket` interface.
 
-    There are no etags. An upload overwrites the object in place, so an interrupted one leaves a truncated object.
+    `service` adds the delays and failures, and `storage` keeps the objects and the quota. There are no etags. An upload
+    overwrites the object in place, so an interrupted one leaves a truncated object.
     """
 
     location = "simulated remote"

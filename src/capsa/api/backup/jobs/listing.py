@@ -136,7 +136,8 @@ async def refresh_backups(connection: CommandContext, contents: CurrentContents)
 async def find_backups(connection: CommandContext, circumstances: str = "") -> tuple[Backups, list[FoundBackup]]:
     """List the backups of all the owner's computers, both as a public result and with their internal records.
 
-    The result is also cached for `known_backups`.
+    The result is also cached for `known_backups`, together with `circumstances`: a hash of the list's inputs, which
+    later shows whether the cache is outdated.
     """
     gaps, before = connection.link.gaps, connection.link.gaps.mark
     home, contents, now = connection.home, await connection.contents(), connection.clock.now()

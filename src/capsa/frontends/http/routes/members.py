@@ -94,7 +94,7 @@ async def invite(call: Call, body: Invite) -> Invitation:
 
 @routes.add("GET", "/api/v1/card")
 async def get_card(call: Call) -> Card:
-    """Return the contact card."""
+    """Return the contact card, a text that tells a computer how to reach this network."""
     return Card(await call.client.card())
 
 

@@ -53,5 +53,5 @@ async def set_router(call: Call, body: RouterChange) -> Router:
 
 @routes.add("POST", "/api/v1/card")
 async def use_card(call: Call, body: PastedCard) -> Reached:
-    """Connect to the members on a card, and remember their addresses."""
+    """Connect to the members whose addresses are on a contact card, and remember these addresses."""
     return Reached(tuple(await call.client.use_card(body.card)))

@@ -120,7 +120,10 @@ async def read_listing(
 
 
 async def read_all(client: SimulatedClient, model: Model, snapshot: StoredSnapshot, read: dict[bytes, bytes]) -> None:
-    """Check that all files of a snapshot read back; `read` are those that were read before."""
+    """Check that all files of a snapshot can be read, and have the content that the test's model expects.
+
+    `read` caches the contents by root block, so that no file is fetched twice.
+    """
     for entry in (await read_listing(client, snapshot))[0]:
         if entry.is_folder_metadata:
             continue

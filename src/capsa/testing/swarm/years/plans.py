@@ -1,4 +1,4 @@
-"""Generate the plan of the years workload from a seed: the owner's actions, and the faults of the computers.
+"""Plan a simulation of years of use from a seed: the owner's actions, and the faults of the computers.
 
 A run begins with a sequential phase (the routine) of backups and faults, with a random subset of the features ("Swarm
 testing", Groce et al., 2012). In every fifth run this phase is short, and is followed by concurrent actions during
@@ -40,7 +40,7 @@ _RECOVERY_SECONDS: Final = 6.0
 
 
 class ActionKind(StrEnum):
-    """The kinds of actions and faults in the years workload."""
+    """The kinds of user actions and injected faults in a simulation of years of use."""
 
     PUT = "store files"
     MIRROR = "change a folder, and mirror it"
@@ -114,7 +114,7 @@ class ActionKind(StrEnum):
 
 
 class RareEvent(StrEnum):
-    """The rare events that a long campaign of the years workload must reach."""
+    """The rare situations that many simulations of years of use must reach together, to prove their coverage."""
 
     SHORT_PUT = "a put ended short of copies"
     GREEN = "a verdict was green"
@@ -236,7 +236,7 @@ _LOSSES: Final = (
 
 
 class Action(Struct, frozen=True):
-    """One planned action or fault of the years workload."""
+    """One planned user action or injected fault in a simulation of years of use."""
 
     at: float
     """The start time of a concurrent action, in seconds after the sequential phase has ended."""
@@ -256,7 +256,7 @@ class Action(Struct, frozen=True):
 
 
 class YearsPlan(Struct, frozen=True):
-    """The computers, options and actions of one run of the years workload."""
+    """The computers, options and actions of one simulation of years of use."""
 
     seed: int
     copies: int

@@ -45,7 +45,10 @@ class _RestorePoint(Struct, frozen=True):
     all: DataView
     """The files that all computers together had just after the restore point."""
     is_overtaken: bool
-    """Whether a catalog head of that time was quickly followed by two more. Holders keep only two heads per second."""
+    """Whether a catalog of that time may be unrecoverable, because two newer versions followed it quickly.
+
+    Holders keep only two versions (heads) of a catalog per second.
+    """
 
 
 class Thief:

@@ -17,7 +17,7 @@ class Lie(StrEnum):
     FALSE_ACKNOWLEDGEMENT = "false acknowledgement"
     """Throws blocks away, and gives a valid receipt for them."""
     FALSE_HAVE = "false have"
-    """Claims to have everything, with invented proofs and unsigned parts."""
+    """The node pretends to store every block, with invented proofs of storage and unsigned lists of claimed blocks."""
     GARBAGE = "garbage"
     """Sends bytes that are no block, no answer to this question, or no message at all."""
     WRONG_BLOCK = "wrong block"
