@@ -264,7 +264,10 @@ class Verification(Struct, frozen=True):
     unchecked_targets: tuple[str, ...] = ()
     """The names of the targets that are absent, or could not be checked and updated."""
     needs_target: bool = False
-    """Whether the network has no other node, and no target has everything. `missing` does not count that."""
+    """Whether a complete backup on a target is still needed, because the network has no other node to hold copies.
+
+    The blocks that the targets lack are not counted in `missing`.
+    """
     lost_catalogs: tuple[str, ...] = ()
     """The revoked computers whose files may be missing unnoticed, because their catalogs are lost; by name."""
 
@@ -333,7 +336,7 @@ class Backup(Struct, frozen=True):
     target: str
     """The folder's local path on this computer, to which it would be restored."""
     refusal: str
-    """Why the user must name the local folder explicitly; empty if `target` can be used."""
+    """Why a restore to the backup's recorded path is refused, and how to name a folder instead; empty if allowed."""
     problem: str
     """A message if the backup has failed on another computer, or is overdue."""
     sentence: str
@@ -341,7 +344,7 @@ class Backup(Struct, frozen=True):
     warning: str = ""
     """A message if the newest backup of a paused folder follows an unacknowledged mass change."""
     doubt: str = ""
-    """Why the local folder must be named explicitly: the text of `refusal` without the suggested command."""
+    """Why the backup's recorded path is not a safe destination for a restore, without advice; empty if it is safe."""
     restored: bool = False
     """Whether the folder was restored to `target` completely before its computer was replaced."""
     web_warning: str = ""
@@ -364,7 +367,7 @@ class OtherTarget(Struct, frozen=True):
     advice: str
     """The commands that continue with the target or forget it; empty while it is updated `elsewhere`."""
     full_advice: Advice = Advice()
-    """The `advice` as data, with its remedies."""
+    """The advice on continuing with the target or forgetting it, in structured form with the suggested commands."""
 
     @property
     def is_left_behind(self) -> bool:
@@ -464,7 +467,7 @@ class Peer(Struct, frozen=True):
     capacity: int
     """The space that the node offers, in bytes."""
     seen: datetime | None
-    """When the node was last seen, as in `MemberDevice`."""
+    """When the node last answered; None if it never did. For your own computers, storing a file counts too."""
     away_until: datetime | None = None
     """The end of the absence that the node has announced, if any."""
 
@@ -484,7 +487,7 @@ class OwnerBalance(Struct, frozen=True):
     limited: bool = False
     """Whether the member has reached the quota."""
     estimated: bool = False
-    """Whether `kept_by` is an estimate, because one of the member's computers did not report it.
+    """Whether the bytes that this member stores for you are estimated, as one of their computers did not report.
 
     The estimate omits the data that your other computers have stored.
     """
@@ -729,7 +732,7 @@ def removal_result(removed: Removed) -> RemovedFile | FailedFile:
 
 
 def narrow(details: Struct, kind: type[_Result]) -> _Result:
-    """Return a result without the fields that a subclass adds to `kind` for the command line."""
+    """Convert a detailed result to its public base class, dropping the fields that only the command line uses."""
     return kind(*astuple(details)[: len(kind.__struct_fields__)])
 
 

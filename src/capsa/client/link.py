@@ -51,9 +51,10 @@ class ControlClient:
         patience: float = PATIENCE_SECONDS,
         on_lost: Callable[[], None] = lambda: None,
     ) -> None:
-        """Use an open `session` first, if one is given.
+        """Create a client of the local node's control socket, which begins with `session` if that is given.
 
-        `on_lost` is called when the link is lost, before the wait for the node to come back.
+        `connect` opens a new session. If the connection is lost, `on_lost` is called, and the client then waits up to
+        `patience` seconds for the node to come back.
         """
         self._connect = connect
         self._patience = patience
@@ -71,7 +72,7 @@ class ControlClient:
         """The node's request handler, if it runs in this event loop. Calling it halves the cost of a small read."""
         self._packs = PackCache()
         self.gaps = GapLog()
-        """Where the catalog could not be read over this link."""
+        """The log of catalogs that could not be read over this connection, for warnings about incomplete results."""
         self.recording = asyncio.Lock()
         """Serialises the catalog transactions on this connection, which the node's own lock cannot tell apart."""
 
@@ -90,7 +91,10 @@ class ControlClient:
         return _expected(await session.call(message, timeout=ANSWER_SECONDS), answer)
 
     async def fetch(self, block: BlockId, size: int = 0, /, *, keep: bool = False) -> memoryview:
-        """Return a block's bytes, which the node finds anywhere and has checked against the id. See `Fetch`."""
+        """Return a block's bytes, which the node gets from its store or another node, and verifies against the id.
+
+        `size` is the approximate size, if known. With `keep`, the node caches the block locally for a while.
+        """
         fetch = partial(self._fetch, block, size, keep=keep)
         return await (fetch() if keep else self._packs.fetch(block, fetch))
 

@@ -17,7 +17,10 @@ _IDLE_SECONDS_MAX: Final = 10.0
 
 
 class Ticks:
-    """Paces the jobs that watch the other nodes. While nothing changes, they skip ticks, which spares a battery."""
+    """A shared timer for the jobs that monitor other nodes.
+
+    It fires less often while nothing changes, to save power.
+    """
 
     def __init__(self, tick: float) -> None:
         self._tick = tick
@@ -75,7 +78,11 @@ class PeriodicWorker:
             await self._run_job()
 
     async def run_on(self, ticks: Ticks, deadline: Callable[[], float] = lambda: math.inf) -> None:
-        """Run the job at once, and then after each `Ticks.wait`, in place of pauses and wake-ups."""
+        """Run the job at once, and then whenever a shared timer fires, instead of after the worker's own pause.
+
+        The timer skips ticks while nothing changes. `deadline` returns the event loop time at which a run is due
+        anyway.
+        """
         while True:
             await self._run_job()
             await ticks.wait(deadline())

@@ -124,7 +124,10 @@ def sync_to_drive(descriptor: int) -> None:
 
 
 def flush_drives(descriptors: Iterable[int]) -> None:
-    """Complete `sync_to_drive` of some files or folders, with one flush for each drive: on macOS, each takes 5 ms."""
+    """On macOS, flush the write caches of the drives with the given synced files, to make the files durable.
+
+    Call this after `sync_to_drive`. Each drive is flushed only once, because a flush takes 5 ms.
+    """
     if sys.platform == "darwin":
         for descriptor in {os.fstat(one).st_dev: one for one in descriptors}.values():
             with _folder_may_refuse(descriptor):
@@ -132,7 +135,10 @@ def flush_drives(descriptors: Iterable[int]) -> None:
 
 
 def sync_entries(folder: int) -> None:
-    """Sync an open folder's entries like `sync_to_drive`, even if Linux opened it without read permission."""
+    """Sync an open folder's entries to the drive, even if Linux opened the folder without read permission.
+
+    On macOS, they are only durable after `flush_drives`.
+    """
     try:
         sync_to_drive(folder)
     except OSError as error:

@@ -20,11 +20,11 @@ from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.ids import BlockId, Buffer, ClaimId, OwnerId
 
 PENDING_SECONDS: Final = 7 * 24 * 3600
-"""How long a store keeps blocks that no claim part covers yet."""
+"""The grace period for which an uploaded block is safe from garbage collection until a signed claim pins it."""
 PENDING_RENEWED_SECONDS: Final = 24 * 3600
-"""The age from which a repeated put of a block under the same claim restarts its `PENDING_SECONDS`."""
+"""The age from which uploading a not yet pinned block again, for the same claim, restarts its grace period."""
 COLLECTED_MAX: Final = 16 * 1024
-"""How many blocks `collectable` and `binned` return at most by default."""
+"""The default maximum number of blocks that one query for garbage collection candidates returns."""
 
 
 class StoreStats(Struct, frozen=True):
@@ -111,7 +111,10 @@ class BlockStore(Protocol):
         ...
 
     async def claim(self, part: ClaimPart) -> None:
-        """Store a claim part, whose signature the caller has checked. Its blocks may come before or after."""
+        """Pin blocks against garbage collection, by storing their owner's signed list of them (a claim part).
+
+        The caller must have checked the signature. The blocks may arrive before or after the list.
+        """
         ...
 
     async def claimed(self, blocks: Sequence[BlockId]) -> list[BlockId]:
@@ -161,7 +164,8 @@ class BlockStore(Protocol):
     async def binned(self, before: float, *, retained: bool = True, limit: int = COLLECTED_MAX) -> list[BlockId]:
         """Return up to `limit` blocks, in order, that have been in the bin since Unix time `before` or earlier.
 
-        `retained` is as in `collectable`.
+        If `retained` is False, blocks that ever had a retention lock are left out. Use this when the clock may be
+        wrong.
         """
         ...
 
@@ -177,11 +181,11 @@ class BlockStore(Protocol):
         ...
 
     async def abandon(self, claims: Sequence[ClaimId]) -> int:
-        """Clean up the pending blocks of claims whose upload was given up, and return the number of bytes deleted.
+        """Delete the blocks of abandoned uploads, given by their claim ids, and return the number of bytes deleted.
 
-        Blocks that nothing else ever kept are deleted at once, without the bin: no claim part covers them, released or
-        not, and they are pending under no other claim. A block that is put again during the call stays. Deleted blocks
-        may return, pending as before, when a lost index is rebuilt.
+        A block is deleted at once, without the bin, if nothing else ever kept it: no signed claim lists it, released or
+        not, and no other unfinished upload has put it. A block that is put again during the call stays. Deleted blocks
+        may return, as blocks of an unfinished upload, when a lost index is rebuilt.
         """
         ...
 

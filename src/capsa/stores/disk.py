@@ -330,7 +330,10 @@ def closed_on_failure(connection: apsw.Connection) -> Iterator[apsw.Connection]:
 
 
 def borrow(file: Path, name: Path) -> None:
-    """Make a file of another disk appear under a name of a `BorrowingDisk`. Raises `OSError`."""
+    """Create a read-only link to a file at `name`, in the form of a pointer file that a `BorrowingDisk` follows.
+
+    Raises `OSError`.
+    """
     write_unsynced(name.with_name(name.name + _BORROWED), os.fsencode(file.absolute()))
 
 

@@ -55,7 +55,9 @@ class SegmentState:
 
 
 class Index(Queries):
-    """The writable connection to a segment store's index. There is only one, and it is used on the disk lane.
+    """Writes the SQLite index that locates blocks and claims in a store's segment files.
+
+    A store has only one such writer, which is used in the disk thread.
 
     `tiers` gives the sizes, in rows, of all but the largest tier of the map from block ids to row numbers.
     """
@@ -186,7 +188,10 @@ class Index(Queries):
             self._blocks.mark_damaged(array("q", self._writable_ids.find(blocks).values()))
 
     def give_up(self, blocks: Sequence[BlockId], owner: OwnerId, claims: Sequence[ClaimId]) -> None:
-        """Drop the local copies of offloaded blocks, unless anything but the owner's given claims protects them."""
+        """Mark blocks that are kept elsewhere as no longer stored here, although the given claims still pin them.
+
+        A block stays if anything but these claims of the owner protects it.
+        """
         with self._transaction():
             self._blocks.give_up(array("q", self._writable_ids.find(blocks).values()), owner, claims)
 
@@ -196,7 +201,10 @@ class Index(Queries):
             self._claims.end(owner, claims)
 
     def revive_claims(self, owner: OwnerId, claims: Sequence[ClaimId]) -> None:
-        """Reactivate claims that `end_claims` has ended. Claims with a signed release stay released."""
+        """Reactivate claims (pins) that this node ended on its own, for example when a former member has rejoined.
+
+        Claims with a signed release stay released.
+        """
         with self._transaction():
             self._claims.revive(owner, claims)
 
@@ -218,12 +226,15 @@ class Index(Queries):
             self._blocks.mark_damaged_at(block, place)
 
     def expire(self, blocks: Sequence[BlockId], now: int) -> None:
-        """Take blocks out of the bin, and remove their pending entries that have expired by the Unix time `now`."""
+        """Prepare blocks for their deletion while recovery replays the log: take them out of the bin.
+
+        Their grace periods as fresh uploads are removed too, if these have expired by the Unix time `now`.
+        """
         with self._transaction():
             self._blocks.expire(array("q", self._writable_ids.find(blocks).values()), now)
 
     def abandon(self, claims: Sequence[ClaimId], blocks: Sequence[BlockId]) -> dict[BlockId, int]:
-        """Remove the pending entries that blocks have for abandoned claims.
+        """End the temporary protection from garbage collection that blocks got from abandoned uploads (`claims`).
 
         Returns the blocks that nothing else has ever protected, with their sizes. They may now be garbage collected.
         """
@@ -231,9 +242,10 @@ class Index(Queries):
             return self._blocks.abandon(claims, blocks)
 
     def settle_pending(self, first: int, limit: int) -> int | None:
-        """Remove up to `limit` pending entries of blocks whose own claim has arrived (`SegmentStore.settle_pending`).
+        """End the temporary protection from garbage collection of uploaded blocks that a signed claim now pins.
 
-        `first` is the block number at which to start. Returns the number at which to continue, or None at the end.
+        This concerns blocks that were uploaded under the id of a different claim. One call handles up to `limit` rows,
+        from the block number `first`. Returns the number at which to continue, or None at the end.
         """
         if rows := self._blocks.superseded(first, limit):
             with self._transaction():
@@ -241,9 +253,10 @@ class Index(Queries):
         return rows[-1][0] if len(rows) == limit else None
 
     def mark_unreadable(self, segment: int) -> None:
-        """Mark a segment as unreadable, and its blocks as damaged until they are put again or the segment is back.
+        """Mark a segment file as unreadable, and its blocks as damaged until they are put again or the file is back.
 
-        Its claims and releases stay in effect. Its frontier is negated until `commit` stores a new state.
+        Its claims and releases stay in effect. The mark is a negated committed length (`frontier`), which lasts until
+        `commit` updates the segment.
         """
         with self._transaction():
             self._blocks.mark_damaged(self._blocks_beyond(segment, 0))
@@ -282,10 +295,12 @@ class Index(Queries):
             self._lost_claims.open()
 
     def restart_grace_periods(self, now: int) -> None:
-        """Restart the grace periods of unclaimed blocks at the Unix time `now`, if unknown claims may have been lost.
+        """Postpone the deletion of all unpinned blocks if damage may have destroyed claims (pins) that were not
+        indexed.
 
-        Call this after recovery has indexed all segments. It affects pending blocks, blocks in the bin, and blocks
-        whose claims are all released. Lost claim parts that protect nothing are dropped, too.
+        The grace periods restart at the Unix time `now` for blocks that await their claim, blocks in the bin, and
+        blocks whose claims are all released. Lost claim parts that protect nothing are dropped, too. Call this after
+        recovery has indexed all segments.
         """
         if not self._lost_claims.is_open and not self.lost_parts():
             return

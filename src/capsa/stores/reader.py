@@ -1,4 +1,7 @@
-"""Read payloads from segment files. Each reader belongs to one lane, with a connection and files of its own."""
+"""Read blocks and claims from a store's segment files.
+
+Readers do not share their connections to the index or their open files, so that they can run in different threads.
+"""
 
 from __future__ import annotations
 

@@ -28,7 +28,7 @@ class LocalCopy(Struct, frozen=True):
     directory: str
     """The data directory, which contains the copy."""
     size: int
-    """The bytes of the owner's data there, with earlier versions and the bin, and without other members' data."""
+    """The bytes of the owner's data on this computer, with earlier versions and the bin, but no other member's data."""
     free: int
     """The free bytes on the disk of the data directory."""
 

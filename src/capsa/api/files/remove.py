@@ -37,7 +37,11 @@ class Removal:
         from_snapshots: bool = False,
         only_hidden: bool = False,
     ) -> None:
-        """Take the paths as the user typed them. Raises `UsageError` if the options contradict each other."""
+        """Prepare to remove stored files, whose paths are given as the user typed them.
+
+        `from_snapshots` removes the files from snapshots too. `only_hidden` removes only files that a delete marker
+        hides. Raises `UsageError` if the options contradict each other.
+        """
         for path in paths:
             Selection.check_named(path)
         refuse_caps(*paths)

@@ -61,7 +61,7 @@ class PutSources(Struct, frozen=True):
 
     @property
     def placeholders(self) -> Placeholders:
-        """Return the cloud placeholders that a put has met, with or without `findings`."""
+        """Return the cloud-only files (placeholders without local content) that the put has found so far."""
         return self.findings.placeholders if self.findings else self._placeholders
 
     unfinished: HashSet = field(default_factory=HashSet)
@@ -93,7 +93,7 @@ class PutSources(Struct, frozen=True):
                 yield Stored(part_of(Path(path).name) or shown(path), error=error)
 
     def lies_in_folder(self, stored_path: str) -> bool:
-        """Whether a stored path comes from a folder scan or a backup, instead of from a file that a put names."""
+        """Whether a file is stored as part of a folder or a backup, rather than named individually in a put."""
         prefixes = [self.stored_path_of(path) for path in self.paths if self.scan_limits.specials or is_folder(path)]
         return any(not prefix or f"{stored_path}/".startswith(f"{prefix}/") for prefix in prefixes)
 

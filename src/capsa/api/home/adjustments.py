@@ -50,5 +50,5 @@ async def ask_pause(connection: CommandContext) -> Adjusted:
 
 
 async def paused_until(connection: CommandContext) -> datetime | None:
-    """Return when the owner's pause ends; None if there is none."""
+    """Return the time until which the user has paused the node's copying; None if the user has not paused it."""
     return moment(until) if (until := (await ask_pause(connection)).paused_until) else None

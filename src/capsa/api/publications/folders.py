@@ -52,7 +52,7 @@ class PublishedFolder(Struct, frozen=True):
 
 
 class Album(PublishedFolder, frozen=True):
-    """A published folder, as it is listed for you."""
+    """A folder that a member has published for all members to read, with a flag that says whether it is yours."""
 
     own: bool
     """Whether you are the folder's publisher."""

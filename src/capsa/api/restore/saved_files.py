@@ -39,7 +39,7 @@ class SavedFiles:
         self._connection = connection
         self._plan = plan
         self._statuses: dict[Path, Status | None] = {}
-        """The status that each file had before it was stored."""
+        """The files that the restore may replace, each with its earlier `stat` result, to detect later edits."""
         self._unreadable: dict[Path, CapsaError] = {}
         """The error for each file whose safety copy could not be read back."""
 
@@ -47,9 +47,10 @@ class SavedFiles:
         return path in self._statuses
 
     async def save(self, paths: Collection[Path], *, store: bool) -> None:
-        """Back up files, and mark each as replaceable once its copy has been read back.
+        """Make safety copies of the local files that a restore is about to replace or delete.
 
-        If `store` is false, mark all the files as replaceable without a backup.
+        A file is marked as replaceable once its copy has been read back. If `store` is false, all the files are marked
+        as replaceable without a copy.
         """
         statuses = await self._connection.workers.run(Lane.DISK, _read_statuses, paths)
         if not (paths and store):

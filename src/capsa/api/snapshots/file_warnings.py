@@ -48,7 +48,7 @@ class FileWarnings(Struct, frozen=True, array_like=True):
     """The cloud placeholders for which the owner has accepted that they are not backed up."""
 
     def findings(self) -> list[Finding]:
-        """Report the files that were not acknowledged."""
+        """Return health warnings for the failed, changing and cloud-only files that the owner has not acknowledged."""
         return [
             Finding(
                 "backup",
@@ -75,7 +75,7 @@ class FileWarnings(Struct, frozen=True, array_like=True):
         ]
 
     def accepted(self) -> FileWarnings:
-        """Return the record once the owner has acknowledged its files. A later failure is reported again."""
+        """Return a copy in which all current warnings are acknowledged. A file that fails again is reported again."""
         acknowledged = self.acknowledged | self.changing
         return replace(self, failed=frozenset(), acknowledged=acknowledged, acknowledged_in_cloud=self.in_cloud)
 

@@ -28,7 +28,7 @@ class CatalogCache:
         self.companion: object = None
         """Any data that a reader has derived from the cached catalog. It is cleared together with the cache."""
         self.album: tuple[object, CatalogView] | None = None
-        """The published folder that was read last, with its pages."""
+        """The cached listing of the published folder that was read last, as a cache key and a view of its files."""
         self.members: tuple[float, dict[OwnerId, str]] = -inf, {}
         """The time at which the members' names were read for published folders, and the names by owner id."""
         self.thumbnails: tuple[CatalogView, CatalogView] | None = None

@@ -28,15 +28,18 @@ class TreeState(Struct, frozen=True, array_like=True):
     """The sequence number of the device's catalog head."""
     entries: int
     leaves: frozenset[bytes]
-    """The id prefixes of the leaf pages that hold the folder's entries."""
+    """The shortened ids of the B-tree leaves with the folder's catalog entries. Later additions are on other leaves."""
 
 
 FolderState: TypeAlias = dict[bytes, TreeState]
-"""The state of a folder in each device's catalog tree, by device id."""
+"""A baseline for detecting new catalog entries in a folder: a summary of each device's entries, by device id."""
 
 
 async def read_state(contents: CurrentContents, folder: str) -> FolderState:
-    """Return the state of a folder in the catalog. Only inner pages and the leaves at the folder's ends are read."""
+    """Summarize a folder's catalog entries, as a baseline from which later additions can be detected.
+
+    Of the catalog's B-trees, only the inner pages and the leaves at the folder's ends are read.
+    """
     return {
         device: TreeState(
             contents.newest[device].sequence,

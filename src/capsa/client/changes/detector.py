@@ -194,7 +194,10 @@ class ChangeDetector:
         return statuses
 
     async def _compare_modes(self, statuses: Sequence[FileStatus]) -> list[FileStatus]:
-        """Drop `metadata` unless the file is unchanged, and its time or permission bits differ from the stored ones."""
+        """Detect the files whose content is unchanged, but whose time or permissions differ from the stored version.
+
+        Returns all statuses, with the field `metadata` cleared for every other file.
+        """
         unchanged = [one for one in statuses if one.what is ChangeKind.UNCHANGED and one.metadata and one.version]
         roots = await self._roots.read([one.version for one in unchanged if one.version and not _has_its_mode(one)])
         return [_with_metadata(one, roots) for one in statuses]

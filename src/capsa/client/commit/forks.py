@@ -36,9 +36,10 @@ def has_forked(before: CurrentContents, device: NodeId) -> bool:
 
 
 def settled_branches(before: CurrentContents, device: NodeId) -> list[MergeProgress]:
-    """Return the side branches that need no merging: the newest catalog has their entries, or their pages are lost.
+    """Return "fully merged" records for the branches of a forked catalog from which nothing is left to copy.
 
-    A head with lost pages is returned only after its fallback, the complete head that it names, has been copied.
+    Either the newest catalog has such a branch's entries, or the branch's data is lost. A lost branch is returned only
+    after its last fully replicated version, on which readers fall back, has been copied.
     """
     waiting = {head.ref for head, branch in before.branches.items() if branch in (Branch.BEYOND, Branch.AWAY)}
     return [
@@ -49,11 +50,13 @@ def settled_branches(before: CurrentContents, device: NodeId) -> list[MergeProgr
 
 
 def unmerged_heads(before: CurrentContents, ended: Sequence[bytes]) -> list[Head]:
-    """Return the catalog heads of this computer's abandoned chains whose entries still have to be merged.
+    """Return the catalog heads (commits) that this computer still has to merge after a fork, in merging order.
 
-    Fallback heads come first, because the node stops listing a fallback once the head that names it is copied.
-    Unreadable branches come before the newest head. Otherwise an unreadable branch would be left as the newest head of
-    its chain, and no command could read the catalog.
+    `ended` lists the device ids under which this computer wrote before the fork.
+
+    Older heads that serve as fallbacks come first, because the node stops listing a fallback once the head that names
+    it is copied. Unreadable branches come before the newest head. Otherwise an unreadable branch would be left as the
+    newest head of its device id, and no command could read the catalog.
     """
     fallbacks = {head.complete for head in before.all_heads}
     heads = (head for head in before.all_heads if head.device in ended and not is_closed(head))
@@ -64,14 +67,18 @@ def unmerged_heads(before: CurrentContents, ended: Sequence[bytes]) -> list[Head
 async def next_branch_entries(
     before: CurrentContents, taken: HeadLockTaken, chain: NodeId, ended: Sequence[bytes]
 ) -> list[MergeBatch]:
-    """Return the next entries to merge from the first readable side branch of a forked catalog.
+    """Return the next batch of entries to merge from the first readable side branch of a forked catalog.
 
-    Side branches are the chains that this computer has abandoned (`ended`), and the heads of other devices with entries
-    that their newest heads lack. The latter are merged because one copy of that data directory may never run again,
-    while the other copy releases pages that both need.
+    A catalog forks if two copies of one data directory both write to it. `before` is the current catalog, and `taken`
+    has the progress of earlier merges. `chain` is the device id under which this computer writes now, and `ended` lists
+    the ids that it has abandoned.
 
-    While a branch is unreachable, the newest head of its chain is copied, but not marked finished (`unmerged_heads`
-    says why). Its entries cannot wait: a command could otherwise remove two versions that still share one dot.
+    Side branches are the catalogs of those abandoned ids, and the catalog heads of other devices with entries that
+    their newest heads lack. The latter are merged because one copy of that data directory may never run again, while
+    the other copy releases catalog pages that both need.
+
+    While a branch is unreachable, the newest head of its device id is copied, but not marked finished (`unmerged_heads`
+    says why). Its entries cannot wait: a command could otherwise remove two versions that still share one entry id.
     """
     heads = unmerged_heads(before, ended) + [
         head

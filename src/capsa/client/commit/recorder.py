@@ -1,4 +1,4 @@
-"""Add entries to this device's catalog, one command at a time, and publish the new head."""
+"""Commit changes to this device's catalog, one transaction at a time, and publish its new signed root pointer."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ from capsa.net.session import Session
 from capsa.runtime import Clock, Entropy
 
 RELEASED_MAX: Final = RELEASES_MAX * RELEASE_CLAIMS_MAX
-"""The maximum number of claims that one commit releases."""
+"""The maximum number of claims (pins on stored data) that one catalog commit may release."""
 _TRIES: Final = 3
 _WAITING_PAGES: Final = 64
 """The number of obsolete catalog pages that may accumulate over consecutive commits before they are released."""
@@ -76,10 +76,10 @@ class ReplacedClaim(Struct, frozen=True):
 
 
 class RecordUpdate(Struct, frozen=True):
-    """The snapshot or schedule records that a commit writes, and the claims of the records that they replace.
+    """The snapshot or schedule records that a catalog commit writes, and the claims (pins) of the replaced records.
 
-    They count as pages of the catalog. So a head is complete only when the new records have their copies, and the old
-    ones are kept for as long as other computers may fall back on a head that names them.
+    The records are treated as blocks of the catalog. So a commit is fully replicated only when the new records have
+    their copies, and the old records are kept while other computers may fall back on a commit that names them.
     """
 
     written: Sequence[NewPage] = ()
@@ -93,20 +93,20 @@ class HeadReplication(Struct, frozen=True):
     """How far a new catalog head has been replicated."""
 
     known_by: int
-    """The number of nodes, including the local node, that have the head and its new catalog pages.
+    """The number of nodes, including the local node, that have a catalog commit's signed head and new tree pages.
 
-    If the pages have all their wanted copies, every node with the head counts. Nodes that have only a file's blocks do
-    not count.
+    If those pages have all their wanted copies, every node with the catalog head counts. Nodes that have only a file's
+    blocks do not count.
     """
     withheld: bool
-    """Whether the commit's releases are postponed until another node has the head."""
+    """Whether unpinning the data that a catalog commit has removed is postponed until another node has the commit."""
 
 
 class PiggybackedFiles(Protocol):
     """Small files that are sent and claimed together with a commit's catalog pages, to save round trips."""
 
     async def send(self, blocks: Sequence[Block], claims: Sequence[OpenClaim]) -> None:
-        """Store and claim the files together with the given catalog pages, or raise an error."""
+        """Store and pin the small files together with a catalog commit's blocks and claims, or raise an error."""
         ...
 
 
@@ -163,7 +163,7 @@ class Recorder:
             await self.transact(lambda _: asyncio.sleep(0))
 
     async def supersede(self) -> None:
-        """Cancel a failed commit whose head other nodes may have seen, by publishing the unchanged catalog over it.
+        """Cancel a failed catalog commit that other nodes may have seen, by committing the unchanged catalog over it.
 
         This is called from within the failed transaction. If it fails too, the next transaction does it.
         """
@@ -224,7 +224,10 @@ class Recorder:
     async def store_pages(
         self, pages: Sequence[NewPage], *, may_use_reserve: bool = True, cargo: PiggybackedFiles | None = None
     ) -> int:
-        """Store and claim catalog pages; return their lowest number of copies, including the local copy."""
+        """Store and pin new pages of the catalog's B-tree; return their lowest number of copies, with the local copy.
+
+        `may_use_reserve` exempts the pages from the space limits of file data. `cargo` has small files to send along.
+        """
         copies = self.owner.copies
         # A merge writes no pages if the catalog already has all the merged entries.
         if not pages:
@@ -256,7 +259,7 @@ class Recorder:
         return [make_release(keys, network, batch).signed for batch in batched(claims, RELEASE_CLAIMS_MAX)]
 
     async def retire(self, replaced: Sequence[ReplacedClaim]) -> None:
-        """Have the local node release old claims as soon as their replacements have all their copies."""
+        """Have the local node release old claims (pins) once the claims that replace them are fully replicated."""
         for batch in batched(replaced, RELEASE_CLAIMS_MAX):
             claims, successors = tuple(one.claim for one in batch), tuple(one.successor for one in batch)
             await self.link.ask(ScheduleRelease(claims, successors), Done)
@@ -277,7 +280,11 @@ class CatalogTransaction:
     def __init__(
         self, recorder: Recorder, before: CurrentContents, taken: HeadLockTaken, session: Session, chain: NodeId
     ) -> None:
-        """Begin a transaction on the catalog `before`. `chain` is the device id under which the head is signed."""
+        """Begin a transaction on the current catalog, which is given as `before`.
+
+        `taken` is the node's reply that granted the write lock to the session. `chain` is the device id under which the
+        commit is signed.
+        """
         self.before = before
         self.chain = chain
         self._recorder = recorder
@@ -331,7 +338,10 @@ class CatalogTransaction:
     def remove(
         self, path: str, layers: Collection[HistoryItem], *, unlisted: bool = False, release: bool = True
     ) -> None:
-        """Remove versions or delete markers of a path. The versions' claims are released unless `release` is false."""
+        """Remove the given versions or delete markers (`layers`) from a path's history.
+
+        The versions' data is unpinned unless `release` is false. With `unlisted`, the bin does not show the versions.
+        """
         self.add_removal(path, sorted({one.dot for one in layers}), unlisted=unlisted)
         self.ended += [one.claim for one in layers if release and isinstance(one, VersionEntry)]
 
@@ -353,7 +363,10 @@ class CatalogTransaction:
         needs_holder: bool = False,
         needs_target: bool = False,
     ) -> HeadReplication | None:
-        """Commit the transaction by publishing a new catalog head; return None if there are no entries.
+        """Commit the transaction by publishing a new catalog head (signed root pointer).
+
+        Returns how far the commit is replicated, or None if there are no entries. `records` has snapshot or schedule
+        records, and `cargo` has small files, to store with the commit.
 
         The claims of the new versions then count as recorded. Replaced catalog pages are released as soon as no
         computer may need them; with `more_follow`, they are collected until a release is worthwhile. Some entries of
@@ -385,15 +398,19 @@ class CatalogTransaction:
         )
 
     async def _note_seen_versions(self) -> None:
-        """Record which versions of other computers the new ones follow (`capsa.core.conflicts`)."""
+        """Record a version vector for each written path, so that concurrent writes can be detected as conflicts.
+
+        The vector names the other computers' versions that this computer has seen (`capsa.core.conflicts`).
+        """
         paths = [one.key for one in self.entries if isinstance(one, VersionEntry) and is_tracked(one)]
         for path, view in (await self.before.look_up_all(paths)).items():
             self.add_removal(path, note_for_write(view, self._recorder.owner.device))
 
     async def join_branches(self, ended: Sequence[bytes]) -> bool:
-        """Copy entries from a branch of a forked catalog; close the `ended` chains when nothing of them remains.
+        """Take one step in resolving a forked catalog: merge and commit the next entries of a side branch.
 
-        Returns whether a head was published, after which the head lock must be taken again.
+        `ended` lists the device ids that this computer abandoned after forks. Their histories are closed once they are
+        fully merged. Returns whether a commit was made, after which the catalog's write lock must be taken again.
         """
         before, owner = self.before, self._recorder.owner
         newest = before.newest.get(self.chain)
@@ -411,7 +428,7 @@ class CatalogTransaction:
         await self._publish(shares, may_use_reserve=may_use_reserve)
 
     async def copy_in(self, entries: Sequence[Entry]) -> None:
-        """Publish a head that only copies some entries of other catalogs, as they are."""
+        """Make a commit that only copies the given entries of other catalogs, unchanged, into this device's catalog."""
         self._copied = entries
         await self._publish((), may_use_reserve=False)
 
@@ -495,7 +512,10 @@ class CatalogTransaction:
     async def _insert(
         self, entries: Sequence[Entry], shares: Sequence[MergeBatch]
     ) -> tuple[Update, list[MergeProgress]]:
-        """Insert new and merged entries into the catalog tree; return the update and each merge's progress."""
+        """Insert new entries into the catalog's B-tree, along with batches merged from other catalogs (`shares`).
+
+        Returns the changes to the tree, and how far each of the other catalogs is merged afterwards.
+        """
         recorder, owner = self._recorder, self._recorder.owner
         while True:
             steps = insert(

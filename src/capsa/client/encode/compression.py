@@ -19,7 +19,7 @@ _THOROUGH_SIZE_MIN: Final = 24 * 1024
 
 
 class ParallelCompressor:
-    """Divides chunks into jobs that do nothing but compress, and so hardly need the interpreter's lock."""
+    """Compresses chunks in parallel on worker threads. The jobs do nothing else, so they hardly need the GIL."""
 
     def __init__(self, workers: Workers) -> None:
         self._workers = workers

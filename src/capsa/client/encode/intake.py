@@ -34,7 +34,7 @@ from capsa.runtime import Lane, Workers
 PLAIN_BUFFERS: Final = 24
 """The number of plaintext chunk buffers that all concurrent uploads share. Further uploads wait for a buffer."""
 LOAN_SECONDS: Final = 3.0
-"""How long an upload may take to fill pooled buffers. After that, it keeps them, and the pool gets new buffers."""
+"""How long a slow upload may tie up buffers of the shared pool. It then keeps them, and the pool gets new buffers."""
 FILE_MODE: Final = 0o644
 FOLDER_MODE: Final = 0o755
 
@@ -123,7 +123,7 @@ class Intake:
         self._to = destination
         self._rest = memoryview(b"")
         self.is_open = False
-        """Whether the upload's claim is recorded in the journal of unfinished puts."""
+        """Whether this upload has been registered, by its claim id, in the node's journal of unfinished puts."""
 
     async def take(self, pieces: AsyncIterator[Buffer], observe: Observer) -> Content:
         """Receive a whole file from `pieces`.

@@ -37,7 +37,10 @@ _MODES: Final = {Kind.FILE: stat.S_IFREG | 0o600, Kind.FOLDER: stat.S_IFDIR | 0o
 
 
 class _Piece(Struct, frozen=True):
-    """Bytes of a version from `start` on, with its root page; or the error of reading them."""
+    """A slice of a stored file that was read ahead for a ZIP archive.
+
+    `start` is the slice's offset in the file. `root` is the file's metadata record, or the error if the read failed.
+    """
 
     version: VersionEntry
     root: Root | CapsaError

@@ -178,7 +178,7 @@ async def _by_path(contents: CatalogView, selection: Selection) -> AsyncIterator
 
 
 def _may_be_filled(view: PathView) -> bool:
-    """Whether a folder that was stored as empty may now have files, because it also has folder metadata."""
+    """Whether a folder that was stored as empty may have gained files: it also has a non-empty folder's metadata."""
     return bool(view.metadata) and view.current is not None and view.current.kind is Kind.FOLDER
 
 

@@ -48,9 +48,9 @@ from capsa.runtime import Lane, Workers, concurrently, flat_task_group, in_paral
 BUDGET: Final = 32 * 1024 * 1024
 """The memory budget for all files being restored, in bytes. A large file counts for at most half of it."""
 _WEIGHT_MIN: Final = 4096
-"""The least number of bytes that a file counts for, because of its bookkeeping."""
+"""The minimum bytes that even a tiny file takes from a restore's memory budget, to cover its bookkeeping."""
 _STREAM_WEIGHT_MIN: Final = 256 * 1024
-"""The least number of bytes that a streamed file counts for. This bounds the number of open files."""
+"""The minimum bytes that a streamed file takes from a restore's memory budget. This bounds the number of open files."""
 FETCHES_AT_ONCE: Final = 128
 BATCH_FILES: Final = 256
 _PACKS_AT_ONCE: Final = 8
@@ -74,7 +74,7 @@ class Restorer:
         shape: Shape = DEFAULT_SHAPE,
         patience: float = PATIENCE_SECONDS,
     ) -> None:
-        """Wait at most `patience` seconds for a block that cannot be reached."""
+        """Prepare a restore with the options in `order`. `patience` is the seconds to wait for an unreachable block."""
         self._order = order
         self._workers = workers
         self._shape = shape
@@ -173,10 +173,12 @@ class Restorer:
         return files
 
     def _reserve(self, files: Sequence[PendingFile]) -> tuple[list[PendingFile], list[PendingFile], set[object]]:
-        """Split files into those that can be restored now and those that must wait; also return what was reserved.
+        """Lock the names of files, so that conflicting files are not restored at the same time.
 
-        The further names of a file wait for its first one. So do names that differ only in case: on a disk that
-        ignores case, they would write into one part file.
+        Returns the files that can be restored now, the files that must wait, and the locked names.
+
+        Further hard links to a file wait for its first link. Names that differ only in case wait too: on a disk that
+        ignores case, they would write into the same temporary file.
         """
         ready, waiting, reserved = [], [], set[object]()
         for file in files:
@@ -220,7 +222,10 @@ class Restorer:
             existing.close()
 
     async def _fetch(self, block: BlockId, size: int = 0) -> memoryview:
-        """Fetch a block. After a fatal error, the batches under way write only the small files that they have."""
+        """Fetch a block for the restore, or fail at once if the restore has had a fatal error.
+
+        After such an error, the running batches write only the small files that they have already fetched.
+        """
         async with self._fetching:
             if self._fatal:
                 raise self._fatal
@@ -352,7 +357,7 @@ class _Passes:
         self._counts = Counter[Kind | None]()
 
     async def first(self) -> AsyncIterator[VersionEntry]:
-        """Yield all versions, and remember the links and folders for the later passes."""
+        """Yield everything to restore, and remember the links and folders, which are restored in later passes."""
         async for version in self._versions():
             if version.kind is not Kind.FILE:
                 if len(self._kept) < _KEPT_MAX:
@@ -361,7 +366,10 @@ class _Passes:
             yield version
 
     async def later(self, kind: Kind | None) -> AsyncIterator[VersionEntry]:
-        """Yield the links or the empty folders; for None, the metadata of the other folders."""
+        """Yield the entries for one of the restore passes that follow the regular files.
+
+        `kind` selects the symbolic links or the empty folders. None selects the metadata of non-empty folders.
+        """
         if self._counts.total() == len(self._kept):
             for version in (one for one in self._kept if _pass_of(one) is kind):
                 yield version

@@ -56,7 +56,10 @@ class StoredSnapshot(Struct, frozen=True):
     entry: VersionEntry
     record: SnapshotRecord
     others: tuple[VersionEntry, ...] = ()
-    """Further entries for the record that other devices wrote concurrently. `entry` has the most advanced state."""
+    """Further catalog entries for the same snapshot, which other devices wrote concurrently.
+
+    Of all these entries, the field `entry` has the one that is furthest in the snapshot's life cycle.
+    """
 
     @property
     def dots(self) -> frozenset[Dot]:

@@ -48,9 +48,16 @@ class _Level(Struct, frozen=True):
     """The offset in a full path at which the part relative to this folder begins."""
     patterns: tuple[IgnorePattern, ...]
     plain: Mapping[tuple[bytes, bool, bool], int]
-    """The index of the last pattern without wildcards, by its text, `by_name` and `only_folders`."""
+    """A lookup table of the exclude patterns without wildcards, which gives the index of the last such pattern.
+
+    A key is the pattern's text, whether it matches names rather than paths, and whether it matches only folders.
+    """
     wild: tuple[tuple[int, re.Pattern[bytes], bool, bool], ...]
-    """The index, regular expression and flags of each pattern with wildcards, last pattern first."""
+    """The exclude patterns with wildcards, last pattern first.
+
+    Each has its index, its regular expression, whether it matches names rather than paths, and whether it matches only
+    folders.
+    """
 
     @classmethod
     def of(cls, start: int, parsed: Iterable[IgnorePattern | None]) -> _Level:

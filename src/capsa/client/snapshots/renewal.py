@@ -109,9 +109,10 @@ class Renewal:
         return self._renewed
 
     async def _learning_releases(self, needs: AsyncIterator[Need]) -> AsyncIterator[Need]:
-        """Yield needed data after the node has asked the members whether its claims were released.
+        """Pass through a stream of needed data, after asking the members whether each item's claim (pin) was released.
 
-        A node that was restored from a disk image does not know of later releases.
+        This brings the local node up to date: a node that was restored from a disk image does not know of later
+        releases.
         """
         async for some in abatched(needs, LIST_MAX):
             await find_released(self._link, dict.fromkeys(need.claim for need in some))
@@ -119,7 +120,7 @@ class Renewal:
                 yield need
 
     async def _sign_again(self, need: Need) -> bool:
-        """Sign a lost claim again if all its blocks can be had; return whether it is signed."""
+        """Recreate the lost claim (pin) on needed data if all its blocks are available; return whether that worked."""
         link, owner, shape = self._link, self._owner, self._files.shape
         # The same claim can come up several times, because snapshots share claims.
         if need.claim in self._signed:
@@ -161,7 +162,10 @@ class Renewal:
             self._renewed += sum(one.error is None for one in stored)
 
     async def _rewrite_snapshots(self, needed: NeededData, broken: Sequence[Need]) -> None:
-        """Rewrite the snapshots of this computer, or of revoked computers, whose broken entries can be repaired."""
+        """Repair snapshots that refer to lost or unpinned data, by rewriting them to use data that still exists.
+
+        `broken` lists the affected entries. Only the snapshots of this computer or of revoked computers are rewritten.
+        """
         devices = dict.fromkeys(one.device for one in needed.snapshots)
         own = {device for device in devices if await is_own(self._link, device, home=self._owner.device)}
         writable = bits_of(
@@ -228,9 +232,10 @@ def if_possible() -> Iterator[None]:
 
 
 async def _take_back(link: ControlClient, version: VersionEntry, shape: Shape) -> None:
-    """Fetch all blocks of a version to the local node, or raise `NotFoundError`.
+    """Fetch all blocks of a file version to the local node, so that it can be pinned again.
 
-    This is needed because holders give no proof of unclaimed blocks.
+    This is needed because other nodes give no proof of storage for unpinned blocks. Raises `NotFoundError` if a block
+    is unavailable.
     """
     async for block in blocks_of(version.cap, link.fetch, shape):
         if not (await link.ask(RestoreBlocks(version.claim, (block.block,)), BlocksRestored)).sizes[0]:

@@ -88,9 +88,10 @@ class MergedCatalogs(Struct, frozen=True):
 def choose(
     heads: Iterable[Head], folds: Collection[MergeProgress], *, own: NodeId, revoked: Collection[bytes], now: float
 ) -> list[Head]:
-    """Return the heads whose catalogs are to be merged next, first those that were begun, then the oldest.
+    """Choose the catalogs of revoked or inactive devices that this device merges into its own catalog next.
 
-    `heads` has the newest of each device that is not merged yet; `now` in Unix seconds.
+    `heads` has the newest catalog head of each device that is not merged yet, and `folds` has the progress of earlier
+    merges. `now` is the Unix time. Merges that were begun come first, and then the oldest catalogs.
     """
     taken = {fold.head: fold.entries for fold in folds}
     others = [head for head in heads if head.device != own and taken.get(head.digest) != NOT_MERGEABLE]

@@ -59,7 +59,7 @@ class HeadRef(msgspec.Struct, frozen=True, array_like=True):
 
 
 class SeenHead(msgspec.Struct, frozen=True, array_like=True):
-    """The highest head that was seen of another device of the same owner."""
+    """An entry of a version vector: the highest catalog sequence number seen from another of the owner's devices."""
 
     device: Device
     sequence: SequenceNumber
@@ -94,25 +94,28 @@ class Head:
     lamport: int
     """The highest Lamport time that was in the catalog, or had been seen, when the head was signed."""
     previous: bytes
-    """The digest of the parent head, or `NO_HEAD`."""
+    """The digest of the preceding catalog head, like a Git commit's parent; all zeros (`NO_HEAD`) if there is none."""
     entries: int
     """The number of entries in the catalog."""
     complete: HeadRef | None
-    """The newest earlier head that was fully replicated: all wanted holders had confirmed its pages."""
+    """The newest earlier catalog head (commit) whose catalog was confirmed to have all its wanted copies."""
     seen: tuple[SeenHead, ...]
     created: int
-    """The Unix time at which the head was signed."""
+    """The Unix time at which this catalog head (commit) was signed."""
     signed: bytes = field(repr=False)
-    """The signed encoding of the head, which is stored and forwarded verbatim."""
+    """The signed encoding of this catalog head, which is stored and forwarded verbatim."""
     digest: bytes
-    """The BLAKE3 hash of the head's signed encoding."""
+    """The id of this catalog head (commit): the BLAKE3 hash of its signed encoding."""
     grown: bool
-    """Whether the head has additional fields from a newer version of capsa."""
+    """Whether this catalog head has additional fields from a newer version of capsa."""
     _root: _Root | None = field(repr=False)
 
     @classmethod
     def parse(cls, signed: Buffer, network: NetworkId) -> Head:
-        """Parse and verify a head; `FormatError` if malformed, `SignatureError` if not validly signed for `network`."""
+        """Parse a catalog head (a catalog's signed root pointer), and verify its signature.
+
+        Raises `FormatError` if it is malformed, and `SignatureError` if it is not validly signed for the network.
+        """
         envelope = decode_signed(signed)
         if envelope.kind != KIND_HEAD:
             raise FormatError("A signed value is not a head.")
@@ -165,7 +168,11 @@ def make_head(
     seen: Mapping[NodeId, int],
     created: int,
 ) -> Head:
-    """Sign a head. `sequence` must have been written down durably before; it is never used for a second head."""
+    """Create and sign a catalog head: the pointer to one state of a device's catalog, like a commit in Git.
+
+    `complete` is the newest fully replicated head, and `seen` has the sequence numbers seen from other devices.
+    `sequence` must have been recorded durably before, and is never used for a second head.
+    """
     body = _Body(
         version=VERSION,
         device=device,
@@ -200,7 +207,7 @@ def open_root(head: Head, keys: OwnerKeys) -> PageRef | None:
 
 
 class Relation(StrEnum):
-    """How one head relates to another."""
+    """The result of comparing two catalog heads (commits): the same, newer, older, a fork, or unrelated."""
 
     SAME = "same"
     NEWER = "newer"
@@ -306,9 +313,10 @@ class SequenceFloors(Struct, frozen=True):
             )
 
     def raised(self, heads: Iterable[Head]) -> SequenceFloors:
-        """Return the minimum sequence numbers, raised to those of the given heads and of the heads they list as seen.
+        """Return the rollback protection with its minimum sequence numbers raised to those of new catalog heads.
 
-        Store the result durably before using a head.
+        The sequence numbers that these heads have seen from other devices count too. Store the result durably before
+        using one of the heads.
         """
         sequences = dict(self.sequences)
         for head in heads:

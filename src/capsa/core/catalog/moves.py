@@ -149,21 +149,26 @@ def _is_folder(current: VersionEntry | None) -> bool:
 
 
 def removals_of(step: Step) -> list[tuple[Dot, ...]]:
-    """Return the lists of entry ids for the removal entries that mark a step's source versions as moved."""
+    """Return the tombstones that remove a moved file's versions from its old path, each as a tuple of entry ids.
+
+    Each tuple begins with a marker which says that the versions were moved rather than deleted.
+    """
     return [(MOVED, *dots) for dots in batched(sorted({one.dot for one in step.ended}), REMOVES_MAX - 1)]
 
 
 def note_of(root: BlockId, formers: Iterable[BlockId]) -> tuple[Dot, ...]:
-    """Encode the root pages that a version had before it was renamed, as the dots of a removal entry.
+    """Encode a renamed file version's former root blocks for the catalog, so that its old share tokens stay valid.
 
-    A device that moves the version again finds these pages there and claims them, so that their caps stay valid. The
-    dots refer to no entry. A removal is used because capsa 0.1.0 rejects new kinds of entries and new fields.
+    `root` is the current root block. A device that moves the version again finds the former blocks, and pins them too.
+
+    They are encoded as fake entry ids (dots) for a tombstone, because capsa 0.1.0 rejects new kinds of entries and new
+    fields.
     """
     return tuple(sorted(Dot(NodeId(former), 0, _tag(root)) for former in formers))
 
 
 def former_roots(view: PathView, version: VersionEntry) -> list[BlockId]:
-    """Return the root pages that a version had under its earlier names, as recorded in its path's history."""
+    """Return the ids of the root blocks that a file version had before it was renamed, which its old caps refer to."""
     mark = 0, _tag(version.root)
     dots = (dot for removal in view.removals for dot in removal.removes if dot != MOVED)
     return sorted({BlockId(dot.device) for dot in dots if (dot.sequence, dot.index) == mark})
@@ -175,7 +180,7 @@ def is_shared(view: PathView, version: VersionEntry) -> bool:
 
 
 def displaced_shares(view: PathView) -> dict[VersionEntry, VersionEntry]:
-    """Find the versions whose caps were shared while another computer was repacking them.
+    """Find the file versions whose caps (share tokens) were handed out while another computer was repacking them.
 
     Each maps to its latest replacement, which is still stored or was moved to another path. Removed files are left out,
     because a removal is supposed to invalidate the cap.
@@ -194,9 +199,9 @@ def displaced_shares(view: PathView) -> dict[VersionEntry, VersionEntry]:
 
 
 def can_be_renewed(view: PathView, version: VersionEntry) -> bool:
-    """Whether a version can be recorded again with a new cap and entry id, as repacking requires.
+    """Whether a file version may be repacked, which gives it a new cap (read token) and a new catalog entry id.
 
-    It cannot if its cap was shared, or if only its entry id determines its position in the history.
+    It may not if its cap was shared, or if only its entry id determines its position in the history.
     """
     beside = view.metadata if version.is_folder_metadata else view.versions
     return sum(one.lamport == version.lamport for one in beside) == 1 and not is_shared(view, version)

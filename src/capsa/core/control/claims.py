@@ -34,7 +34,7 @@ class ListClaimBlocks(Message, frozen=True, array_like=True):
     part: Count = 0
     """The number of the claim part at which to continue, from the previous reply."""
     first: Count = 0
-    """The index within that claim part at which to continue."""
+    """A pagination cursor: the block index, within the current claim part, at which the listing continues."""
 
 
 class ClaimBlocks(Message, frozen=True, array_like=True):
@@ -47,7 +47,7 @@ class ClaimBlocks(Message, frozen=True, array_like=True):
     claims: Indexes
     """For each run of blocks, the index of its claim in the request."""
     blocks: _Runs
-    """The number of blocks in each run."""
+    """The length of each run, which is a group of consecutive blocks in this reply that belong to the same claim."""
     ids: Ids
     sizes: Sizes
     part: Count = 0
@@ -60,10 +60,10 @@ class ClaimBlocks(Message, frozen=True, array_like=True):
 
 
 class Adopt(Message, frozen=True, array_like=True):
-    """Collect holders' receipts for a new claim part whose blocks are already stored. The reply is `Committed`.
+    """Ask the local node to pin already stored blocks under new claims, and to collect their holders' receipts.
 
-    No block is sent to a node that has it. So each item gets the copies of its version, whichever device stored that
-    version.
+    `part` is the signed list of the claims and their blocks. The reply is `Committed`. No block is sent to a node that
+    has it, so each claim gets the existing copies of its file version, whichever device stored that version.
     """
 
     code = 232
@@ -73,9 +73,9 @@ class Adopt(Message, frozen=True, array_like=True):
     wait: bool = True
     """Whether to reply only after the receipts are collected, rather than at once."""
     listed: bool = False
-    """Whether the claims are for the catalog rather than for a snapshot.
+    """Whether the new claims (pins) are for files in the catalog rather than for a snapshot.
 
-    If so, the items in `elsewhere` count as offloaded even if their blocks are in the local store.
+    If so, the claims that need no local copy (`elsewhere`) count as offloaded even if their blocks are stored locally.
     """
 
 
@@ -100,7 +100,9 @@ class ClaimsOfBatch(Message, frozen=True, array_like=True):
 
 
 class SnapshotClaims(Message, frozen=True, array_like=True):
-    """Ask which snapshot claims keep the same file versions as the given catalog claims.
+    """Ask the local node for the claims (pins) with which snapshots keep certain file versions.
+
+    The versions are given by their claims in the catalog, and by their root blocks.
 
     The reply is `ClaimsOfBatch`, and continues after the claim `after`.
     """
@@ -108,12 +110,15 @@ class SnapshotClaims(Message, frozen=True, array_like=True):
     code = 235
     claims: Claims16
     roots: Ids
-    """The block id of each version's root page. If that is a pack, the claims on all its versions match."""
+    """The id of the root block of each file version to look up. If it is a pack, all versions in the pack match."""
     after: Annotated[bytes, Meta(max_length=16)] = b""
     batches: Annotated[tuple[Annotated[bytes, Meta(max_length=BATCH_SIZE)], ...], Meta(max_length=LIST_MAX)] | None = (
         None
     )
-    """The id prefixes of the inherited claims to include; None, as capsa 0.3.0 sends it, includes all."""
+    """A filter on the claims (pins) that were taken over from revoked computers: the id prefixes to include.
+
+    None, which capsa 0.3.0 sends, includes all such claims.
+    """
 
 
 # --- reconciliation
@@ -167,7 +172,7 @@ class BlockLocations(Message, frozen=True, array_like=True):
     binned: Indexes
     """The indexes of the locally stored blocks that are in the bin."""
     since: Counts
-    """For each block in `binned`, the time at which it entered the bin."""
+    """For each requested block that is in the local bin, the time at which it entered the bin, in the same order."""
     elsewhere: Indexes
     """The indexes of the requested blocks that only other nodes have."""
     silent: Count

@@ -1,7 +1,8 @@
-"""Decide how the copies on targets affect a claim's replication grade. No other module decides this.
+"""Decide how the copies on backup targets affect whether data is rated as safe. No other module decides this.
 
-A target *counts* for a claim if its newest states list all of the claim's parts, and no block of the claim is known to
-be missing or damaged there. It is an *independent* copy if it is not on the same disk as the owner's files.
+A target *counts* for a claim (a pinned set of blocks) if its newest manifests list the whole claim, and no block of the
+claim is known to be missing or damaged there. It is an *independent* copy if it is not on the same disk as the owner's
+files.
 
 Targets never lower the number of copies that are wanted at members. While the network has no other node, one
 independent target is enough.
@@ -30,13 +31,13 @@ Gaps: TypeAlias = Mapping[str, int]
 
 
 class ClaimSpan(Struct, frozen=True, gc=False):
-    """The blocks that one claim has in one claim part."""
+    """The range of blocks that belongs to one claim (pin) within a claim part, which is a signed list of blocks."""
 
     claim: bytes
     part: bytes
-    """The digest of the part."""
+    """The digest of the claim part (signed list of pinned blocks) that contains this range of blocks."""
     first: int
-    """The index of the claim's first block in the part."""
+    """The index at which this claim's blocks begin in the signed list of blocks (the claim part)."""
     blocks: int
 
     @property
@@ -53,7 +54,7 @@ class TargetRule(Struct, frozen=True):
     independent: frozenset[str] = frozenset()
     """The ids of the usable targets that are not on the same disk as the owner's files."""
     replace_members: bool = False
-    """Whether this computer has targets, and the network has no other node."""
+    """Whether backup targets stand in for copies at members: there are targets, and the network has no other node."""
 
     @property
     def may_combine(self) -> bool:
@@ -88,7 +89,11 @@ def find_counting_targets(
 
 
 def combine_gaps(gaps: Gaps, rule: TargetRule) -> int | None:
-    """Return a bit mask of a claim part's blocks that all independent targets lack; None if none lists the part."""
+    """Return a bit mask of a claim part's blocks that are still missing if the backup targets are taken together.
+
+    `gaps` has each target's mask of missing blocks. Targets on the same disk as the owner's files are ignored. The
+    result is None if no other target lists the claim part.
+    """
     listed = [bits for target, bits in gaps.items() if target in rule.independent]
     return reduce(and_, listed) if listed else None
 
@@ -100,7 +105,7 @@ def lacked_by_all(lacking: Mapping[str, Set[bytes]], targets: Iterable[str]) -> 
 
 
 def grade_with_targets(at_nodes: Replication, targets: tuple[str, ...], rule: TargetRule) -> Replication:
-    """Combine a claim's replication on nodes with the targets that have a complete copy of it."""
+    """Update the replication status of some data, as counted on nodes, with the backup targets that have all of it."""
     if not at_nodes.claimed or not (targets or rule.replace_members):
         return at_nodes
     single = tuple(one for one in targets if one != TOGETHER)
@@ -127,11 +132,14 @@ class ShareCount:
         self._files = Counter[tuple[str, ...]]()
         """How many current files are on each combination of targets."""
         self._rest = set[tuple[str, ...]]()
-        """The combinations of targets that store the needed data other than current files."""
+        """Each distinct set of backup targets that holds some needed data other than current files.
+
+        A target has all such data if it is in every set.
+        """
         self._with_last_copies = set[str]()
 
     def add(self, replication: Replication, *, is_file: bool) -> None:
-        """Count one needed claim. `is_file` says whether it belongs to a current file."""
+        """Add one item of needed data to the totals of the targets that have it. `is_file` marks a current file."""
         if is_file:
             self._files[replication.targets] += 1
         else:

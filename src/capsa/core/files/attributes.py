@@ -30,7 +30,7 @@ _ACL_HEADER_SIZE: Final = 4
 _ACL_ENTRY: Final = Layout("<HHI")
 _NAMED_MAX: Final = 8
 _FOUR_FIELDS: Final = b"\x94"
-"""The MessagePack header of a four-item array, which identifies encoded attributes without an exact file name."""
+"""The first byte of encoded file attributes that lack the exact file name: MessagePack's header for four items."""
 _Id = Annotated[int, Meta(ge=0, le=2**32 - 1)]
 _Number = Annotated[int, Meta(ge=0, le=2**63 - 1)]
 
@@ -129,7 +129,10 @@ class NamedAttributes(Attributes, frozen=True, array_like=True, gc=False, kw_onl
     """Attributes that also record the exact file name, because the stored path was normalized or shortened."""
 
     name: Annotated[bytes, Meta(max_length=4096)]
-    """The name on the disk; for a shortened path, all of the part that was replaced (`capsa.core.files.long_paths`)."""
+    """The file's exact name on the disk, for restoring it.
+
+    If an overlong path was shortened, this is the whole replaced section (`capsa.core.files.long_paths`).
+    """
 
 
 def with_name(encoded: bytes, name: bytes) -> bytes:

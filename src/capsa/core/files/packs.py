@@ -24,7 +24,7 @@ NONCE_SIZE: Final = 12
 HEADER_SIZE: Final = 1 + NONCE_SIZE
 PLAIN: Final = b"\0"
 COMPRESSED: Final = b"\1"
-"""The codec byte at the start of a piece's plaintext if the rest is compressed with zstd."""
+"""The first plaintext byte of a blob in a pack if the rest of the blob is compressed with zstd."""
 
 
 @cache
@@ -39,24 +39,27 @@ def content_of(plain: Buffer, compressor: Compressor) -> bytes:
 
 
 def key_of(secret: bytes, label: Label, content: bytes) -> bytes:
-    """Derive the convergent encryption key of a piece from its encoded content, including the codec byte."""
+    """Derive the convergent encryption key of a blob in a pack from its encoded content, including the codec byte."""
     return blake3(_key_prefix(label), key=secret).update(content).digest()
 
 
 def seal_piece(key: bytes, label: Label, nonce: bytes, content: bytes) -> bytes:
-    """Encrypt a piece's encoded content with its convergent key and the nonce of its pack."""
+    """Encrypt a blob for a pack, with the blob's convergent key and the pack's nonce."""
     return AESGCM(key).encrypt(nonce, content, label.encode())
 
 
 def extract_piece(pack: Buffer, offset: int, stored: int) -> tuple[bytes, bytes]:
-    """Return a pack's nonce and a copy of one encrypted piece. Raises `FormatError` if the range is invalid."""
+    """Cut one encrypted blob out of a pack, and return the pack's nonce and a copy of the blob.
+
+    `stored` is the blob's length in the pack. Raises `FormatError` if the range is invalid.
+    """
     if not is_pack(pack) or offset < HEADER_SIZE or stored <= TAG_SIZE or offset + stored > len(pack):
         raise FormatError("A piece of a file is not within a pack.")
     return bytes(pack[1:HEADER_SIZE]), bytes(pack[offset : offset + stored])
 
 
 def unseal_piece(key: bytes, label: Label, nonce: bytes, piece: bytes) -> bytes:
-    """Return the content of a piece, still compressed; `IntegrityError` if the key is wrong."""
+    """Decrypt a blob of a pack, without decompressing it. Raises `IntegrityError` if the key is wrong."""
     try:
         return AESGCM(key).decrypt(nonce, piece, label.encode())
     except InvalidTag:
@@ -64,7 +67,10 @@ def unseal_piece(key: bytes, label: Label, nonce: bytes, piece: bytes) -> bytes:
 
 
 def expand(content: bytes, size_max: int) -> bytes:
-    """Decompress a decrypted piece according to its codec byte. Raises `FormatError` if it is malformed or too long."""
+    """Decompress a decrypted blob of a pack, whose first byte names the codec.
+
+    Raises `FormatError` if the blob is malformed or too long.
+    """
     codec, rest = content[:1], memoryview(content)[1:]
     if codec == COMPRESSED:
         return decompress(rest, size_max)

@@ -63,7 +63,7 @@ class Metadata(msgspec.Struct, frozen=True):
 
 
 class SealedPage(msgspec.Struct, frozen=True):
-    """An encrypted page, and the key that opens it."""
+    """An encrypted page (node) of a file's Merkle tree, with its block id and its decryption key."""
 
     id: BlockId
     key: bytes
@@ -71,7 +71,9 @@ class SealedPage(msgspec.Struct, frozen=True):
 
     @property
     def cap(self) -> Cap:
-        """Return the cap of the file whose root page this is."""
+        """Return the cap (read capability: block id and key) of the file whose Merkle tree has this node as its
+        root.
+        """
         return Cap(self.id, self.key)
 
     def __repr__(self) -> str:
@@ -79,7 +81,10 @@ class SealedPage(msgspec.Struct, frozen=True):
 
 
 def seal_page(secret: bytes, page: Page | Root) -> SealedPage:
-    """Seal a page of a file under the owner's convergence key, or the random secret of a private put."""
+    """Encrypt a page (node) of a file's Merkle tree into a block.
+
+    `secret` is the owner's convergence secret, or the random secret of a private file.
+    """
     block, key = seal(secret, Label.SEAL_PAGE, encode_page(page))
     return SealedPage(block_id(block), key, block)
 
@@ -91,13 +96,13 @@ def inline_root(metadata: Metadata, content: Buffer, shape: Shape = DEFAULT_SHAP
 
 
 def link_root(metadata: Metadata, target: str, shape: Shape = DEFAULT_SHAPE) -> Root:
-    """Return the root of a symbolic link."""
+    """Return the record that stores a symbolic link: a Merkle tree root with metadata and the link's target."""
     check_link_target(target)
     return _root(Kind.LINK, metadata, shape, link_target=target)
 
 
 def folder_root(metadata: Metadata, shape: Shape = DEFAULT_SHAPE) -> Root:
-    """Return the root of an empty folder."""
+    """Return the record that stores an empty folder: a Merkle tree root with metadata and no content."""
     return _root(Kind.FOLDER, metadata, shape)
 
 
@@ -146,7 +151,7 @@ class Levels(Generic[E]):
         self._levels: list[list[E]] = [[]]
 
     def append(self, entry: E, height: int = 0) -> None:
-        """Add the next entry, and write the pages that this completes, lowest first."""
+        """Add an entry to one level of the tree being built, and write the tree nodes that overflow, lowest first."""
         if height == len(self._levels):
             self._levels.append([])
         if len(self._levels[height]) == self._fanout:
@@ -154,7 +159,7 @@ class Levels(Generic[E]):
         self._levels[height].append(entry)
 
     def finish(self) -> tuple[int, tuple[E, ...]]:
-        """Write the open pages below the root; return its height and its entries."""
+        """Complete the tree: write the buffered nodes below the root, and return the root's height and entries."""
         height = 0
         while height < len(self._levels) - 1:
             self._flush(height)
@@ -167,7 +172,7 @@ class Levels(Generic[E]):
 
 
 class TreeBuilder:
-    """Takes the entries of a file's chunks in order and hands back each page as soon as it can be sealed."""
+    """Builds a file's Merkle tree from its chunks in order, and returns each tree node, encrypted, once complete."""
 
     def __init__(self, secret: bytes, *, shape: Shape = DEFAULT_SHAPE) -> None:
         self._secret = secret
@@ -182,10 +187,10 @@ class TreeBuilder:
         return self._size
 
     def add(self, entry: BlockRef) -> list[SealedPage]:
-        """Add the next chunk; return the pages that this completes, lowest first.
+        """Add the next chunk to the file's Merkle tree; return the encrypted nodes that this completes, lowest first.
 
-        In the canonical tree, only the last chunk is short; in that of a file that came in parts, the last of each.
-        Raises `FormatError`, and adds nothing, if the file is larger than a tree may be.
+        Normally only a file's last chunk is short. In a multipart upload, the last chunk of each part is. Raises
+        `FormatError`, and adds nothing, if the file is larger than a tree may be.
         """
         assert 0 < entry.length <= self._shape.chunk_size
         height_of(self._size + entry.length, self._shape)
@@ -194,7 +199,10 @@ class TreeBuilder:
         return self._take_pages()
 
     def finish(self, metadata: Metadata, digest: bytes) -> tuple[Root, list[SealedPage]]:
-        """Return the root, for the caller to seal, and the pages below it that were still open, lowest first."""
+        """Complete the file's Merkle tree, and return its root and its remaining encrypted nodes, lowest first.
+
+        `digest` is the hash of the file's content. The caller encrypts the root.
+        """
         assert self._size > self._shape.inline_max, "a small file lies inside its root page"
         height, entries = self._levels.finish()
         root = _root(Kind.FILE, metadata, self._shape, size=self._size, digest=digest, height=height, entries=entries)
@@ -246,7 +254,10 @@ class TreeWalk:
         self._wanted: BlockRef | None = None
 
     def next(self) -> WantedPage | WantedChunk | None:
-        """Return the page or chunk that comes next; None at the end. Repeats a wanted page until it has been fed."""
+        """Return the Merkle tree node or the chunk to fetch next in order to read the byte range; None at the end.
+
+        A tree node is requested repeatedly until it has been passed to `feed`.
+        """
         if self._wanted is not None:
             return WantedPage(self._wanted)
         while self._frames:
@@ -266,7 +277,7 @@ class TreeWalk:
         return None
 
     def feed(self, padded: Buffer) -> None:
-        """Give the walk the decrypted page that it requested.
+        """Supply the decrypted page (node) of the file's Merkle tree that the walk has requested, so that it can go on.
 
         Raises `FormatError` if the page does not fit the tree.
         """

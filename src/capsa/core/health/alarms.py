@@ -131,7 +131,10 @@ def judge(
 
 
 def with_unknown(before: ProblemHistories, seen: Mapping[Problem, str]) -> dict[Problem, str]:
-    """Return the `seen` problems, plus the earlier problems that an unreadable health record may be hiding."""
+    """Return the problems to assume while a health record is unreadable, so that none is wrongly taken as resolved.
+
+    The result has the observed problems (`seen`), and the earlier problems that the record may be hiding.
+    """
     recorded = (Problem.BACKUP, Problem.DRILL, Problem.CHANGES)
     lasting = {problem: one.message for problem, one in before.items() if problem in recorded and not one.gone_s}
     return {**lasting, **seen}

@@ -33,7 +33,10 @@ from capsa.core.members.statements import (
 
 _Age: TypeAlias = tuple[int, bytes]
 _Proof: TypeAlias = Mapping[OwnerId, tuple[bytes, bytes]]
-"""Who confirmed a takeover: the digests of the device's certificate and of its confirmation."""
+"""The evidence of which members have confirmed a change of the network's leader.
+
+Each member maps to the digests of a device's certificate and of that device's signed confirmation.
+"""
 
 NAMINGS_BEFORE_FIRST: Final[_Age] = (-1, b"")
 
@@ -50,9 +53,9 @@ class Succession(Struct, frozen=True):
     naming: SignedBody[Naming] | None = None
     """The current leader's newest nomination of a member who may take over."""
     pending: tuple[SignedBody[Takeover], ...] = ()
-    """The takeovers under the current nomination that not enough witnesses have confirmed yet."""
+    """The nominee's signed bids to become the network's leader that too few witnesses have confirmed so far."""
     confirmed: frozenset[bytes] = frozenset()
-    """The witnesses who have confirmed a pending takeover."""
+    """The members who, as witnesses, have confirmed an unfinished takeover of the network's leadership."""
 
     @property
     def leader(self) -> OwnerId:
@@ -60,7 +63,7 @@ class Succession(Struct, frozen=True):
 
     @property
     def follower(self) -> OwnerId | None:
-        """Return the owner who may take over; None if there is none."""
+        """Return the member who is nominated as the network's next leader; None if there is none."""
         return OwnerId(self.naming.body.follower) if self.naming is not None and self.naming.body.follower else None
 
     def upholds(self, revocation: SignedBody[Revocation]) -> bool:
@@ -68,25 +71,31 @@ class Succession(Struct, frozen=True):
         return revocation.digest in self.upheld and revocation.signer in self.leaders
 
     def comes_too_late(self, signer: bytes, naming: Naming, digest: bytes) -> bool:
-        """Whether a newly seen nomination would retroactively change who took over from its signer."""
+        """Whether a former network leader's nomination of a successor predates the one by which a member took over.
+
+        Such a nomination is refused, because it would retroactively change who leads the network.
+        """
         return (naming.created, digest) < self.ended.get(signer, NAMINGS_BEFORE_FIRST)
 
 
 def choose_witnesses(
     members: Collection[OwnerId], present: Collection[OwnerId], *, leader: bytes, follower: bytes
 ) -> tuple[OwnerId, ...]:
-    """Return the members who are to confirm a takeover: first those whose nodes are present."""
+    """Choose the members who are to confirm it when the nominee (`follower`) takes over as the network's leader.
+
+    Members whose nodes are online (`present`) are preferred.
+    """
     others = sorted(set(members) - {leader, follower}, key=lambda owner: (owner not in present, owner))
     return tuple(others[:WITNESSES_MAX])
 
 
 def witnesses_of(naming: Naming, leader: bytes) -> set[bytes]:
-    """Return the witnesses who may confirm a takeover, which excludes the leader and the nominee."""
+    """Return the members whom a nomination allows to confirm a change of leader, except the leader and the nominee."""
     return set(naming.witnesses) - {naming.follower, leader}
 
 
 def witnesses_needed(naming: Naming, leader: bytes) -> int:
-    """Return how many witnesses have to confirm a takeover: more than half, and one at the least."""
+    """Return how many witnesses must confirm a change of the network's leader: more than half, and at least one."""
     return len(witnesses_of(naming, leader)) // 2 + 1
 
 
@@ -137,7 +146,7 @@ def objection(
     members: Collection[OwnerId],
     outdated: Collection[NodeId],
 ) -> str:
-    """Return the reason why a witness's node refuses to confirm a takeover; empty if it confirms it.
+    """Return why a witness's node refuses to confirm a change of the network's leader; empty if it confirms it.
 
     `outdated` are the nodes, apart from the leader's, whose capsa is too old to know takeovers. They would go on
     following the former leader.
@@ -159,7 +168,10 @@ def _age(statement: SignedBody[Naming] | SignedBody[Takeover]) -> _Age:
 def _confirmed(
     confirmations: Iterable[SignedBody[Confirmation]], certificates: Mapping[NodeId, list[SignedBody[Certificate]]]
 ) -> Mapping[bytes, _Proof]:
-    """Map each takeover's digest to the owners who confirmed it. Revoked devices count, so a takeover is final."""
+    """Map each takeover of the network's leadership, by its digest, to the members who have confirmed it.
+
+    The confirmations of revoked devices count too, so that a takeover is final.
+    """
     confirmed: defaultdict[bytes, dict[OwnerId, tuple[bytes, bytes]]] = defaultdict(dict)
     for statement in sorted(confirmations, key=lambda each: each.digest):
         for certificate in certificates.get(NodeId(statement.signer), ()):
@@ -169,7 +181,10 @@ def _confirmed(
 
 
 def _proof(naming: Naming, leader: bytes, confirmed: _Proof) -> list[bytes]:
-    """Return the digests that show enough witnesses to have confirmed; empty if they have not."""
+    """Return the proof that a majority of witnesses confirmed a change of the network's leader; empty if too few did.
+
+    The proof consists of the digests of their device certificates and signed confirmations.
+    """
     needed = witnesses_needed(naming, leader)
     owners = sorted(witnesses_of(naming, leader) & confirmed.keys())[:needed]
     return [digest for owner in owners for digest in confirmed[OwnerId(owner)]] if len(owners) == needed else []

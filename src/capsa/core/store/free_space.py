@@ -13,11 +13,17 @@ class Margin(IntEnum):
     """An amount of free space at which a node changes its behaviour, in percent of a disk of up to 100 GB."""
 
     TIGHT = 10
-    """The doctor warns, and the node fetches no optional data. A node that was full stays so until more is free."""
+    """The percentage of free disk space below which `capsa doctor` warns, and the node fetches no optional data.
+
+    A node that was full counts as full until more than this is free.
+    """
     FULL = 5
-    """The store refuses new blocks."""
+    """The percentage of free disk space below which the store refuses new blocks."""
     LAST = 1
-    """The store also refuses other owners' claims and releases, so that those of its own owner still fit."""
+    """The percentage of free disk space that is reserved for the claims and releases (pins, unpins) of this owner.
+
+    Below it, the store refuses even the claims and releases of other owners.
+    """
 
     def size_on(self, disk_size: int) -> int:
         """Return this margin in bytes for a disk of `disk_size` bytes."""

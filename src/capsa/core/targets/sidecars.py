@@ -25,9 +25,9 @@ from capsa.errors import FormatError
 
 SHARD_SIZE: Final = 4096
 PARITIES: Final = 2
-"""The parity shards of a column, and so the number of its shards that may be lost."""
+"""The number of parity shards in each RAID 6 stripe, and so the number of lost shards that a stripe can recover."""
 _ROWS: Final = 45
-"""The usual number of data shards in a column. With it, a sidecar takes 4.7 % of a full object."""
+"""The usual number of data shards in a RAID 6 stripe. With it, the parity file takes 4.7 % of a full object."""
 _MAGIC: Final = b"capsapar"
 _VERSION: Final = 1
 _HEADER: Final = struct.Struct("<8sI16s")
@@ -38,10 +38,10 @@ class Geometry(Struct, frozen=True):
     """The layout of an object's shards and of its parity file (sidecar), which depends only on the object's size."""
 
     data_shards: int
-    """The number of the object's shards. The last one may be short."""
+    """The number of 4 KiB shards into which the object is cut for its parity. The last shard may be short."""
     columns: int
     index_size: int
-    """The bytes of one copy of the index, with its padding."""
+    """The size in bytes of one copy of a parity file's table of shard checksums, with its padding."""
 
     @staticmethod
     def of(name: ObjectName) -> Geometry:
@@ -52,7 +52,7 @@ class Geometry(Struct, frozen=True):
 
     @property
     def parity_shards(self) -> range:
-        """Return the numbers of the shards in the sidecar."""
+        """Return the numbers of the shards in the parity file, which follow the numbers of the object's data shards."""
         return range(self.data_shards, self.data_shards + PARITIES * self.columns)
 
     @property
@@ -61,7 +61,7 @@ class Geometry(Struct, frozen=True):
 
     @property
     def index_offsets(self) -> tuple[int, int]:
-        """Return where the two copies of the index begin in the sidecar."""
+        """Return the offsets in a parity file of the two copies of its table of shard checksums."""
         return 0, self.sidecar_size - self.index_size
 
     def offset_of(self, shard: int) -> int:
@@ -70,7 +70,7 @@ class Geometry(Struct, frozen=True):
         return shard * SHARD_SIZE if is_data else self.index_size + (shard - self.data_shards) * SHARD_SIZE
 
     def shards_of(self, column: int) -> list[int]:
-        """Return the numbers of a column's shards. The last two are P and Q."""
+        """Return the shard numbers of one RAID 6 stripe (column): its data shards, and then its parities P and Q."""
         return [*range(column, self.data_shards, self.columns), *self.parity_shards[column :: self.columns]]
 
 
@@ -82,7 +82,10 @@ class ShardIndex(Struct, frozen=True):
 
     @staticmethod
     def parse(name: ObjectName, data: bytes) -> ShardIndex:
-        """Read one copy of an index; `FormatError` if it is damaged, of another object, or of another version."""
+        """Parse one copy of the table of shard checksums in an object's parity file.
+
+        Raises `FormatError` if the table is damaged, belongs to another object, or has another format version.
+        """
         size = _CRC.size * Geometry.of(name).parity_shards.stop
         index = ShardIndex(data[_HEADER.size : _HEADER.size + size])
         if index.encode(name) != data:
@@ -103,7 +106,7 @@ class ShardIndex(Struct, frozen=True):
 
 
 def shards_in(start: int, stop: int) -> range:
-    """Return the numbers of the shards that a range of bytes touches."""
+    """Return the numbers of the 4 KiB shards (the units of parity protection) that a byte range overlaps."""
     return range(start // SHARD_SIZE, -(-stop // SHARD_SIZE))
 
 
@@ -141,7 +144,7 @@ class Decoded(Struct, frozen=True):
     patches: Mapping[int, bytes]
     """The right bytes of the damaged shards that were recovered, by their numbers."""
     data: bytes | None
-    """The whole object if it passes its own hashes with these patches, and otherwise None."""
+    """The whole object after its repair with parity; None if the result does not match the object's own hashes."""
 
 
 def decode_object(name: ObjectName, intact: Mapping[int, bytes], wrong: Mapping[int, bytes]) -> Decoded:
@@ -171,7 +174,7 @@ def _intact_records(name: ObjectName, data: bytes) -> set[int]:
 
 
 def _join(name: ObjectName, shards: Mapping[int, bytes]) -> bytes:
-    """Return an object's bytes, with zeros in place of missing ones."""
+    """Reassemble an object from its numbered shards, with zeros in place of missing shards."""
     sizes = (min(SHARD_SIZE, name.size - at) for at in range(0, name.size, SHARD_SIZE))
     return b"".join(shards.get(number, b"").ljust(size, b"\0") for number, size in enumerate(sizes))
 
@@ -194,7 +197,7 @@ def _fastest_crc32() -> Callable[[Buffer], int]:
 
 
 def _cut_into_rows(pieces: Sequence[bytes], row_size: int) -> list[list[memoryview]]:
-    """Return the pieces of each row, without copying any bytes."""
+    """Regroup consecutive byte strings into rows of `row_size` bytes, each a list of slices, without copying."""
     rows, free = list[list[memoryview]](), 0
     for piece in pieces:
         rest = memoryview(piece)

@@ -1,4 +1,4 @@
-"""Keep one mapping at a router, by the first protocol that works."""
+"""Keep one port forwarded at the router, with the first protocol that works: PCP, NAT-PMP or UPnP."""
 
 from __future__ import annotations
 
@@ -26,7 +26,10 @@ class PortMapping:
         self.outcome = Outcome.TRYING
 
     async def refresh(self, request: Request, ipv4: Hop) -> None:
-        """Renew the lease, or else try all protocols: a router that restarted may answer at other ports."""
+        """Renew the port forwarding at the router, or else create it with the first protocol that works.
+
+        All protocols are tried after a failed renewal, because a router that has restarted may answer at other ports.
+        """
         # This import is deferred, because most nodes map no port.
         from capsa.net.router import pcp, upnp
 

@@ -44,7 +44,9 @@ class IncomingBlocks(TaskOwner):
         *,
         record: bool = False,
     ) -> None:
-        """Store `blocks` locally as pending blocks of a claim, while uploading the subset `new` to their holders.
+        """Store a put's blocks locally, while uploading the subset `new` to the nodes that are to hold their copies.
+
+        The blocks are kept provisionally until the given claim (pin) is signed.
 
         If `record` is true, the blocks are metadata, and are exempt from the space limits of other blocks. The work
         continues if the caller is cancelled, so that no block is sent without also being stored locally. A few packs
@@ -68,7 +70,10 @@ class IncomingBlocks(TaskOwner):
             await shielded(done)
 
     async def _continue_in_background(self, done: asyncio.Future[None], kept: asyncio.Future[None]) -> None:
-        """Wait until a pack is stored locally and a background slot is free, then let its upload continue there."""
+        """Wait until a pack is stored locally and a slot is free, and then let its upload finish in the background.
+
+        `kept` completes when the pack is stored locally, and `done` when it has been uploaded as well.
+        """
         await asyncio.wait((done, kept), return_when=asyncio.FIRST_COMPLETED)
         while not done.done() and len(self._background_uploads) >= _BACKGROUND_UPLOADS_MAX:
             await asyncio.wait((done, *self._background_uploads), return_when=asyncio.FIRST_COMPLETED)

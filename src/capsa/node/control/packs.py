@@ -12,7 +12,7 @@ from capsa.node.peer_stack import PeerStack
 
 
 class PackHandlers(Component):
-    """Answers the commands that write packs."""
+    """Handles the local requests that check whether all nodes support packs, or use the deduplication index."""
 
     def __init__(self, context: NodeContext, peers: PeerStack) -> None:
         super().__init__(context)

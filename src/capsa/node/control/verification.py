@@ -37,7 +37,7 @@ _SOUGHT_AT_ONCE: Final = 8
 _REPAIR_SECONDS: Final = 300.0
 """How long a command waits for other nodes to make copies; they go on after that."""
 _DEEP_SIZE_MAX: Final = 32 * 1024 * 1024
-"""Bytes that are read for one request, on each holder."""
+"""The maximum bytes that each holder reads for one request of a deep verification, which checks whole blocks."""
 
 
 class _Block(Struct, eq=False):
@@ -45,7 +45,7 @@ class _Block(Struct, eq=False):
 
     id: BlockId
     claim: int
-    """The index of the block's claim in the request."""
+    """The claim (pin) to which this block belongs, as an index into the verification request's list of claims."""
     redundancy: Redundancy
     size: int = 0
     part: bytes = b""
@@ -241,7 +241,12 @@ class Verifier(Component):
     # --- steps for both kinds of files
 
     async def _ask(self, blocks: Sequence[_Block], asked: Mapping[int, Sequence[NodeId]], *, deep: bool) -> Findings:
-        """Have this node and others prove what they hold. A node that does not answer counts as offline."""
+        """Check the local copies of blocks, ask other nodes for proofs of storage, and record the results in the
+        blocks.
+
+        `asked` maps each block's index to the nodes to ask. With `deep`, whole blocks are read instead of samples. A
+        node that does not answer counts as offline.
+        """
         ids = list(dict.fromkeys(block.id for block in blocks))
         here = set(ids) - set(await self._store.missing(ids))
         on_targets = await self._storage.tier.only_on_targets(ids)

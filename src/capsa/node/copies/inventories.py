@@ -149,7 +149,10 @@ class InventoryComparer(Component):
         self._seen: dict[tuple[NodeId, OwnerId], bytes] = {}
         """The last inventory checksums of each node and owner for which all differences were resolved."""
         self._returns = Counter[NodeId]()
-        """How often each node has returned. A comparison that began before the last return is not remembered."""
+        """How often each node's cached checksums were invalidated because it came back online.
+
+        A comparison during which this counter changes is not cached.
+        """
         self._comparing: set[tuple[NodeId, OwnerId]] = set()
         self._pausing = asyncio.Lock()
 

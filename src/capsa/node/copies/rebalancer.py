@@ -56,13 +56,13 @@ class Backlog(Struct):
     stuck: int = 0
     """The bytes that cannot be moved, because no other node accepts them."""
     looked: bool = False
-    """Whether every block has been tried at least once."""
+    """Whether this departing node has finished its first pass of trying to move every block to other nodes."""
     left_behind: set[BlockId] = field(default_factory=set)
     """Blocks that are safe on other nodes, but are still stored here."""
 
     @property
     def done(self) -> bool:
-        """Whether nothing is left to be tried."""
+        """Whether this departing node has tried to move every block to other nodes, even if some were not accepted."""
         return self.looked and not self.moving
 
 
@@ -78,10 +78,10 @@ class _RemoteCopies(Struct, frozen=True):
     counts_home: bool
     """Whether the copy on the owner's node was counted, in which case that node must agree to the deletion."""
     holders: Mapping[int, Set[NodeId]]
-    """The nodes that proved each block, by index."""
+    """The nodes that have proven that they store each block, by the block's index in the claim part."""
 
     def only_ready(self, indexes: Set[int]) -> _RemoteCopies:
-        """Return a result in which only ready blocks with these indexes may be deleted, and the rest is needed."""
+        """Return a copy that limits the locally deletable blocks to the given indexes. All other blocks must stay."""
         ready = [index for index in self.ready if index in indexes]
         return replace(self, ready=ready, needed=sorted({*self.needed, *self.ready} - {*ready}))
 
@@ -281,9 +281,10 @@ class Rebalancer(Component):
     async def _prove(
         self, part: ClaimPart, layout: Layout, here: Sequence[int], wanted: Mapping[int, Redundancy]
     ) -> _RemoteCopies:
-        """Ask for fresh proofs of the blocks in `wanted`, and classify the local blocks as deletable or needed.
+        """Ask other nodes for proofs of storage, to decide which local blocks of a claim part may be deleted.
 
-        `here` lists the indexes of all local blocks. Those that are not in `wanted` are always needed.
+        `here` lists the indexes of all local blocks. `wanted` has the required copies of each candidate for deletion,
+        by its index. All other blocks must stay.
         """
         asked = {index: layout.likely_holders(index, one.before_drop) for index, one in wanted.items()}
         holders = (await self._survey.prove(part.ids, asked)).holders
@@ -326,7 +327,11 @@ class Rebalancer(Component):
     # --- deleting blocks
 
     async def _move(self, part: ClaimPart, *, surplus: bool) -> int:
-        """Delete a part's blocks that other nodes hold, unless another claim needs them; return the bytes freed."""
+        """Move a claim part's blocks off this node, and return the number of bytes freed.
+
+        A block is deleted once other nodes have enough copies, unless another claim needs it here. With `surplus`, only
+        excess copies are deleted, and nothing is uploaded.
+        """
         if surplus and not self._can_notify(part.home):
             return 0
         find = partial(self._find_elsewhere, part, part.sizes, surplus=surplus)
@@ -353,7 +358,9 @@ class Rebalancer(Component):
     async def find_surplus(
         self, part: ClaimPart, blocks: Set[BlockId], *, hand_over: bool = False
     ) -> tuple[set[BlockId], set[ClaimId]]:
-        """Return the given blocks that the owner's other computers do not need on this node, and their claims on them.
+        """Find which of the given blocks may be deleted here, although the owner's other computers also pin them.
+
+        Returns the blocks that those computers do not need on this node, and those computers' claims (pins) on them.
 
         This node stores all claims of those computers in order to count their copies. Such a claim keeps any block that
         this computer stores with the same content, even if this node was never meant to hold it.

@@ -125,7 +125,7 @@ class Gossiper(Component):
         self._caught_up.set()
 
     def await_new_members(self) -> None:
-        """Make `catch_up` wait again, because members were added without gossip and have not been dialled yet."""
+        """Mark the initial gossip sync as unfinished, because members were added without gossip and not dialled yet."""
         self._caught_up.clear()
         self._members.ticks.note_change()
 
@@ -177,7 +177,10 @@ class Gossiper(Component):
         return answered, set(heads.values())
 
     async def _take_own_heads(self, node: NodeId, offer: Sync, heads: dict[bytes, Head]) -> None:
-        """Fetch this owner's catalog heads in one shard of a node's gossip state, and add them to `heads` by digest."""
+        """Download this owner's catalog heads (signed root pointers) from a node, and add them to `heads` by digest.
+
+        `offer` is the gossip request to send, which covers one shard of all digests.
+        """
         for _ in range(_SYNC_ROUNDS_MAX):
             came = [head for head in heads.values() if within(head.digest, offer.shard, offer.shards)]
             marks = [HeadMark(head.owner, head.device, head.sequence, head.digest) for head in came]
@@ -193,7 +196,10 @@ class Gossiper(Component):
     # --- what this node says
 
     async def announce(self, addresses: Sequence[str], free: int, full: bool, away_until: int = 0) -> Sync:
-        """Sign and spread this node's record; does nothing for a node that does not serve or is not admitted."""
+        """Sign and gossip this node's addresses, free space and planned absence, and return that gossip message.
+
+        This does nothing for a command's temporary node, or for a node that is not admitted to the network.
+        """
         if not self._config.serving or not self._members.admitted:
             return Sync()
         floor = int(self._clock.now())
@@ -220,7 +226,10 @@ class Gossiper(Component):
         return sum(await concurrently(self._tell(news, node) for node in self._links.connected()))
 
     async def publish(self, statements: Sequence[bytes]) -> int:
-        """Tell all connected members of new statements, and act on them here; return how many have them."""
+        """Send new signed membership records to all connected nodes, and return how many acknowledged them.
+
+        Sessions with revoked nodes are closed first.
+        """
         self._end_revoked()
         self._links.changed()
         return await self.spread(Sync(statements=tuple(statements)))

@@ -87,7 +87,7 @@ class Routes(Component):
             _log.debug("no cheaper route leads to node %s: %s", node.hex()[:8], error.message)
 
     async def find(self) -> tuple[ProbedNode, ...]:
-        """Try all addresses of all other nodes at the same time."""
+        """Probe all addresses of all other nodes concurrently, and return which work and why the others fail."""
         lines = other_lines(self._members, self._config.node)[:PROBED_ADDRESSES_MAX]
         problems: dict[tuple[bytes, str], str] = {}
         limit = asyncio.Semaphore(_AT_ONCE_MAX)

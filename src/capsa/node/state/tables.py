@@ -52,7 +52,7 @@ _NO_VALUES: Mapping[str, bytes] = MappingProxyType({})
 
 
 class Seen(Struct, frozen=True):
-    """The saved presence of another node."""
+    """A saved record of when another node last answered, and of how long it has been offline."""
 
     absent_s: float
     """The seconds for which the node has been offline while other nodes were answering."""
@@ -147,7 +147,7 @@ class State:
         self.database.each("DELETE FROM meta WHERE key=?", [(key,) for key in gone])
 
     def next_number(self, key: str, floor: int = 0) -> int:
-        """Return a number above `floor` and above every earlier one under `key`, once it is durable."""
+        """Durably increment the counter that is stored under a key, and return its new value, which exceeds `floor`."""
         last = int.from_bytes(self.value(key) or b"", "big")
         number = max(last, floor) + 1
         self.set_value(key, number.to_bytes(8, "big"))
@@ -164,7 +164,7 @@ class State:
         floors: Mapping[Chain, int] = _NO_FLOORS,
         gone: Collection[bytes] = (),
     ) -> None:
-        """Save new gossip values, and delete superseded ones, in one transaction.
+        """Save gossiped membership statements, node records and catalog heads, and delete superseded ones, atomically.
 
         Statements and heads are (digest, signed) pairs, and records are (node, signed) pairs. `floors` has the highest
         catalog sequence number seen from each device; these are never lowered. `gone` lists the digests to delete.
@@ -208,11 +208,13 @@ class State:
         change: PageChange | None = None,
         values: Mapping[str, bytes] = _NO_VALUES,
     ) -> None:
-        """Commit this node's next catalog head, and close the puts of the claims that it records, in one transaction.
+        """Save a catalog commit atomically: store its signed head, and mark the puts of its files as finished.
 
-        The transaction also saves `floors`, the highest sequence numbers seen; `withheld`, the releases that wait until
-        the head is replicated; `change`, the changed catalog pages; and the key-value entries in `values`. Raises like
-        `ClaimRecords.publish`.
+        `claims` identifies those puts. The transaction also saves `floors`, the highest sequence number seen from each
+        device; `withheld`, the releases (unpins) that wait until the commit is replicated; `change`, the changed
+        catalog pages; and the key-value entries in `values`.
+
+        Raises `ChangedError` if another command has finished or cancelled one of the puts.
         """
         self.claims.publish(digest, claims, withheld, change)
         self.database.rows("INSERT OR IGNORE INTO heads VALUES(?,?)", digest, signed)
@@ -221,7 +223,9 @@ class State:
             self.set_value(key, value)
 
     def known(self) -> tuple[list[bytes], list[bytes], list[bytes]]:
-        """Return all signed statements, records and heads that are kept."""
+        """Return all saved gossip as three lists of signed bytes: membership statements, node records, catalog
+        heads.
+        """
         return (
             self.database.blobs("SELECT signed FROM statements"),
             self.database.blobs("SELECT signed FROM records"),
@@ -254,7 +258,7 @@ class State:
         self._stamps.put(dict(zip(names, fingerprints, strict=True)))
 
     def forget_files(self, names: Sequence[bytes]) -> None:
-        """Forget the fingerprints under these names."""
+        """Delete the saved fingerprints by which backups recognise the named files as unchanged."""
         self._stamps.remove(names)
 
 

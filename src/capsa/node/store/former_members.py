@@ -1,4 +1,7 @@
-"""End the claims of former members, by `capsa.core.store.former_members`; refuse new blocks for them."""
+"""Stop keeping the data of former members after a grace period, and refuse new blocks for them.
+
+The rules are in `capsa.core.store.former_members`.
+"""
 
 from __future__ import annotations
 

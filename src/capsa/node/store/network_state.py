@@ -1,4 +1,7 @@
-"""Keep the members and all owners' heads in this node's bucket (`capsa.core.bucket.network_state`)."""
+"""Back up the membership and all catalog heads to this node's S3 bucket, so that it suffices for a recovery.
+
+The format is in `capsa.core.bucket.network_state`.
+"""
 
 from __future__ import annotations
 
@@ -60,7 +63,7 @@ class NetworkStateWriter(Component):
             raise
 
     async def _update(self) -> bool:
-        """Write the state unless the bucket has it; return whether it was written."""
+        """Upload the membership and the catalog heads unless the bucket has them; return whether they were uploaded."""
         bucket, gossip, secrets = self._storage.bucket, self._members.gossip, self._secrets.held
         if bucket is None or not bucket.has_prefix:
             return False

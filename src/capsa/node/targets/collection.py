@@ -1,8 +1,8 @@
 """Garbage collection on a target: delete the data whose period in the target's bin has passed, and free the space.
 
-The owner can have data deleted earlier: all that no claim needs (`Task.EMPTY`), or the part of it that no state has
-ever listed (`Task.DROP_UNLISTED`). In every case, a block goes only if no claim keeps it, neither in the target's store
-nor on this computer.
+The owner can have data deleted earlier: all unpinned data (`Task.EMPTY`), or only the unpinned data that no backup
+manifest has ever listed (`Task.DROP_UNLISTED`). In every case, a block is deleted only if no claim pins it, neither in
+the target's store nor on this computer.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ class _Unclaimed(Struct, frozen=True):
     binned: dict[BlockId, int]
     """The blocks in the bin, each with the Unix time at which it was moved there."""
     waiting: set[BlockId]
-    """The unclaimed blocks outside the bin: those due for the bin, and those whose claim part has not arrived."""
+    """The unpinned blocks on a target that are not in its bin yet, including blocks whose pin has not arrived."""
 
 
 class TargetCollector(Component):
@@ -92,7 +92,10 @@ class TargetCollector(Component):
     # --- when deleting is safe
 
     def is_due(self, connection: TargetConnection, update: Progress) -> bool:
-        """Whether a collection should follow an update: not if this computer lacks data, or its catalog may be old."""
+        """Whether the daily garbage collection should run on a target after this update.
+
+        It must not run if this computer lacks data, or if its catalog may be outdated.
+        """
         return is_upkeep_due(self._clock.now(), self._registry.get(connection.id).last_collection) and self._is_safe(
             update
         )
@@ -152,11 +155,16 @@ class TargetCollector(Component):
         return None
 
     async def _has_all_parts(self, connection: TargetConnection, store: TargetStore, states: States) -> bool:
-        """Whether a target has lost no claim part. The blocks of a lost part seem unclaimed, and may be needed."""
+        """Whether a target still has all its claim parts (lists of pinned blocks), as safe garbage collection requires.
+
+        The blocks of a lost list seem unpinned, although they may be needed.
+        """
         return not (await store.lost_parts() or await self._find_damage(connection, store, states))
 
     async def _note_clock(self, connection: TargetConnection, now: float) -> ClockHistory:
-        """Add a collection at `now` to the history of the clock for a target, and return that history."""
+        """Record the time of a garbage collection on a target, and return the recent times, which reveal clock
+        jumps.
+        """
         record = self._registry.get(connection.id)
         history = (record.clock if record.clock.last else ClockHistory(last=record.last_collection)).seen(now)
         await self._registry.change(connection.id, clock=history)
@@ -228,7 +236,10 @@ class TargetCollector(Component):
     # --- a full target
 
     async def held_back(self, connection: TargetConnection, after: bytes) -> HeldBack:
-        """Return a page of released claims that a target still keeps, and its catalogs that may need them."""
+        """List the claims (pins) that this computer has released, but that still keep data on a target.
+
+        The result also names the target's catalogs, which may need that data. `after` is the pagination cursor.
+        """
         owner = self._config.owner
         async with self._updater.writing(connection, compare=False) as (store, _, states):
             claims = await store.open_claims(owner, after, LIST_MAX)
@@ -240,7 +251,7 @@ class TargetCollector(Component):
     async def make_room(
         self, connection: TargetConnection, releases: Collection[ReleaseNote], progress: Progress
     ) -> None:
-        """Prepare a full target for garbage collection, if that is safe: free its reserved space, and write releases.
+        """Prepare a full target for garbage collection, if that is safe: free its reserved space, and unpin old data.
 
         The next update reserves the space again.
         """
@@ -337,7 +348,10 @@ class TargetCollector(Component):
             await self._delete_unused_prefixes(connection, prefix, ripe)
 
     async def _note_spent_parts(self, connection: TargetConnection, store: TargetStore, states: States) -> None:
-        """Record the fully released claim parts that a target's states still list, so that their removal is no loss."""
+        """Record the obsolete claim parts on a target, so that their deletion is not mistaken for data loss later.
+
+        These are the lists of blocks whose pins are all released, but which the target's manifests still name.
+        """
         listed = await _find_listed(states)
         spent = listed & {*self._registry.get(connection.id).spent, *await store.spent_parts(sorted(listed))}
         await self._registry.change(connection.id, spent=tuple(sorted(spent)))
@@ -406,7 +420,11 @@ class TargetCollector(Component):
                         await requests.delete(path)
 
     async def _delete_unused_prefixes(self, connection: TargetConnection, used: str, ripe: float) -> None:
-        """Delete the obsolete stores of this computer and its predecessors, whose data is all in the store in use."""
+        """Delete the obsolete block stores that this computer, or a computer that it replaces, has left on a target.
+
+        A store is deleted only if all its data was imported into the current store, whose folder is `used`, and its
+        last backup is no newer than the Unix time `ripe`.
+        """
         if not (others := self._updater.own_prefixes() - {used}):
             return
         taken = self._registry.get(connection.id).taken
@@ -428,6 +446,9 @@ class TargetCollector(Component):
 
 
 async def _find_listed(states: States) -> set[bytes]:
-    """Return the digests of the complete claim parts of the states that a recovery would use."""
+    """Return the digests of the claim parts (lists of pinned blocks) on which a recovery from a target would rely.
+
+    These are the claim parts that the newest manifest, or the last complete manifest, lists as fully copied.
+    """
     used = [one.state for one in (states.newest, await states.last_complete()) if one]
     return {part for state in used for part in set(state.parts).difference(state.incomplete)}

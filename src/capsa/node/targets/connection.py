@@ -52,7 +52,7 @@ class LossRecord(Protocol):
     """Receives reports of the data that readers find missing on a target. Targets are identified by their ids."""
 
     def known_states(self, target: str) -> Collection[str]:
-        """Return the names of the newest states that the target should have."""
+        """Return the file names of the newest backup manifests that the target should have."""
         ...
 
     async def record_missing(self, target: str, blocks: Sequence[BlockId]) -> None: ...
@@ -65,7 +65,7 @@ class _OpenStore(Struct):
     running: asyncio.Task[None]
     predecessors: Collection[NodeId] | None
     bucket: Bucket
-    """The folder of the target's id, through which the store reads and writes."""
+    """The object storage backend through which the block store reads and writes the files in the target's folder."""
     users: int = 0
     is_used: bool = True
     """Whether the store has been used since the last check for idle stores."""
@@ -113,7 +113,7 @@ class TargetConnection(Component):
         self.copied_early = 0
         """The bytes written to the target since its last update, which the next update includes in its report."""
         self.offered: dict[bytes, ReleaseNote] = {}
-        """The releases that the next collection writes if the target is full, by their digests."""
+        """The releases (unpins), by digest, that the next garbage collection applies if the target is full."""
         self.losses: LossRecord | None = None
         """Where missing blocks are reported. None for another member's target, of which no record is kept."""
         self.parity: ParityRecords | None = None
@@ -141,11 +141,11 @@ class TargetConnection(Component):
         self._unused = asyncio.Event()
         self._absent_until = -math.inf
         self._prefixes: Sequence[str] | None = None
-        """The prefixes that readers search; None until the states were listed."""
+        """The target's subfolders whose block stores a read searches; None until the manifests have been listed."""
         self._reported_losses = set[BlockId]()
         """The damaged blocks that have already been reported since the target was last located or updated."""
         self._has_new_listing = False
-        """Whether a store was opened since the last `report_losses`. Its listing may have missed an object."""
+        """Whether a check for lost blocks is due, because a newly opened store may have found an object missing."""
 
     @property
     def writes_parity(self) -> bool:
@@ -162,7 +162,7 @@ class TargetConnection(Component):
         return ParityBucket(bucket, self._parity_context) if self.address.kind.has_parity else bucket
 
     def parity_bucket(self, prefix: str) -> ParityBucket | None:
-        """Return the bucket of a store that is in use; None if this kind of target has no parity."""
+        """Return the error-correcting storage layer of an open block store on the target; None if it has no parity."""
         bucket = self._open[prefix].bucket
         return bucket if isinstance(bucket, ParityBucket) else None
 
@@ -173,7 +173,11 @@ class TargetConnection(Component):
     async def states(
         self, among: Container[str] | None = None, *, use_cache: bool = False, salvaging: bool = False
     ) -> StateListing:
-        """List and authenticate the target's state files (backup manifests). The arguments go to `list_states`."""
+        """List and authenticate the target's state files (backup manifests).
+
+        `among` restricts the result to some computers' subfolders. With `use_cache`, cached manifests are not read
+        again. With `salvaging`, files whose requests time out are skipped.
+        """
         listing = await list_states(
             self.requests,
             self._key,
@@ -239,7 +243,7 @@ class TargetConnection(Component):
 
     @asynccontextmanager
     async def using(self, prefix: str, predecessors: Collection[NodeId] | None = None) -> AsyncIterator[TargetStore]:
-        """Open the block store under a prefix of the target, for the duration of the context.
+        """Open the block store in one computer's subfolder (`prefix`) of the target, for the duration of the context.
 
         The store is read-only unless `predecessors`, the computers that this one replaces, is given.
         """
@@ -361,11 +365,11 @@ class TargetConnection(Component):
     async def read(self, block: BlockId, own_prefix: str | None) -> Buffer | None:
         """Return a block from any computer's store on the target, or None if none has it intact.
 
-        Raises `BucketError`.
+        Normally only stores with an authentic manifest are searched. If `own_prefix`, the folder of this computer's
+        store, is given, that store is searched too, as it may have blocks before its first manifest. So are stores used
+        before whose manifests are all damaged.
 
-        Normally only stores with an authentic state are searched. If `own_prefix` is given, this computer's store is
-        searched too, as it may have blocks before its first state. So are stores used before whose states are all
-        damaged.
+        Raises `BucketError`.
         """
         if not self.is_present:
             if loop_time() < self._absent_until:
@@ -430,7 +434,7 @@ class TargetConnection(Component):
         return list(dict.fromkeys((own_prefix, *prefixes) if own_prefix else prefixes))
 
     async def used_prefixes(self) -> list[str]:
-        """Return the prefixes of the stores that this computer has opened before."""
+        """Return the names of the target's subfolders whose block stores this computer has opened before."""
         return await self._on_disk(self._storage.disk.names, self._folder)
 
     async def find_missing(self, blocks: Sequence[BlockId]) -> list[BlockId]:
@@ -482,7 +486,7 @@ class TargetConnection(Component):
         return False
 
     def forget_reported(self) -> None:
-        """Report all losses again from now on: a block that an update has replaced may be lost a second time."""
+        """Forget which lost blocks of the target were already reported, because a rewritten block may be lost again."""
         self._reported_losses = set()
 
 

@@ -61,7 +61,10 @@ class LocalCopyEviction(Component):
     async def evict(
         self, connections: Sequence[TargetConnection], part: ClaimPart, claims: Set[ClaimId]
     ) -> set[ClaimId]:
-        """Drop the local copy of some claims of a part as soon as that is safe; return those that still have it."""
+        """Copy the blocks of the given claims (pins) to the targets, and delete them locally as soon as that is safe.
+
+        `part` is the signed list of the blocks. Returns the claims that still have local blocks.
+        """
         sizes = freed_blocks(part, claims, self._config.page_size)
         if not (here := {block: sizes[block] for block in await self._segments.present(list(sizes))}):
             return set()
@@ -131,14 +134,14 @@ class LocalCopyEviction(Component):
             await self._rely_for(claims)
 
     async def has_claims_on_no_node(self) -> bool:
-        """Whether neither this computer nor any member has some claim in full."""
+        """Whether some pinned data has no complete copy on this computer or on the members' nodes."""
         async for claims in self._doubted_claims(with_local_damage=True):
             if claims and len(await self._find_on_nodes(claims)) < len(claims):
                 return True
         return False
 
     async def _doubted_claims(self, *, with_local_damage: bool) -> AsyncIterator[Sequence[bytes]]:
-        """Yield, in batches, the claims with a block that has no recorded copy on any node.
+        """Yield, in batches, the claims (pins) whose data may be lost, as a block has no recorded copy on any node.
 
         With `with_local_damage`, the claims with damaged local blocks follow.
         """
@@ -169,7 +172,7 @@ class LocalCopyEviction(Component):
                 await self._on_disk(self._state.offloaded.remove, digest, [item.claim for item in items], holders)
 
     async def _find_on_nodes(self, claims: Sequence[bytes]) -> set[bytes]:
-        """Return those claims that the nodes have, if all members that are offline return."""
+        """Return the given claims (pins) whose data has a complete copy on the nodes, counting offline nodes too."""
         counted, _ = await self._damage.count(claims, dict.fromkeys(self._members.others(), HolderStatus.OFFLINE))
         return {claim for claim, status in zip(claims, counted, strict=True) if status is None or status.durable}
 
@@ -181,7 +184,7 @@ class LocalCopyEviction(Component):
         return await self.without_copy_at_members(claims)
 
     async def without_copy_at_members(self, claims: Set[ClaimId]) -> list[ClaimId]:
-        """Return those claims of which the members have no full copy, in order."""
+        """Return, sorted, the given claims (pins) whose data has no complete copy on other nodes."""
         sole, everyone = list[ClaimId](), dict.fromkeys(self._members.others(), HolderStatus.OFFLINE)
         for some in batched(sorted(claims), LIST_MAX):
             counted, _ = await self._on_disk(self._state.copies.statuses, some, everyone)

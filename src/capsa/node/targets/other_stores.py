@@ -92,7 +92,10 @@ class OtherStoreRecovery(Component):
         progress.as_of = max(head.created for head in heads)
 
     def _read_state(self, borrowed: BorrowedDisk) -> tuple[NetworkState, list[tuple[int, bytes]]]:
-        """Return what a data directory knew, and the owner's old heads with the times of their arrival."""
+        """Read the membership and the catalog heads from the database of another data directory, for a recovery.
+
+        Also returns the owner's superseded catalog heads, each as its time of arrival and its signed bytes.
+        """
         try:
             with closing(State.open(borrowed.disk)) as state:
                 statements, records, heads = state.known()

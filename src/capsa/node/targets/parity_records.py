@@ -33,9 +33,9 @@ class _Record(Struct, frozen=True, array_like=True):
     unprotected: int = 0
     lacks_space: bool = False
     prefix: str = ""
-    """The prefix that this computer writes to, and the only one whose files it rewrites. Empty before an update."""
+    """This computer's subfolder on the target, the only one whose damaged files it rewrites. Empty before an update."""
     beyond_repair: tuple[str, ...] = ()
-    """The objects that fail their own hashes even with parity, and so cannot get a sidecar."""
+    """The target's objects that are too damaged for parity to correct, and so cannot get a new parity file."""
     size: int = 0
     """The total bytes of this computer's parity sidecar files on the target."""
 
@@ -69,11 +69,11 @@ class ParityRecords(Component):
         return ParityStatus(record.is_on, found.sectors, found.acknowledged, len(own), unprotected, record.lacks_space)
 
     def unrepaired(self, target: str) -> list[str]:
-        """Return the files that a read has corrected, and that were not rewritten since."""
+        """Return the damaged files on a target that were readable only with parity, and still have to be rewritten."""
         return [one.path for one in self._get(target).corrections.unrepaired]
 
     def size(self, target: str) -> int:
-        """Return the bytes of this computer's sidecars, as of the last update."""
+        """Return the total size in bytes of this computer's parity files on a target, as of the last update."""
         return self._get(target).size
 
     def beyond_repair(self, target: str) -> set[str]:
@@ -86,7 +86,10 @@ class ParityRecords(Component):
             await self._save(self._changed(target, is_on=is_on))
 
     async def acknowledge(self, target: str, sectors: int) -> None:
-        """Record durably how many of the corrected sectors the owner has acknowledged."""
+        """Record durably that the owner has acknowledged the warning about a target's parity-corrected bad sectors.
+
+        `sectors` is the number of acknowledged sectors.
+        """
         async with self._saving:
             await self._save(self._changed(target, corrections=self._get(target).corrections.acknowledging(sectors)))
 
@@ -98,7 +101,7 @@ class ParityRecords(Component):
             )
 
     async def note_rewritten(self, target: str, paths: Collection[str]) -> None:
-        """Note that some files were rewritten or deleted."""
+        """Remove files from a target's list of damaged files that await repair, as they were rewritten or deleted."""
         async with self._saving:
             await self._note(self._changed(target, corrections=self._get(target).corrections.without(paths)))
 
@@ -110,12 +113,12 @@ class ParityRecords(Component):
             await self._note(self._changed(target, beyond_repair=paths[-UNREPAIRED_MAX:]))
 
     async def note_size(self, target: str, size: int) -> None:
-        """Note the bytes of this computer's sidecars."""
+        """Record the total size in bytes of this computer's parity files on a target."""
         async with self._saving:
             await self._note(self._changed(target, size=size))
 
     async def note_prefix(self, target: str, prefix: str) -> None:
-        """Note the prefix that this computer writes to."""
+        """Record this computer's subfolder on a target, which is the only place where it rewrites damaged files."""
         async with self._saving:
             await self._note(self._changed(target, prefix=prefix))
 

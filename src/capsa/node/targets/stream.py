@@ -103,9 +103,10 @@ class TargetStream(Component):
         return found.data if found and block in self.unsettled else None
 
     async def settle(self, part: ClaimPart) -> None:
-        """Flush a claim part's streamed blocks, claim them on every target, and record them as stored there.
+        """Commit a claim part's blocks that were streamed directly to the targets, bypassing the local store.
 
-        If that fails, the blocks remain missing.
+        The blocks are flushed, pinned on every target, and recorded as stored there. If that fails, they remain
+        missing.
         """
         if self.unsettled.isdisjoint(part.sizes):
             return
@@ -193,7 +194,7 @@ class TargetStream(Component):
                     connection.copied_early += size
 
     async def _claim(self, connection: TargetConnection, part: ClaimPart, blocks: Sequence[BlockId]) -> bool:
-        """Write a part to a target; return whether it keeps these blocks there."""
+        """Pin streamed blocks on a target by writing their claim part there; return whether all of them are pinned."""
         with suppress(CapsaError, TimeoutError):
             async with self._using(connection) as (store, _):
                 if await store.missing(blocks):

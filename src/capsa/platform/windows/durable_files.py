@@ -59,9 +59,15 @@ _FILE_END_OF_FILE_INFORMATION: Final = 20
 _FILE_DISPOSITION_INFORMATION_EX: Final = 64
 _FILE_RENAME_INFORMATION_EX: Final = 65
 _POSIX_RENAME: Final = 0x43
-"""FILE_RENAME_REPLACE_IF_EXISTS, FILE_RENAME_POSIX_SEMANTICS and FILE_RENAME_IGNORE_READONLY_ATTRIBUTE."""
+"""The Windows flags that rename a file as POSIX does, replacing even an open or read-only file.
+
+They are FILE_RENAME_REPLACE_IF_EXISTS, FILE_RENAME_POSIX_SEMANTICS and FILE_RENAME_IGNORE_READONLY_ATTRIBUTE.
+"""
 _POSIX_DELETE: Final = 0x13
-"""FILE_DISPOSITION_DELETE, FILE_DISPOSITION_POSIX_SEMANTICS and FILE_DISPOSITION_IGNORE_READONLY_ATTRIBUTE."""
+"""The Windows flags that delete a file as POSIX does, even if it is open or read-only.
+
+They are FILE_DISPOSITION_DELETE, FILE_DISPOSITION_POSIX_SEMANTICS and FILE_DISPOSITION_IGNORE_READONLY_ATTRIBUTE.
+"""
 
 _ReadFile = declare(kernel32, "ReadFile", BOOL, HANDLE, LPVOID, DWORD, LPDWORD, ctypes.POINTER(Overlapped))
 _WriteFile = declare(kernel32, "WriteFile", BOOL, HANDLE, LPVOID, DWORD, LPDWORD, ctypes.POINTER(Overlapped))
@@ -72,7 +78,10 @@ _NtSetInformationFile = handles.declare_information("NtSetInformationFile")
 
 
 def read_unbuffered(descriptor: int, offset: int, size: int) -> bytes:
-    """See `capsa.platform.durable_files.read_from_drive`."""
+    """Read up to `size` bytes of a synced file from the drive itself, bypassing the cache of Windows.
+
+    `offset` and `size` must be multiples of 4096.
+    """
     handle = _ReOpenFile(handle_of(descriptor), handles.FILE_GENERIC_READ, _FILE_SHARE_ALL, _FILE_FLAG_NO_BUFFERING)
     if handle == INVALID_HANDLE_VALUE:
         raise last_error()
@@ -86,7 +95,7 @@ def read_unbuffered(descriptor: int, offset: int, size: int) -> bytes:
 
 
 def read_into(descriptor: int, offset: int, buffer: bytearray | memoryview) -> int:
-    """See `capsa.platform.durable_files.read_into`."""
+    """Read once from `offset` into a buffer, and return the number of bytes, which is 0 at the end of the file."""
     count, size = DWORD(), min(len(buffer), _TRANSFER_SIZE_MAX)
     target = (ctypes.c_char * size).from_buffer(buffer)
     is_read = _ReadFile(handle_of(descriptor), target, size, count, Overlapped(Offset=offset))
@@ -97,7 +106,7 @@ def read_into(descriptor: int, offset: int, buffer: bytearray | memoryview) -> i
 
 
 def read_at(descriptor: int, offset: int, size: int) -> bytes:
-    """See `capsa.platform.durable_files.read_at`."""
+    """Read `size` bytes of a file from `offset`; fewer only at the end of the file."""
     buffer, count = memoryview(bytearray(size)), 0
     while count < size and (more := read_into(descriptor, offset + count, buffer[count:])):
         count += more
@@ -105,7 +114,7 @@ def read_at(descriptor: int, offset: int, size: int) -> bytes:
 
 
 def write_at(descriptor: int, offset: int, data: bytes) -> None:
-    """See `capsa.platform.durable_files.write_at`."""
+    """Write all the data to a file at `offset`. After an `OSError`, any part of it may have been written."""
     count, done = DWORD(), 0
     while piece := data[done : done + _TRANSFER_SIZE_MAX]:
         check(_WriteFile(handle_of(descriptor), piece, len(piece), count, Overlapped(Offset=offset + done)))

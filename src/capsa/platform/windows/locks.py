@@ -25,7 +25,7 @@ _LockFileEx = declare(
 
 
 def lock_file(descriptor: int, *, shared: bool, wait: bool) -> None:
-    """See `capsa.platform.locks.lock_file`."""
+    """Take an advisory lock on an open file until it is closed. Without `wait`, a conflict raises `BlockingIOError`."""
     flags = (0 if shared else _LOCKFILE_EXCLUSIVE_LOCK) | (0 if wait else _LOCKFILE_FAIL_IMMEDIATELY)
     if not _LockFileEx(handle_of(descriptor), flags, 0, 1, 0, Overlapped(Offset=_LOCKED_OFFSET)):
         error = last_error()

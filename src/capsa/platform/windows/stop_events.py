@@ -94,7 +94,10 @@ _CLASS: Final = _WindowClass(lpfnWndProc=_WindowProcedure(_on_message), lpszClas
 
 @cache
 def _install_handler() -> None:
-    """Install the handler for good: removing it would wait for a call that is in progress."""
+    """Install the console control handler, which receives Ctrl-C and other requests to stop.
+
+    It is never removed, because removing it would wait for a call that is in progress.
+    """
     check(_SetConsoleCtrlHandler(_HANDLER, True))
 
 
@@ -115,7 +118,11 @@ def _open_window() -> None:
 
 
 def listen(stop: Callable[[str], object], *, with_window: bool) -> Callable[[], None]:
-    """Call `stop`, on another thread, with the name of each request; return a function that ends this."""
+    """Subscribe to Windows' requests to stop this process, and return a function that unsubscribes.
+
+    `stop` is called on another thread with the event's name. `with_window` also opens a hidden window, which receives
+    logoff and shutdown.
+    """
     _listeners.append(stop)
     _install_handler()
     if with_window:

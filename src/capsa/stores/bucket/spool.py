@@ -30,12 +30,18 @@ class SpoolDisk:
         self._disk = disk
         self._table = table
         self.spooled = frozenset[int]()
-        """The segments that are not in the bucket yet. Replaced on the disk lane, and read from any thread."""
+        """The numbers of the local segment files that await upload.
+
+        The disk thread sets this; any thread may read it.
+        """
         self.make_folder, self.sync_folder, self.rename = disk.make_folder, disk.sync_folder, disk.rename
         self.remove, self.space, self.database = disk.remove, disk.space, disk.database
 
     def sweep(self) -> None:
-        """Remove the files that were uploaded, and bring `spooled` up to date. On the disk lane."""
+        """Delete the local segment files that are in the bucket now, and refresh the set of files that await upload.
+
+        Call this in the disk thread.
+        """
         files = frozenset(segment_numbers(self._disk, SPOOL))
         self.spooled = frozenset(number for number in files if self._table.find(number) is None)
         for number in files - self.spooled:
@@ -80,7 +86,7 @@ def _number_of(name: str) -> int | None:
 
 
 class _Summary(SummarisedFile):
-    """A read-only `DiskFile` that emulates an uploaded segment from its summary in the object table.
+    """A read-only stand-in for a segment file that was uploaded to the bucket, served from locally kept metadata.
 
     Each read returns one header or one payload. The payload of a block reads as empty.
     """

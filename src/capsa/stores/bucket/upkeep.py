@@ -25,7 +25,7 @@ class LiveRecords(Struct, frozen=True):
     others: list[Record]
     """The live records that are not blocks: claim parts, releases and lists of block ids."""
     lists_size: int
-    """The number of bytes that the lists of block ids will take when they are copied."""
+    """The bytes needed to copy the object's bookkeeping records that list block ids, without their obsolete ids."""
 
 
 class Upkeep:
@@ -76,10 +76,11 @@ class Upkeep:
     async def relocate(
         self, contents: LiveRecords, records: Sequence[Record], data: bytes, start: int
     ) -> tuple[list[BlockId], int]:
-        """Copy records of an object to the spool, and return the blocks found damaged and the bytes written.
+        """Copy live records of a bucket object into local segment files for upload, so that the object can be deleted.
 
-        The payloads come from the object table or from `data`, which holds the object's bytes from the offset `start`.
-        Damaged records are quarantined.
+        Returns the blocks that were found damaged, and the number of bytes written. Damaged records are quarantined.
+        The payloads come from locally kept metadata or from `data`, which holds the object's bytes from the offset
+        `start`.
         """
 
         def carry() -> tuple[list[BlockId], int]:

@@ -222,11 +222,16 @@ class ClaimRows:
         self.drop_spent()
 
     def drop_spent(self) -> None:
-        """Delete the lost claim parts that are fully released, were never retained, and have no stored block."""
+        """Delete the index rows of lost claim parts (lists of pinned blocks) that no longer protect anything.
+
+        Such a claim part is fully released, never had a retention lock, and has no stored block.
+        """
         self.drop(_LOST_AND_SPENT, ())
 
     def _restore_place(self, table: str, column: str, number: int, place: Place) -> None:
-        """Store the new location of a lost claim part or release that was written again."""
+        """Point the index row of a lost pin or unpin record (claim part or release) to its rewritten copy in the
+        log.
+        """
         self._db.execute(
             f"UPDATE {table} SET segment = ?, offset = ?, length = ? WHERE {column} = ?",
             (place.segment, place.offset, place.length, number),

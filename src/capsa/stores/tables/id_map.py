@@ -24,7 +24,7 @@ import apsw
 from capsa.stores.tables.schema import ID_TIERS, NUMBER_BITS
 
 TIERS: Final = (12 * 1024, 128 * 1024, 1536 * 1024)
-"""The approximate capacity, in rows, of each tier of the id map except the largest."""
+"""The approximate rows in each tier, except the largest, of the LSM tree that maps block ids to row numbers."""
 
 NUMBER_MAX: Final = (1 << NUMBER_BITS) - 1
 """The highest row number that a block can have in the index."""
@@ -41,11 +41,14 @@ _BITS: Final = 27
 _ROW_SIZE: Final = 1024
 _ROWS: Final = (1 << _BITS) // (8 * _ROW_SIZE)
 _ROW_SHIFT: Final = 63 - _BITS + 13
-"""The right shift that turns a key of the id map into the number of the bitmap row that contains its bit."""
+"""The right shift that turns a block's integer index key into the number of its row in the stored presence bitmap."""
 
 
 def range_of(identifier: bytes) -> int:
-    """Return the lowest key that a block id can have in the id map. Its actual key is this plus its row number."""
+    """Return the start of the range of database keys in which to look for a block id.
+
+    A key consists of the id's first 30 bits, followed by the block's row number.
+    """
     return int.from_bytes(identifier[:4]) >> 2 << NUMBER_BITS
 
 
@@ -93,14 +96,14 @@ class IdFilter:
         return {one for one in ids if bits[(first := int.from_bytes(one[:4])) >> 8] >> (first >> 5 & 7) & 1}
 
     def add(self, ids: Iterable[bytes]) -> None:
-        """Set the bits of ids that are being added to the id map."""
+        """Add new block ids to the in-memory bitmap that rules out unknown ids without a database lookup."""
         bits = self._bits or self._load()
         for identifier in ids:
             first = int.from_bytes(identifier[:4])
             bits[first >> 8] |= 1 << (first >> 5 & 7)
 
     def write(self, source: str, among: tuple[int, int]) -> None:
-        """Store the bitmap rows for the keys that are about to move into the id map's largest tier.
+        """Persist the presence bitmap's rows for the block ids that are about to move into the LSM tree's largest tier.
 
         `source` is the SQL table and condition that select the keys, and `among` has the condition's parameters.
         """
@@ -171,7 +174,10 @@ class WritableIdMap(IdMap):
             self._known.pop(identifier, None)
 
     def merge_tiers(self) -> None:
-        """Merge a key range of each tier into the next larger tier, in proportion to the rows added since last time."""
+        """Compact the LSM tree of block ids by one step: move a key range of each tier into the next larger tier.
+
+        The range's width is proportional to the number of rows that were added since the last call.
+        """
         if not self._added:
             return
         for tier in reversed(range(len(self._tiers))):

@@ -49,7 +49,7 @@ async def holdings(grid: Grid, name: str, owner: str = "ann") -> set[Holding]:
 
 
 async def copies(grid: Grid, names: Iterable[str], owner: str = "ann") -> Counter[Holding]:
-    """Count the members' disks with each block and its claim."""
+    """Count on how many of the named members' disks each of an owner's blocks is intact, by claim id and block id."""
     counts: Counter[Holding] = Counter()
     for name in names:
         counts.update(await holdings(grid, name, owner))

@@ -70,9 +70,10 @@ async def collect_garbage(connection: CommandContext, *, after_repair: bool) -> 
 
 
 async def count_small_catalog(connection: CommandContext) -> None:
-    """Count the files of a small catalog if the keys have a passphrase.
+    """Count the files of a small catalog now, so that the health status knows of them once the keys are locked.
 
-    With locked keys, the health status cannot tell such a catalog from one that holds only schedules and targets.
+    This is done only if the keys have a passphrase. With locked keys, the health status cannot tell a catalog with a
+    few files from a catalog that holds only schedules and targets.
     """
     with suppress(CapsaError):
         if (await read_keys_state(connection)).passphrase:

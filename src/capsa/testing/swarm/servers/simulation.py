@@ -32,7 +32,7 @@ _CLOCK_ERROR_SECONDS: Final = 120.0
 
 
 class ServersSimulation:
-    """One simulation run of the servers workload."""
+    """One simulation run in which an owner's nodes change the same paths under faults, and must agree afterwards."""
 
     def __init__(self, world: World, plan: ServersPlan, scratch: Path, done: Counter[str]) -> None:
         self._plan = plan
@@ -103,7 +103,9 @@ class ServersSimulation:
         return [view.path async for view in views if any(one.id not in self._seen for one in view.versions[1:])]
 
     async def _compare(self) -> list[Answers]:
-        """Check that the nodes of each group agree; return the answers of each group."""
+        """Check that the nodes in each network partition report the same files and health; return one report for
+        each.
+        """
         servers, agreed = self._servers, []
         await servers.catch_up()
         for first, *others in servers.groups:

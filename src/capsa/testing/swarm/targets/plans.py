@@ -22,7 +22,7 @@ REMOTE: Final = "drive"
 
 _CYCLE: Final = 12
 _ALONE: Final = frozenset({2, 4, 9, 11})
-"""The remainders of the seeds, divided by `_CYCLE`, whose owner has no members and no daemon."""
+"""The values of `seed % _CYCLE` whose simulation runs have only backup targets: no other members and no daemon."""
 _AMONG_FRIENDS: Final = frozenset({3, 7})
 """The values of `seed % _CYCLE` whose runs have both other members and targets.
 
@@ -45,7 +45,7 @@ _FEATURE_SHARES: Final = {
 }
 _WEAR_CYCLE: Final = 19
 _WITH_WEAR: Final = frozenset({1, 6, 13, 14, 17, 18})
-"""The remainders of the seeds, divided by `_WEAR_CYCLE`, whose disks get damage that parity can correct."""
+"""The values of `seed % _WEAR_CYCLE` whose simulation runs give the target disks damage that parity can correct."""
 _FOLLOWING_SHARE: Final = 0.25
 _CLEARANCE_SHARE: Final = 0.3
 _KILLED: Final = (ActionKind.BACKUP, ActionKind.BACKUP_AGAIN, ActionKind.SYNC, ActionKind.VERIFY, ActionKind.FORGET)
@@ -59,7 +59,7 @@ _READS: Final = (
     ActionKind.BACKUP_AGAIN,
     ActionKind.SYNC,
 )
-"""The commands that may meet damage."""
+"""The simulated commands that read a target and so may find injected damage. A plan picks among them at random."""
 _OPTIONAL: Final = frozenset(
     {
         *_READS,
@@ -74,7 +74,7 @@ _OPTIONAL: Final = frozenset(
 """The kinds of actions that are sometimes omitted from an episode."""
 
 _Step = tuple[ActionKind, str, str]
-"""A planned step: the kind of action, the computer's slot, and the name of the medium."""
+"""A step of a simulation plan: the kind of action, which of the owner's computers acts, and the target's name."""
 
 
 def is_about_targets(seed: int) -> bool:

@@ -1,4 +1,4 @@
-"""The simulated owner of disks follows the remedies of the status, and checks that each has ended its warning."""
+"""In simulations with targets, run the commands that health warnings recommend, and check that the warnings end."""
 
 from __future__ import annotations
 
@@ -12,7 +12,10 @@ from capsa.core.health.diagnosis.findings import Finding
 
 
 async def follow_remedies(connection: CommandContext) -> Finding | None:
-    """Follow one remedy of each finding; return a finding that has outlasted a remedy which reported success."""
+    """Test the advice of the health status, by running one recommended command for each warning.
+
+    Returns a warning that persists although its command has succeeded; None if there is no such warning.
+    """
     for finding in (await assess(connection, None)).health_status.findings:
         for remedy in Advice.of(finding.advice).remedies:
             if not remedy.placeholders and await _carry_out(connection, remedy):
@@ -23,7 +26,7 @@ async def follow_remedies(connection: CommandContext) -> Finding | None:
 
 
 async def _carry_out(connection: CommandContext, remedy: Remedy) -> bool:
-    """Run a remedy that gives up no data; return whether it was run, and has reported success."""
+    """Run a command that a health warning recommends, unless it gives up data; return whether it ran successfully."""
     match remedy.words:
         case ("target", "sync"):
             return all(update.state == "current" for update in await sync_targets(connection))

@@ -54,9 +54,9 @@ QUICK: Final = replace(
 GOSSIP_SECONDS: Final = QUICK.sync + QUICK.tick
 """The time within which running computers connect and exchange their catalog heads."""
 LARGE: Final = 66_000
-"""Bytes of a file that has a chunk beside its root page, and can be offloaded."""
+"""The size in bytes of a simulated file that is too large to be stored inline, so that it can be offloaded."""
 _THEFT_BIN_SECONDS: Final = 90.0
-"""How long bins last in a plan with a theft: the owner needs a new computer first."""
+"""How long the bin keeps removed data in simulations of a theft, where the owner first needs a new computer."""
 _SEGMENT_SIZE: Final = 128 * 1024
 _PAGE_SIZE: Final = 60_000
 
@@ -68,7 +68,7 @@ class Command(Struct, frozen=True):
     steps: int = 0
     """The number of messages to or from the node at which the command is killed; 0 to let it finish."""
     kill: Callable[[], None] | None = None
-    """A function to call at that message instead of killing the command."""
+    """A fault to inject, instead of killing the command, when it has exchanged `steps` messages with the node."""
     locked: bool = False
     """Whether the command runs with the owner's keys locked."""
 
@@ -154,7 +154,10 @@ class Cluster(Machines):
         return [home for home in self.members if home in FRIENDS]
 
     def at(self, place: str) -> str | None:
-        """Return the computer that is in use for a friend's name or one of the owner's slots; None if there is none."""
+        """Return the name of the simulated computer that currently fills a role; None if there is none.
+
+        `place` is a friend's name, or the name prefix that one of the owner's computers shares with its replacements.
+        """
         return next((home for home in reversed((*self.in_use, *self.friends)) if home.startswith(place)), None)
 
     def node(self, home: str) -> NodeId:
@@ -243,7 +246,9 @@ class Cluster(Machines):
         return self.grid.power_off(home)
 
     async def cut_power(self, home: str) -> None:
-        """Call `power_off`, and wait until the computer can start again."""
+        """Simulate a power failure of a computer, and wait until its processes have ended, so that it can start
+        again.
+        """
         for host in self.power_off(home):
             await host.ended()
 
@@ -301,11 +306,11 @@ class Cluster(Machines):
         return is_there and self.changed[home] <= since
 
     def all_have_heard(self) -> bool:
-        """Whether all members have been online for long enough to exchange their heads."""
+        """Whether all computers have been online long enough to learn of each other's catalog changes by gossip."""
         return all(self.answers(home, since=now() - GOSSIP_SECONDS) for home in self.members)
 
     async def wait_until_heard(self) -> None:
-        """Wait until the member that came online last has had the time to exchange heads."""
+        """Wait until the computer that came online last has had time to exchange catalog changes by gossip."""
         last = max((self.changed[home] for home in self.members), default=0.0)
         await asyncio.sleep(max(0.0, last + GOSSIP_SECONDS - now()) + 1)
 
@@ -350,7 +355,9 @@ class Cluster(Machines):
         return math.inf if self._busy[home] else self._idle_since.get(home, 0.0)
 
     async def command(self, how: Command, work: Callable[[CommandContext], Awaitable[T]]) -> T | CapsaError | None:
-        """Run a function of `capsa.api`: return what it returns, its error, or None if it did not come to its end."""
+        """Run an API call as a command on a simulated computer; return its result, its error, or None if it was
+        killed.
+        """
         keys = None if how.locked else self.grid.members[how.home].keys
 
         async def main(client: SimulatedClient) -> T:

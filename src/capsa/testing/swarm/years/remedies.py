@@ -26,7 +26,7 @@ from capsa.testing.swarm.years.upkeep import Upkeep, wanted_copies
 
 
 class RemedyFollower:
-    """Carries out advice at one of the owner's computers."""
+    """Simulates an owner who runs the commands that capsa's warnings recommend."""
 
     def __init__(
         self, cluster: Cluster, faults: FaultInjector, upkeep: Upkeep, restores: Restores, rng: random.Random
