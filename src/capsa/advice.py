@@ -142,7 +142,10 @@ def _bind(command: str, values: Mapping[str, object]) -> Remedy:
 
 
 def _in_order(arguments: Sequence[tuple[str, bool]]) -> tuple[str, ...]:
-    """Return a command's arguments, with the operands moved behind `--` if one would be taken for an option."""
+    """Return a command's arguments, with the operands moved behind `--` if one would be taken for an option.
+
+    Each argument is given as (word, whether it is an operand).
+    """
     operands = [word for word, is_operand in arguments if is_operand]
     if any(operand.startswith("-") for operand in operands):
         return (*(word for word, is_operand in arguments if not is_operand), "--", *operands)

@@ -23,9 +23,15 @@ from capsa.core.catalog.view import PathView
 from capsa.core.ids import NodeId
 
 _TRACKED: Final = 2**30
-"""The bit in an entry id's index which says that the writer recorded the other versions that it had seen."""
+"""The flag bit in a catalog entry's id which says that the write takes part in conflict detection.
+
+Its writer has recorded which other versions of the file it had seen. The bit is in the id's `index`.
+"""
 _MARK: Final = 0xFE
-"""The first byte of each dot in a catalog note that encodes a version vector. Attributes have 0, and markers 0xFF."""
+"""The tag byte that identifies a version vector, used for conflict detection, among a path's metadata in the catalog.
+
+Such metadata is encoded as entry ids, each of which begins with a tag. Attributes have 0, and delete markers 0xFF.
+"""
 _WRITER_SIZE: Final = 23
 _FIELDS: Final = Layout(f">B{_WRITER_SIZE}sQ")
 
@@ -34,7 +40,10 @@ Vector: TypeAlias = Mapping[bytes, int]
 
 
 def as_tracked(dot: Dot) -> Dot:
-    """Flag an entry id as taking part in conflict detection. The same commit must include `note_for_write`."""
+    """Return a catalog entry's id with the flag that makes the write take part in conflict detection.
+
+    The same commit must record the versions that the writer has seen (`note_for_write`).
+    """
     return replace(dot, index=dot.index | _TRACKED)
 
 
@@ -89,7 +98,9 @@ def _note(view: PathView, versions: Iterable[VersionEntry]) -> list[Dot]:
 
 
 def _seen(view: PathView) -> Vector:
-    """Return the union of the version vectors that are recorded in a path's catalog notes."""
+    """Return the merged version vector of a path: up to which Lamport time each device's writes are recorded as
+    seen.
+    """
     vectors = (note.removes for note in view.notes if note.removes[0].device[0] == _MARK)
     return _highest(_FIELDS.unpack(dot.device)[1:] for dots in vectors for dot in dots)
 

@@ -135,7 +135,10 @@ def unseal_into(padded: memoryview, key: bytes, label: Label, block: Buffer) -> 
 
 
 def unseal(key: bytes, label: Label, block: Buffer) -> bytes:
-    """Return the padded plaintext of a block; raises as `unseal_into`."""
+    """Decrypt a block, and return its plaintext with the padding still attached.
+
+    Raises `FormatError` on an unknown cipher suite or a wrong length, and `IntegrityError` on a wrong tag.
+    """
     padded = bytearray(max(0, len(block) - SEAL_OVERHEAD))
     unseal_into(memoryview(padded), key, label, block)
     return bytes(padded)

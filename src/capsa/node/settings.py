@@ -102,7 +102,7 @@ class NodeConfig:
     capacity: int = 0
     """The bytes offered to other owners at startup. `Storage.capacity` has the current value."""
     owner_limit: int | str | None = None
-    """Most bytes kept for one other owner, or a share as `parse_limit` returns it; None for a fair share."""
+    """The storage quota for each other member: bytes, a percentage such as `25%`, or `fair`; None for a fair share."""
     zone: str = ""
     relay: int = 0
     """Most connections between others that this node passes on at once."""
@@ -123,7 +123,10 @@ class NodeConfig:
     page_size: int = PAGE_BLOCK_SIZE_MAX
     """The maximum size in bytes of a block with a file's tree page. Offloading keeps blocks up to this size locally."""
     has_page_allowance: bool = True
-    """Whether catalog pages are taken beyond the limits. Without that, a simulated node acts like one of 0.2.0."""
+    """Whether the node accepts the blocks of catalogs even beyond its storage limits.
+
+    Simulations turn this off to imitate capsa 0.2.0.
+    """
     repair_share: float = REPAIR_PERCENT / 100
     """The fraction of the time during which background repairs may use the network."""
     packs: bool | None = None

@@ -49,7 +49,7 @@ class Storage:
         self.tier = TargetTier(segments, PlaceTable(disk, workers), config.owner)
         """The view of the block store that also includes the owner's blocks that are stored only on targets."""
         self.records = VerifyingStore(self.tier)
-        """The view of the block store that is limited only by the disk, for metadata that must not be lost."""
+        """The block store without quotas or a free-space margin, for writing metadata that must not be lost."""
         self.store = SpaceGuard(
             self.records, own=config.owner, disk=segments, workers=workers, spare=lambda: segments.spare
         )
@@ -149,7 +149,10 @@ class Storage:
         self.state.close()
 
     async def _note_loss(self, workers: Workers) -> None:
-        """Note a store that lost all its blocks. Once a command has written to it, it would not seem empty again."""
+        """Detect at startup that the block store has lost all its blocks, and record that they must be fetched again.
+
+        The record is saved, because the store no longer looks empty once a command has written to it.
+        """
         self.was_empty = not (await self.store.stats()).blocks
         if self.was_empty:
             known = await workers.run(Lane.DISK, self.state.copies.known_parts)
@@ -162,7 +165,10 @@ class Storage:
         return self.copy_rule(self._config.owner)
 
     def parse_part(self, signed: Buffer) -> ClaimPart:
-        """Return a claim part with the copies that its owner wants now; raises as `ClaimPart.parse`."""
+        """Decode and verify a signed list of blocks to keep, and apply its owner's current setting for copies to it.
+
+        Raises `FormatError` or `SignatureError`.
+        """
         part = ClaimPart.parse(signed, self._config.network)
         return self.copy_rule(part.owner).apply(part)
 
@@ -171,7 +177,10 @@ class Storage:
         return self.parse_part(await self.store.part(digest))
 
     async def readable_part(self, digest: bytes) -> ClaimPart | None:
-        """Return a claim part, or None: all its claims were released, or it is lost until a refill fetches it."""
+        """Load a signed list of blocks to keep (a claim part) by its digest; None if it is missing or damaged.
+
+        In that case, either all its claims were released, or it is lost until it is fetched again from other nodes.
+        """
         try:
             return await self.load_part(digest)
         except (IntegrityError, NotFoundError):

@@ -12,9 +12,12 @@ if sys.platform == "win32":
     from capsa.platform.windows.handles import extended_path
 
 _LOCK_ERRORS: Final = (32, 33)
-"""ERROR_SHARING_VIOLATION and ERROR_LOCK_VIOLATION."""
+"""The Windows error codes for a file that another program has locked: ERROR_SHARING_VIOLATION, ERROR_LOCK_VIOLATION."""
 _MATERIALIZE_IN_THIS_PROCESS: Final = (3, 0, 2)
-"""IOPOL_TYPE_VFS_MATERIALIZE_DATALESS_FILES, IOPOL_SCOPE_PROCESS and IOPOL_MATERIALIZE_DATALESS_FILES_ON."""
+"""The arguments for macOS's `setiopolicy_np` that let this process download cloud files by reading them.
+
+They are IOPOL_TYPE_VFS_MATERIALIZE_DATALESS_FILES, IOPOL_SCOPE_PROCESS and IOPOL_MATERIALIZE_DATALESS_FILES_ON.
+"""
 
 
 def find_data(descriptor: int, offset: int, size: int) -> int:

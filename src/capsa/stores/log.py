@@ -202,7 +202,10 @@ class SegmentLog:
         return places, [*self._abandoned, *(segment.state(segment.end) for segment in self._touched)]
 
     def seal(self) -> list[SegmentState]:
-        """Close the active segment to further writes, and return the states to store in the index before `commit`."""
+        """Close the active segment file to further writes, and return the updated index entries of the segments.
+
+        The caller stores these entries in the index, and then calls `commit`.
+        """
         if self._current is None:
             return []
         segment, self._current = self._current, None

@@ -186,7 +186,11 @@ class RecordMover:
 
 
 def live_list_entries(index: Queries, record: IntactRecord) -> list[tuple[BlockId, int]]:
-    """Return the blocks of a hold or bin record that are still pending or in the bin, each with its Unix timestamp."""
+    """Return the entries of a log record's block list that still apply, and that compaction must therefore keep.
+
+    The record lists blocks that await their claim (pin), or that are in the bin. Each entry is a block and the Unix
+    time since which that is so.
+    """
     if record.header.kind is RecordKind.HOLD:
         return index.held(ClaimId(record.header.claim), _ids(record))
     return index.in_bin(_ids(record))
@@ -209,7 +213,12 @@ def _ids(record: IntactRecord) -> Sequence[BlockId]:
 def _lists(
     kind: RecordKind, blocks: Sequence[tuple[BlockId, int]], claim: bytes = NO_CLAIM
 ) -> Iterator[tuple[RecordHeader, Buffer]]:
-    """Yield log records that list the given blocks, grouped by the Unix time that is paired with each block."""
+    """Yield the (header, payload) log records by which compaction preserves that blocks await a claim or are in the
+    bin.
+
+    `kind` says which of the two. Each block is paired with the Unix time since which that is so, and the records are
+    grouped by that time.
+    """
     for came, some in groupby(sorted(blocks, key=lambda pair: pair[1]), key=lambda pair: pair[1]):
         for identifier, packed, _ in id_lists([block for block, _ in some]):
             yield RecordHeader(kind, len(packed), identifier, claim, came), packed

@@ -1,7 +1,8 @@
-"""The segment store: a `BlockStore` over segment files and an index, with group commit.
+"""The segment store: a `BlockStore` over append-only segment files and an index, with group commit.
 
-Writes queue up; `run` hands all waiting ones to the disk lane as one batch, which appends, syncs and commits the index
-before any caller is answered. Reads have a lane and a connection of their own, compaction and scrubbing another.
+Writes queue up; `run` hands all waiting ones to a worker thread as one batch, which appends, syncs and commits the
+index before any caller is answered. Reads have their own worker queue and database connection, and compaction and
+scrubbing share another.
 """
 
 from __future__ import annotations
@@ -130,7 +131,10 @@ class SegmentStore:
         self._log = SegmentLog(disk, self._segments, entropy, segment_size, preallocation)
         self.reserve = Reserve(disk, f"{folder}/reserve", min(RESERVE_SIZE, segment_size))
         self.pins = PinnedFiles(disk)
-        """The files that must be in their place for the store to confirm anything. Callers may add their own."""
+        """Watches essential files, such as the index. If one is deleted or moved, the store confirms no more data.
+
+        Callers may add their own files.
+        """
         self.lost_files = asyncio.Event()
         """An event that is set when files of the store are found to be lost. The task that waits for it clears it."""
         self._misplaced = False
@@ -341,7 +345,10 @@ class SegmentStore:
             return await self._compaction.step()
 
     async def seal_above(self, size: int) -> None:
-        """Begin a new segment for short-lived blocks, unless at most `size` bytes of the current one are live."""
+        """Begin a new segment file if the current one has more than `size` bytes of live data.
+
+        Call this before writing short-lived blocks, so that their segment is cheap to compact once they are deleted.
+        """
         if self._compaction is None:
             raise closed_error()
         with translating_store_errors():
@@ -357,18 +364,22 @@ class SegmentStore:
         await self._workers.run(Lane.DISK, self._update_index, lambda: self._writing_index.quarantine(blocks))
 
     async def give_up(self, blocks: Sequence[BlockId], owner: OwnerId, claims: Sequence[ClaimId]) -> None:
-        """Drop the local copies of offloaded blocks, unless anything but the owner's given claims protects them."""
+        """Drop the local copies of blocks that an owner wants to keep only elsewhere (offloading).
+
+        A block stays if anything but the owner's given claims (pins) protects it.
+        """
         await self.settle_pending()
         await self._workers.run(
             Lane.DISK, self._update_index, lambda: self._writing_index.give_up(blocks, owner, claims)
         )
 
     async def settle_pending(self) -> None:
-        """End the temporary protection of blocks that were put under another claim, once their own claim is stored.
+        """End the temporary protection that blocks get on upload, for those that a signed claim (pin) now covers.
 
-        A message carries the blocks of many claims under the id of the first, and a repaired block arrives under no
-        claim. So a block that a claim part covers stops being pending for any earlier or released claim of the same
-        owner. This is only recorded in the index. If the disk is too full, the blocks stay pending.
+        This is needed for blocks that were uploaded under another claim's id: a message carries the blocks of many
+        claims under the id of the first, and a repaired block arrives under no claim. So a covered block loses the
+        temporary protection of any earlier or released claim of the same owner. This is only recorded in the index. If
+        the disk is too full, nothing more is changed.
         """
         first: int | None = 0
         with suppress(NoSpaceError):
@@ -389,7 +400,7 @@ class SegmentStore:
             )
 
     async def revive_claims(self, owner: OwnerId) -> None:
-        """Reactivate the claims that `end_claims` has ended, and take their blocks out of the bin."""
+        """Protect an owner's blocks again and take them out of the bin, after `end_claims` suspended all their pins."""
         last = b""
         while claims := await self._read(self._reading.index.coverage.ended_claims, owner, last, _DROPPED_MAX):
             last = claims[-1]
@@ -523,14 +534,19 @@ class SegmentStore:
         return await self._read(self._reading.releases, owner, claims, limit)
 
     async def sums(self, position: int) -> list[PartSum]:
-        """Return the checksums of the stored blocks' ids for the next claim parts after the cursor `position`.
+        """Return the next page of the checksums with which nodes compare which blocks they store.
 
-        Pass 0 to start. The result is empty at the end.
+        Each covers the ids of the stored blocks of one signed block list (claim part). `position` is the cursor: pass 0
+        to start. The result is empty at the end.
         """
         return await self._read(self._reading.index.sums.behind, position)
 
     async def sums_of(self, parts: Sequence[bytes]) -> list[int]:
-        """Return, for each claim part's digest, the checksum of its stored blocks' ids; 0 if it has no stored block."""
+        """Return checksums of the stored blocks' ids, with which nodes compare their inventories.
+
+        There is one for each signed block list (claim part) whose digest is in `parts`. It is 0 if none of those blocks
+        is stored.
+        """
         return await self._read(self._reading.index.sums.of, parts)
 
     async def lost_parts(self) -> list[bytes]:

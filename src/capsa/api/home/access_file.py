@@ -1,4 +1,7 @@
-"""Read a data directory's `access.json`. `capsa.api.view.access_keys` caches and changes it."""
+"""Read the S3 and WebDAV access keys from a data directory's `access.json`.
+
+`capsa.api.view.access_keys` caches and changes that file.
+"""
 
 from __future__ import annotations
 

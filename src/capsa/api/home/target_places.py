@@ -30,7 +30,7 @@ _MOUNTS_MAX: Final = 256
 
 
 class Adapter(Struct, frozen=True):
-    """The code for a kind of target that needs a connection."""
+    """The functions that parse and open the locations of one kind of remote backup target, such as SFTP or rclone."""
 
     parse: Callable[[str], object]
     """Checks a typed location, and returns a value whose `str` is its one stored spelling. Raises `UsageError`."""

@@ -1,7 +1,8 @@
-"""Find and acknowledge the lost catalogs of revoked computers (`capsa.core.health.lost_catalogs`).
+"""Find the revoked computers whose catalogs (file lists) are lost, and let the owner dismiss that warning.
 
-Each computer keeps its own acknowledgements, so that a thief at one computer cannot silence the others. A computer
-also writes them into its states on targets, from where only `recover --from` takes them over.
+Each computer keeps its own acknowledgements, so that a thief at one computer cannot silence the others. A computer also
+writes them into its manifests on backup targets, from where only `recover --from` takes them over. See also
+`capsa.core.health.lost_catalogs`.
 """
 
 from __future__ import annotations
@@ -24,7 +25,10 @@ async def find_lost_catalogs(connection: CommandContext, contents: CurrentConten
 
 
 async def record_lost_catalogs(connection: CommandContext) -> None:
-    """Count the files if a catalog is lost, so that the node can report the loss while the keys are locked."""
+    """Tell the node if a revoked computer's catalog is lost, so that it can report that while the keys are locked.
+
+    This is done by counting the stored files again.
+    """
     if await _find_unacknowledged(connection):
         summary = await ask_summary(connection.link)
         await count_files(connection.link, await connection.contents(), summary, connection.clock.now())

@@ -54,7 +54,7 @@ async def newest_secret(connection: CommandContext) -> bytes:
 
 
 async def find_outdated(connection: CommandContext) -> tuple[NamedNode, ...]:
-    """Return the members' nodes that cannot take a new secret, as far as is known."""
+    """Return the nodes whose version of capsa is known to be too old to adopt a new network secret."""
     return named_nodes_of((await connection.link.ask(ChangeSecret(), SecretChanged)).outdated)
 
 

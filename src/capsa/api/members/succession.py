@@ -105,7 +105,9 @@ async def succeed(connection: CommandContext, *, seconds: float = CONFIRM_SECOND
 
 
 def check_follower(roster: Roster, me: OwnerId) -> None:
-    """Raise `RefusedError` unless this owner may take over, or leads already."""
+    """Raise `RefusedError` unless the member `me` is the network's leader, or was named to take over from the
+    leader.
+    """
     follower = roster.succession.follower
     if me in (roster.leader, follower):
         return

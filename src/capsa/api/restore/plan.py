@@ -97,7 +97,7 @@ class RestoreSummary(Struct):
     covered: tuple[str, ...] = ()
     """The subfolders that have a snapshot from the requested time; empty if snapshots cover the whole folder."""
     pinned: tuple[Snapshot, ...] = ()
-    """Other snapshots, which were pinned before a mass change."""
+    """Other snapshots to consider: each was kept as the last one before unusually many files changed or vanished."""
     newer: Snapshot | None = None
     """A newer snapshot that was skipped because it lacks the requested path or cannot be read."""
     restored: int = 0

@@ -216,7 +216,10 @@ async def search(connection: CommandContext, text: str, *, after: str, limit: in
 
 
 async def search_albums(connection: CommandContext, text: str, *, after: str, limit: int) -> Listing:
-    """Search all that other members publish, as `search` does. An album that is damaged or lost is left out."""
+    """Search other members' published folders (albums) for paths that contain all the words of a text.
+
+    Returns up to `limit` results whose paths follow `after`. An album that is damaged or lost is left out.
+    """
     check_limit(limit)
     words, found = parse_words(text), list[ResolvedHit]()
     for path in sorted(album.path + SEPARATOR for album in await list_albums(connection) if not album.own):

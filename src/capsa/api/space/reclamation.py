@@ -64,8 +64,9 @@ async def _survey(connection: CommandContext, typed: str) -> tuple[SpaceSurvey, 
 
 
 async def plan_reclamation(connection: CommandContext, use: Use, typed: str) -> Reclamation:
-    """Return what `reclaim` would remove from a folder, and change nothing.
+    """Plan which file versions to remove from a stored folder to free space, without changing anything.
 
+    `use` selects excluded files, deleted files or older versions, and `typed` is the folder as the user named it.
     Raises `RefusedError` during a mass change that is not acknowledged, and while the catalog is incomplete.
     """
     await _check_safe_to_delete(connection)

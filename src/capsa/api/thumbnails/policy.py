@@ -21,11 +21,11 @@ _FOREIGN: Final = "capsa does not decode photos that came from other members. Do
 
 
 class Refusal(Struct, frozen=True):
-    """The decision not to decode a photo."""
+    """The decision not to decode a photo for a thumbnail, for example because it came from another member."""
 
     hint: str
     thumbnail: Cap | None = None
-    """The thumbnail of the member from whom the photo was copied."""
+    """The cap of a thumbnail to show instead, made by the member from whom the photo was copied."""
 
 
 def has_heic_decoder() -> bool:

@@ -28,7 +28,10 @@ def check_name_form(item: Item, exact_name: bytes | None) -> None:
 
 
 def check_renaming(source: Item, name_form: bytes | None) -> None:
-    """Raise `RefusedError` if a copy or a move could not record the form of the item's new name."""
+    """Raise `RefusedError` if a WebDAV copy or move could not preserve the Unicode spelling of the new name.
+
+    `name_form` is that spelling if it differs from normal form C. Only items stored through WebDAV can record it.
+    """
     if name_form and _filing_of(source) is None:
         raise RefusedError(
             f"{source.path} was not stored through WebDAV, so its new name must be in Unicode normal form C.",

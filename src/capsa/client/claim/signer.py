@@ -55,7 +55,10 @@ class Block(Struct, frozen=True):
 
 
 class OpenClaim:
-    """A claim that is being made. It is signed in parts, each over at most `PART_BLOCKS_MAX` blocks."""
+    """A claim (a request that nodes keep certain blocks) that is still being assembled and signed.
+
+    It is signed in parts, each over at most `PART_BLOCKS_MAX` blocks.
+    """
 
     __slots__ = ("copies", "durable", "id", "parts", "retain_until", "unsigned")
 
@@ -81,7 +84,7 @@ class OpenClaim:
 
 
 class Signer:
-    """Signs claim parts, and has the local node collect the holders' receipts for them."""
+    """Signs the requests to keep blocks (claims), and has the local node collect the storing nodes' confirmations."""
 
     def __init__(self, link: ControlClient, key: SigningKey, network: NetworkId, home: NodeId) -> None:
         self._link = link
@@ -104,7 +107,7 @@ class Signer:
         return True
 
     async def commit_all(self, claims: Sequence[OpenClaim], *, wait: bool = True) -> None:
-        """Sign and commit the remaining blocks of the claims, which must be on the local node.
+        """Finish claims (pins): sign their remaining blocks, which the local node must have, and replicate them.
 
         If `wait` is false, the node makes the remote copies in the background.
         """
@@ -117,25 +120,36 @@ class Signer:
             claim.unsigned = []
 
     async def commit_leads_first(self, claims: Sequence[OpenClaim], *, wait: bool) -> None:
-        """Sign and commit claims, with the first claim on each pack in a separate, small claim part.
+        """Sign and commit claims (pins) on shared packs, in a way that avoids duplicate uploads by capsa 0.2.0.
 
-        When capsa 0.2.0 repairs a part, it sends a block once for each claim on it; but it takes small parts first.
+        When that release repairs a claim part (a signed list of blocks), it sends a block once for each claim on it,
+        but it takes small parts first. So the first claim on each pack goes into a separate, small part.
         """
         leads = {block: claim for claim in reversed(claims) for block, _ in claim.unsigned}
         await self.commit_all([*dict.fromkeys(leads.values())], wait=wait)
         await self.commit_all(claims, wait=wait)
 
     async def commit(self, number: int, items: Sequence[ClaimItem], *, wait: bool = True) -> Sequence[int]:
-        """Sign and commit one claim part for blocks on the local node; return each item's number of durable copies."""
+        """Sign a list of local blocks to keep (a claim part), and have the node store and replicate it.
+
+        `number` is the part's sequence number, and `items` has the blocks of each claim. Returns each item's number of
+        durable copies. If `wait` is false, the node makes the remote copies in the background.
+        """
         part = make_part(self._key, self._network, self._home, number, items)
         return (await self._link.ask(Commit(part.signed, wait), Committed)).durable
 
     def committing(self, *, wait: bool = True) -> PartBuilder:
-        """Return a builder of claim parts for blocks that the local node has."""
+        """Return a builder that signs claims (pins) on the local node's blocks, and has the node replicate them.
+
+        If `wait` is false, the node makes the remote copies in the background.
+        """
         return PartBuilder(lambda number, items, _: self.commit(number, items, wait=wait))
 
     def adopting(self, *, listed: bool) -> PartBuilder:
-        """Return a builder of claim parts for blocks that are already stored and need no upload. See `Adopt`."""
+        """Return a builder that signs new claims (pins) on blocks that are already stored and need no upload.
+
+        `listed` says that the claims are for files in the catalog, rather than for a snapshot.
+        """
 
         async def adopt(number: int, items: Sequence[ClaimItem], elsewhere: Sequence[int]) -> Sequence[int]:
             part = make_part(self._key, self._network, self._home, number, items)
@@ -160,10 +174,10 @@ class PartBuilder:
     """Packs the blocks of many claims into as few claim parts as possible, and has each part signed when it is full."""
 
     def __init__(self, sign: Callable[[int, Sequence[ClaimItem], Sequence[int]], Awaitable[Sequence[int]]]) -> None:
-        """Create a builder that calls `sign` for each finished claim part.
+        """Create a builder that calls `sign` for each finished claim part (a list of blocks that nodes are to keep).
 
-        `sign` gets the part's number, its items, and the indexes of the items without a local copy. It returns each
-        item's number of copies.
+        `sign` gets the part's sequence number, its items (one for each claim), and the indexes of the items without a
+        local copy. It returns each item's number of copies.
         """
         self._sign = sign
         self._items: dict[OpenClaim, ClaimItem] = {}
@@ -171,7 +185,10 @@ class PartBuilder:
         self._blocks = 0
 
     async def add(self, claim: OpenClaim, blocks: SizedBlocks, *, elsewhere: bool = False) -> None:
-        """Add up to `PART_BLOCKS_MAX` blocks of a claim. With `elsewhere`, the local node need not have the blocks."""
+        """Add up to `PART_BLOCKS_MAX` blocks of a claim to the block list that is signed next.
+
+        If the list cannot take them, it is signed first. With `elsewhere`, the local node need not have the blocks.
+        """
         # A claim may appear only once in a claim part, so further blocks of it start a new part.
         if claim in self._items or self._blocks + len(blocks) > PART_BLOCKS_MAX:
             await self.finish()
@@ -180,12 +197,15 @@ class PartBuilder:
         self._blocks += len(blocks)
 
     async def add_all(self, claim: OpenClaim, blocks: AsyncIterable[BlockInfo], *, elsewhere: bool = False) -> None:
-        """Add any number of blocks of a claim, as they are found."""
+        """Add a stream of any number of blocks to a claim, signing each list of blocks as it becomes full.
+
+        With `elsewhere`, the local node need not have the blocks.
+        """
         async for some in abatched(((one.block, one.size) async for one in blocks), PART_BLOCKS_MAX):
             await self.add(claim, some, elsewhere=elsewhere)
 
     async def finish(self) -> None:
-        """Sign the claim part that is being built, and update its claims' numbers of copies."""
+        """Sign and submit the blocks added so far as one claim part, and record how many copies each claim has got."""
         items, elsewhere, self._items, self._elsewhere, self._blocks = self._items, self._elsewhere, {}, [], 0
         if not items:
             return

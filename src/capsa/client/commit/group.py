@@ -26,7 +26,10 @@ class _UnclaimedVersions:
         self.arrivals = [one for one in arrivals if one and one.claim.unsigned]
 
     async def send(self, blocks: Sequence[Block], claims: Sequence[OpenClaim]) -> None:
-        """Claim the new versions with catalog pages. Raises `_SendSeparatelyError` if any gets too few copies."""
+        """Store and replicate the new file versions in one step with a commit's catalog pages (`blocks`, `claims`).
+
+        Raises `_SendSeparatelyError` if space is lacking, or if anything gets too few copies.
+        """
         try:
             await self.claim(blocks, claims)
         except NoSpaceError:
@@ -37,7 +40,10 @@ class _UnclaimedVersions:
             raise _SendSeparatelyError("")
 
     async def claim(self, blocks: Sequence[Block] = (), claims: Sequence[OpenClaim] = ()) -> None:
-        """Send the new versions' root pages and sign their claims, together with the given blocks and claims."""
+        """Make the new file versions durable: send the roots of their block trees, and sign the claims that keep them.
+
+        `blocks` and `claims` are further data to store in the same step, such as the commit's catalog pages.
+        """
         async with flat_task_group() as group:
             group.create_task(self._note([one for one in self.arrivals if not one.is_open]))
             for copies in sorted({one.entry.copies for one in self.arrivals}):

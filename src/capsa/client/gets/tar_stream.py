@@ -57,7 +57,10 @@ class TarStream:
         self._first_names: dict[object, str] = {}
 
     async def open(self, version: VersionEntry) -> Root:
-        """Return the root page of a version. If this raises `CapsaError`, the stream can go on without it."""
+        """Check that a stored file can be archived, and fetch the root of its block tree, which `add` needs.
+
+        Nothing is written yet, so after a `CapsaError` the archive can continue without this file.
+        """
         special = (attributes := read_attributes(version)) and attributes.special
         if special == "socket":
             raise RefusedError("A tar stream cannot hold a socket.", at_terminal("Leave it out with --exclude."))

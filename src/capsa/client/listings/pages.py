@@ -46,7 +46,7 @@ class ListingPages:
         self.unreadable = 0
         """A bit mask of the listings in which a page was found to be lost or unreachable."""
         self.is_awaited = False
-        """Whether any page is only temporarily unreachable, even in a listing that has lost another page."""
+        """Whether any page of the file trees is only temporarily unreachable, even in a tree that has lost another."""
 
     @property
     def out_of_reach(self) -> int:

@@ -49,7 +49,7 @@ class Notes(Protocol):
         ...
 
     def write(self, name: str, data: bytes) -> None:
-        """Store data under a name. Errors are ignored."""
+        """Store data in the local cache under a name. Errors are ignored."""
         ...
 
 
@@ -74,7 +74,11 @@ async def find_changed(contents: CatalogView, seen: bytes) -> tuple[PathRanges, 
 
 
 async def find_different(one: CatalogView, other: CatalogView) -> PathRanges:
-    """Return the path ranges in which two listings may differ. Unlike a catalog, either may have lost leaves."""
+    """Return the path ranges in which two file trees, such as those of snapshots, may differ.
+
+    They are compared in both directions, because either may lack leaf pages that the other has. A catalog, in contrast,
+    only grows.
+    """
     added, leaves = await find_changed(other, (await find_changed(one, b""))[1])
     removed, _ = await find_changed(one, leaves)
     return PathRanges([*added.ranges(), *removed.ranges()])
@@ -107,7 +111,11 @@ async def current_in(contents: CatalogView, folder: str, span: PathRange, shown:
 async def _patched(
     before: Sequence[VersionEntry], changed: Iterable[PathRange], current: Callable[[PathRange], Versions]
 ) -> Versions:
-    """Yield a leaf's old versions in batches, with the ranges in `changed` replaced by what `current` yields."""
+    """Yield the updated file versions for one leaf page of a file tree, in batches and sorted by path.
+
+    `before` has the old versions. Those in the path ranges `changed` are replaced by what `current` yields for each
+    range.
+    """
     old, found = deque(before), list[VersionEntry]()
     for paths in changed:
         while old and (old[0].key < paths.low or old[0].key in paths):
@@ -130,7 +138,10 @@ class ListingPatch:
     """Writes a new listing (a tree of versions) that reuses the unchanged leaves of an old listing unread."""
 
     _reads_replaced_leaves = False
-    """Whether an old leaf is read and passed to `_rewrite` even if all its versions are replaced."""
+    """Whether a leaf of the previous file tree is read even if all its entries are replaced.
+
+    A subclass sets this if its `_rewrite` needs the old entries.
+    """
 
     def __init__(self, recorder: Recorder, contents: CatalogView, writer: ListingWriter) -> None:
         """Prepare to write the new listing with `writer`. The old leaves are read through `contents`."""
@@ -164,14 +175,20 @@ class ListingPatch:
         return self._writer.at_cut
 
     async def _to_replace(self, leaf: Place | None, span: PathRange, changed: PathRanges) -> list[PathRange]:
-        """Return the path ranges of an old leaf whose versions must be replaced by the current versions."""
+        """Return the path ranges in which a leaf page of the previous file tree is outdated, and must be rewritten.
+
+        `span` is the range of paths that the leaf covers.
+        """
         return changed.inside(span)
 
     async def _take_over(self, leaf: Child) -> None:
         self._writer.take_over(leaf)
 
     async def _rewrite(self, leaf: Place | None, before: Sequence[VersionEntry], versions: Versions) -> None:
-        """Write new versions in place of an old leaf. `before` has the leaf's old versions, if they were read."""
+        """Write `versions` into the new file tree, in place of one leaf page of the previous tree.
+
+        `before` has the leaf's old file versions, if they were read.
+        """
         async for some in versions:
             for version in some:
                 self._writer.add(version)

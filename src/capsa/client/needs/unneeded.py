@@ -44,21 +44,23 @@ _NOT_NOW: Final = "Unneeded data cannot be released now"
 
 
 class SweepResult(Struct, frozen=True):
-    """The result of one garbage collection of claims."""
+    """The result of a garbage collection that releases the claims (pins) which no file or snapshot needs."""
 
     released: int = 0
     """The number of claims that were released."""
     unexplained: int = 0
     """The number of claims that nothing refers to, but that are kept for now."""
     hindered: bool = False
-    """Whether the pass could not be finished."""
+    """Whether the garbage collection could not be finished."""
 
 
 class _Unneeded(Struct):
-    """The claims that nothing in one state of the catalog names."""
+    """The claims (pins) that garbage collection may release, because no file or snapshot needs them."""
 
     replaced: dict[ClaimId, VersionEntry]
+    """The claims of file versions that were removed from the catalog, each with its version."""
     unexplained: set[ClaimId]
+    """The claims that the catalog does not mention at all, such as those left by a command that died."""
 
 
 class ClaimSweeper:
@@ -68,7 +70,7 @@ class ClaimSweeper:
     """
 
     def __init__(self, recorder: Recorder, notes: Notes, devices: Iterable[NodeId]) -> None:
-        """Prepare to collect the claims of `devices`: this computer, and possibly revoked computers."""
+        """Set up the garbage collection of the claims (pins) of `devices`: this computer, and possibly revoked ones."""
         self._recorder = recorder
         self._link = recorder.link
         self._notes = notes
@@ -108,7 +110,11 @@ class ClaimSweeper:
     async def _list(
         self, transaction: CatalogTransaction, *, inherited: bool
     ) -> tuple[CurrentContents, NodeId, set[ClaimId], set[ClaimId]]:
-        """Return the catalog, its chain, the live claims and those in progress, all as of one moment."""
+        """Read the catalog and the node's claims (pins) as of one moment, so that garbage collection can compare them.
+
+        Returns the catalog, the device id under which this computer writes it, all unreleased claims, and those of puts
+        in progress. `inherited` includes the claims taken over from revoked computers.
+        """
         claims, in_progress, after = set[ClaimId](), set[ClaimId](), b""
         while True:
             reply = await self._link.ask(ListClaims(after, inherited), ClaimList)
@@ -137,7 +143,11 @@ class ClaimSweeper:
         )
 
     async def _confirm(self, contents: CurrentContents, chain: NodeId) -> set[bytes]:
-        """Raise unless the members have this computer's newest head and no later one; return the silent members."""
+        """Raise unless garbage collection is safe: the catalog is complete, and other nodes confirm it as the newest.
+
+        `chain` is the device id under which this computer writes its catalog. Returns the ids of the nodes that did not
+        answer.
+        """
         contents.check_whole(_NOT_NOW)
         has_branch = not {Branch.BEYOND, Branch.AWAY}.isdisjoint(contents.branches.values())
         if contents.awaited or has_branch or (await self._link.ask(Status(), StatusReply)).joining:
@@ -163,10 +173,10 @@ def _not_now(reason: str) -> UnreachableError:
 
 
 async def disregard_unnamed(link: ControlClient, contents: CurrentContents) -> None:
-    """Have the node stop counting inherited claims that cannot be repaired, and that nothing needs.
+    """Have the node stop counting the copies of revoked computers' data that is beyond repair, and that nothing needs.
 
-    A computer that is lost in the middle of a put can leave such claims. They are not released: a catalog that is found
-    later may name them.
+    A computer that is lost in the middle of a put can leave claims (pins) on such data. They are not released, because
+    a catalog that is found later may refer to them.
     """
     # A node that is too old to know these requests has no inherited claims.
     with unless_unreadable():

@@ -53,14 +53,17 @@ from capsa.errors import ChangedError, FormatError, IntegrityError, NotFoundErro
 
 _TRIES: Final = 8
 _REF_SIZE: Final = 1 + 34 + 34 + 18
-"""Bytes of an encoded reference to a page."""
+"""The size in bytes of the encoded reference to a file tree's root, with which a published folder's cache begins."""
 
 Change: TypeAlias = Callable[[Published], Awaitable[Sequence[Folder]]]
 """A function that computes the new list of published folders from the current publication."""
 
 
 async def _find_changed(catalog: CatalogView, indexes: CatalogView, seen: bytes) -> tuple[PathRanges, bytes]:
-    """Return the path ranges in which files or thumbnails may have changed, and the next value for `seen`."""
+    """Return the path ranges whose files or thumbnails may have changed since an earlier call, and a new summary.
+
+    `seen` is the summary of the catalog and the thumbnail `indexes` that the earlier call returned.
+    """
     files, leaves = await find_changed(catalog, seen)
     with if_readable():
         thumbnails, more = await find_changed(indexes, seen)
@@ -69,7 +72,10 @@ async def _find_changed(catalog: CatalogView, indexes: CatalogView, seen: bytes)
 
 
 class _WholeLeaves(ListingPatch):
-    """A listing update that replaces changed leaves unread, so that a corrupt leaf cannot fail a publication."""
+    """Updates a published folder's file tree by rebuilding each changed leaf page entirely from the catalog.
+
+    The old leaf is not read, so a corrupt leaf cannot fail a publication.
+    """
 
     async def _to_replace(self, leaf: Place | None, span: PathRange, changed: PathRanges) -> list[PathRange]:
         return [span] if changed.within(span) or not self._is_at_cut else []
@@ -198,7 +204,11 @@ class Publisher:
         return before if root and before and root.id == before.id else root
 
     def _noted(self, path: str) -> tuple[PageRef | None, bytes]:
-        """Return the cached root of a folder's last published listing, and the catalog leaves of that time."""
+        """Return what was cached when a folder was last published, so that it can be republished incrementally.
+
+        That is the root of the published file tree, and a summary of the catalog at that time, for detecting changes.
+        Without a cache entry, the result is `(None, b"")`.
+        """
         noted = self._notes.read(note_name(self._recorder, f"published {path}"))
         try:
             return decode(PageRef, noted[:_REF_SIZE], size_max=_REF_SIZE), noted[_REF_SIZE:]
@@ -206,7 +216,10 @@ class Publisher:
             return None, b""
 
     async def _pages(self, contents: CatalogView, root: PageRef | None) -> tuple[list[Place], dict[bytes, PageRef]]:
-        """Return the leaves and all pages of a listing. Both are empty if it is unreadable, so that it is rewritten."""
+        """Return the leaf pages of a published folder's file tree, and all its pages by block id.
+
+        Both are empty if the tree is unreadable, so that it is rewritten.
+        """
         try:
             return await contents.drive(pages_of(root))
         except (IntegrityError, NotFoundError, UnreachableError):

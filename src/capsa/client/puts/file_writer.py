@@ -126,7 +126,11 @@ class FileWriter:
     def put_unlisted(
         self, jobs: Iterable[Job], options: PutOptions, progress: Progress
     ) -> AsyncIterator[Draft | Stored]:
-        """Send and claim files without adding them to the catalog; yield a draft or the error of each."""
+        """Store the contents of files durably, without adding them to the catalog.
+
+        Yields a `Draft` with the prepared catalog entry for each stored file, and a `Stored` with the error for each
+        failed file.
+        """
         return PutPipeline(self._stages, options, progress).put_unlisted(jobs)
 
     def preview(self, jobs: Iterable[Job], options: PutOptions = _PLAIN) -> AsyncIterator[Preview]:

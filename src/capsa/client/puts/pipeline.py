@@ -46,7 +46,7 @@ _BLOCK_COST = 256
 """The approximate overhead, in bytes, of storing a file as a separate block instead of in a pack."""
 
 _Sent: TypeAlias = Sequence[Draft | Stored]
-"""Files that were sent, to be recorded, and those that failed."""
+"""The results of uploading files: a `Draft` that awaits its catalog commit, or a `Stored` with the file's error."""
 
 
 class Stages(Struct, frozen=True):
@@ -68,7 +68,7 @@ class _Batch(Struct):
     due: Sequence[Planned] = ()
     """The files to upload and commit with this batch, which may include deferred files of earlier batches."""
     sent: _Sent | None = None
-    """The draft or error of each file to commit; None until the files are encrypted and sent."""
+    """For each uploaded file, its prepared catalog entry or its error; None until the files are encrypted and sent."""
 
 
 class PutPipeline:
@@ -110,7 +110,11 @@ class PutPipeline:
             batch, following = ahead or await self._compare(following), await batches.next()
 
     async def put_unlisted(self, jobs: Iterable[Job]) -> AsyncIterator[Draft | Stored]:
-        """Send and claim files without adding them to the catalog; yield a draft or the error of each."""
+        """Store the contents of files durably, without adding them to the catalog.
+
+        Yields a `Draft` with the prepared catalog entry for each stored file, and a `Stored` with the error for each
+        failed file.
+        """
         batches = Batches(jobs)
         while batch := await batches.next():
             sent = await self._encode([(job, self._rules.least) for job in batch])
@@ -130,9 +134,10 @@ class PutPipeline:
     async def _report_and_compare(
         self, plan: BatchPlan, following: Sequence[Job], batches: Batches
     ) -> tuple[list[Stored], _Batch, list[Job]]:
-        """Concurrently report a batch without changes to commit, compare the next batch, and list a third batch.
+        """Advance the put past a batch of files that has nothing to store, working on three batches at once.
 
-        The steps mostly wait for the node, so they overlap well.
+        Returns the outcomes of the files in `plan`, the comparison of `following` with the catalog, and the files of
+        the batch after that. The steps mostly wait for the node, so they overlap well.
         """
         async with flat_task_group() as group:
             reporting = group.create_task(self._report(plan))
@@ -305,7 +310,11 @@ class PutPipeline:
         return failed + [_outcome(draft, stored, noted) for draft, (stored, _) in added]
 
     async def _announce_origins(self, jobs: Sequence[Planned], drafts: Sequence[Draft]) -> set[str]:
-        """Record the files' locations on disk before the commit; return the paths that need no confirmation."""
+        """Record from where on disk the new versions were read, so that a later backup can mirror their deletion.
+
+        This precedes the commit, so the records of changed files must be confirmed after it. Returns the paths of the
+        new files, whose records are already final.
+        """
         places = {job.path: job.place for job, _ in jobs if not job.folder_metadata}
         origins = [Origin(one.path, version_id(one.entry), place) for one in drafts if (place := places.get(one.path))]
         current = {job.path: version_id(policy.follows) for job, policy in jobs if policy.follows}

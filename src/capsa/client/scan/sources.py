@@ -189,9 +189,10 @@ class FileLockedError(ChangedError):
 
 
 class FileSource(Source):
-    """A regular file. Raises `NotFoundError`, `RefusedError` or `UsageError` (for a folder) when made.
+    """Reads a regular file as the input of a put, and detects whether it changes meanwhile.
 
-    Without `follow`, a link is refused, even if it appeared after the file was listed.
+    The constructor raises `NotFoundError`, `RefusedError` or, for a folder, `UsageError`. Without `follow`, a link is
+    refused, even if it appeared after the file was listed.
     """
 
     def __init__(self, path: str | Path, *, follow: bool = True) -> None:
@@ -266,10 +267,10 @@ class FileSource(Source):
 
 
 class LinkSource(Source):
-    """A symbolic link, which is not followed.
+    """The input of a put that stores a symbolic link itself, without following it.
 
-    Raises `NotFoundError` or `RefusedError` when made, `ChangedError` if it is not a link, `UsageError` if its target,
-    as text, has more than 4,096 bytes.
+    The constructor raises `NotFoundError` or `RefusedError`, `ChangedError` if the path is not a link, and `UsageError`
+    if the link's target, as text, has more than 4,096 bytes.
     """
 
     kind = Kind.LINK
@@ -289,9 +290,9 @@ class LinkSource(Source):
 
 
 class FolderSource(Source):
-    """A folder without its files.
+    """The input of a put that stores a folder's own time and permissions, but not the files in it.
 
-    Raises `NotFoundError` or `RefusedError` when made, `ChangedError` if it is not a folder.
+    The constructor raises `NotFoundError` or `RefusedError`, and `ChangedError` if the path is not a folder.
     """
 
     kind = Kind.FOLDER

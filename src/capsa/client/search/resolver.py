@@ -60,9 +60,9 @@ class Resolver:
     def __init__(
         self, link: ControlClient, contents: CatalogView, *, home: NodeId, now: float, watched: bool = False
     ) -> None:
-        """Resolve hits against a catalog.
+        """Prepare to look up the file versions of search hits in the catalog `contents`. `home` is this node's id.
 
-        With `watched`, copies of the owner's other computers' files are counted too.
+        With `watched`, the copies of files that the owner's other computers have stored are counted too.
         """
         self._watched = watched
         self._link = link

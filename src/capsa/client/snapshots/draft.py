@@ -56,7 +56,10 @@ class Revision(Struct, frozen=True):
         return [self._followed(one) for one in entries if not (without and without.within(PathRange.only(one.key)))]
 
     def _followed(self, entry: VersionEntry) -> VersionEntry:
-        """Return a version where it is stored now, with the attributes that the snapshot has for it."""
+        """Return a snapshot's file entry, updated to its new location if compaction has moved it to other packs.
+
+        The entry keeps the attributes that the snapshot has for the file.
+        """
         moved = self.moved.get(identity_of(entry)) if self.moved else None
         return entry if moved is None else describe(moved, attributes_of(entry))
 
@@ -85,10 +88,11 @@ class SnapshotDraft(ListingPatch):
         compact: bool,
         is_base_claimed: bool = False,
     ) -> None:
-        """Build on the previous snapshot, `base`, whose pages are in `known`.
+        """Prepare to write the snapshot `record` incrementally from the previous snapshot, `base`.
 
-        Unless `is_base_claimed` is set, the leaves of an incomplete base are searched for versions that it failed to
-        claim.
+        `known` has the reusable tree pages of the base, and `revision` the paths to omit and the files that were
+        repacked. If the base lacked copies, the files that it failed to claim (pin) are looked for and tried again,
+        unless `is_base_claimed` is set.
         """
         self._counted = counted_claims(new_claim_in(recorder, record.batch)) if compact else None
         writer = ListingWriter(recorder.owner.keys.convergence, self._new_claim, known, compact=compact)
@@ -99,21 +103,21 @@ class SnapshotDraft(ListingPatch):
         self._has_unclaimed = base is not None and base.lacking > 0 and not is_base_claimed
         self._ends = LeafEnds(compact=compact)
         self._waiting: list[VersionEntry | Child] = []
-        """The entries and reused leaves that are written as soon as the pending claims are signed."""
+        """The file entries and reused leaf pages that enter the snapshot's tree once the files' blocks are claimed."""
         self._requests: list[ClaimRequest] = []
         self._files, self._size, self._lacked = (base.files, base.size, base.lacking) if base else (0, 0, 0)
         self._lacking = 0
-        """How many of the new claims lack copies."""
+        """How many of the file versions that this snapshot has newly claimed have fewer copies than wanted."""
         self._dropped = 0
         """The number of the previous snapshot's claims that this snapshot does not reuse."""
         self.is_claimed = True
-        """Whether every version so far could be claimed."""
+        """Whether the snapshot could claim (pin) the blocks of every file version that was added so far."""
 
     async def write(self, leaves: Sequence[Place], changed: PathRanges | None, shown: Shown) -> SnapshotRecord:
         """Write the snapshot's file tree, and return the record of the finished snapshot.
 
-        `leaves` are those of the previous snapshot. In the ranges `changed`, they get the current versions that `shown`
-        selects.
+        `leaves` are the leaf pages of the previous snapshot's tree, which are reused outside the path ranges `changed`.
+        Within those ranges, `shown` selects the catalog's file versions to include.
         """
 
         async def current(paths: PathRange) -> Versions:
@@ -132,7 +136,11 @@ class SnapshotDraft(ListingPatch):
         return self._ends.reached
 
     async def _to_replace(self, leaf: Place | None, span: PathRange, changed: PathRanges) -> list[PathRange]:
-        """Return the path ranges of an old leaf to rewrite: those changed, or all if a version lacks its claim."""
+        """Return the path ranges in which a leaf page of the previous snapshot's tree must be rewritten.
+
+        These are the changed ranges, or the leaf's whole range (`span`) if that snapshot failed to claim (pin) a file
+        in it.
+        """
         before = await self._contents.drive(versions_on(leaf)) if leaf and self._has_unclaimed else ()
         return [span] if leaf is None or any(entry.claim == UNCLAIMED for entry in before) else changed.inside(span)
 
@@ -168,13 +176,13 @@ class SnapshotDraft(ListingPatch):
         self._size += sign * sum(sizes)
 
     async def _enqueue(self, item: VersionEntry | Child) -> None:
-        """Queue an entry or a reused leaf, to be written once the claims queued before it are signed."""
+        """Queue a file entry or a reused leaf page for the snapshot's tree, to be written once its data is claimed."""
         self._waiting.append(item)
         if len(self._requests) >= _CLAIMED_TOGETHER or len(self._waiting) >= _WAITING_MAX:
             await self._flush()
 
     async def _flush(self) -> None:
-        """Sign the pending claims, and write the queued entries and leaves to the snapshot's tree."""
+        """Claim (pin) the blocks of the queued files, and then write the queue's content to the snapshot's tree."""
         waiting, self._waiting = self._waiting, []
         requests, self._requests = self._requests, []
         failed: Collection[ClaimId] = ()
@@ -195,9 +203,10 @@ class SnapshotDraft(ListingPatch):
         await self._store_pages()
 
     async def _would_lose_copies(self, requests: Sequence[ClaimRequest], failed: Collection[ClaimId]) -> bool:
-        """Whether a rewritten snapshot's new claims would keep fewer copies than the old claims.
+        """Whether replacing a snapshot by its rewritten form would leave any of its files with fewer copies.
 
-        Failed claims are always checked. The others are checked only if the snapshot is repacked or inherited.
+        `requests` has the new claims (pins). Those in `failed` are always compared with the old claims. The others are
+        compared only if the snapshot is repacked, or was taken over from another computer.
         """
         link, home = self._recorder.link, self._recorder.owner.device
         is_inherited = isinstance(self._record, InheritedRecord) and self._record.maker != home

@@ -52,7 +52,10 @@ class Finding(Struct, frozen=True, array_like=True):
 
 
 class Verified(Message, frozen=True, array_like=True):
-    """One page of verification results. Claims that the node does not track are left out."""
+    """The node's paginated reply to a request to verify that the copies of blocks exist and are intact.
+
+    Claims that the node does not track are left out.
+    """
 
     code = 191
     findings: Annotated[tuple[Finding, ...], Meta(max_length=1024)]
@@ -81,7 +84,7 @@ class VerifyBlocks(Message, frozen=True, array_like=True):
     deep: bool = False
     repair: bool = False
     claims: Claims16 = ()
-    """The claims of the blocks, by which the node finds the holders that do not answer."""
+    """The ids of the claims (pins) on the blocks to verify. They let the node report which holders are offline."""
 
 
 class Repairs(Message, frozen=True, array_like=True):
@@ -154,11 +157,14 @@ class Rescue(Message, frozen=True, array_like=True):
     source: Id
     """The node from which to download the blocks."""
     after: Annotated[bytes, Meta(max_length=32)] = b""
-    """The digest of the claim part after which to continue."""
+    """The pagination cursor from the previous reply, which is a claim part's digest; empty to start."""
 
 
 class Rescued(Message, frozen=True, array_like=True):
-    """The reply to `Rescue`: the bytes that were downloaded, whether there may be more, and the cursor to continue."""
+    """The progress in downloading blocks whose last copies are on departing nodes, as the reply to `Rescue`.
+
+    `size` is the number of bytes downloaded. If `more` is true, the next request continues at the cursor `after`.
+    """
 
     code = 213
     size: Count
@@ -177,16 +183,22 @@ class ListStranded(Message, frozen=True, array_like=True):
 
 
 class Stranded(Message, frozen=True, array_like=True):
-    """The reply to `ListStranded`: the inherited claims with lost blocks in one claim part."""
+    """One page of the revoked computers' claims (pins) that have a block which no node stores any more.
+
+    This is the reply to `ListStranded`. Each reply covers one claim part.
+    """
 
     code = 245
     part: Annotated[bytes, Meta(max_length=32)] = b""
-    """The digest of the claim part; empty at the end of the list."""
+    """The pagination cursor for the next request, which is the listed claim part's digest; empty at the end."""
     claims: Claims16 = ()
 
 
 class StopCountingCopies(Message, frozen=True, array_like=True):
-    """Stop counting the copies of these claims, without releasing them. The reply is `Done`."""
+    """Ask the node to stop tracking the replication of claims (pins) whose data is beyond repair and unneeded.
+
+    The claims are not released. The reply is `Done`.
+    """
 
     code = 246
     claims: Claims16

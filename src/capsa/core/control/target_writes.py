@@ -7,11 +7,14 @@ from capsa.core.messages import Claim16, Ids, Message, Text
 
 
 class HoldOnTarget(Message, frozen=True, array_like=True):
-    """Have a target on another disk store a write, in place of another member. The reply is `HeldOnTarget`."""
+    """Ask the node to copy newly written data to a backup target on another disk, so that it has a second copy.
+
+    The target stands in for the nodes of other members. The reply is `HeldOnTarget`.
+    """
 
     code = 330
     claim: Claim16 = bytes(CLAIM_ID_SIZE)
-    """The claim for which the target keeps the blocks provisionally."""
+    """The id of the upload's claim (pin). The target keeps the blocks temporarily until the signed claim follows."""
     ids: Ids = ()
     """Blocks to copy to the target now."""
     update: bool = False

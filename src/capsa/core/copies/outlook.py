@@ -19,7 +19,7 @@ class CopyOutlook(Struct, frozen=True):
     is_shut_out: bool = False
     is_paused: bool = False
     has_targets: bool = False
-    """Whether targets take the place of other computers."""
+    """Whether the copies go to backup targets, such as disks or buckets, instead of other computers."""
     has_only_same_disk: bool = False
     """Whether there are targets, and all of them are on the same disk as the files."""
 

@@ -28,16 +28,16 @@ Series = TypeVar("Series", bound=Hashable)
 
 
 class SavedUse(Struct, Generic[Series], frozen=True, array_like=True):
-    """The needed pieces of one pack (`PackUse`), in a form that can be encoded and merged with other records."""
+    """A serializable record of which blobs in one pack are still needed, from which compaction is planned."""
 
     pack: BlockId
     size: int
     pinned: bool
     series: tuple[Series, ...]
     offsets: bytes
-    """Where each needed piece begins, as an array of this machine's unsigned integers."""
+    """The offset of each needed blob within the pack, as an array of this machine's unsigned integers."""
     sizes: bytes
-    """The stored size of each needed piece, as an array of this machine's unsigned integers."""
+    """The stored size of each needed blob in the pack, as an array of this machine's unsigned integers."""
 
 
 class PackUse:
@@ -65,7 +65,7 @@ class PackUse:
         return 100 * self.alive < _ALIVE_PERCENT_MAX * self.size
 
     def add_piece(self, offset: int, stored: int) -> bool:
-        """Count a piece, unless it was counted before; return whether it is new."""
+        """Count the blob of `stored` bytes at `offset` in the pack as needed; return False if it already was."""
         place = bisect_left(self._offsets, offset)
         if place < len(self._offsets) and self._offsets[place] == offset:
             return False
@@ -78,7 +78,10 @@ class PackUse:
         return SavedUse(pack, self.size, self.pinned, self.series, self._offsets.tobytes(), self._sizes.tobytes())
 
     def add_user(self, series: Hashable | None, *, movable: bool) -> None:
-        """Record that a series of snapshots, or the catalog if None, needs this pack. Unmovable data pins the pack."""
+        """Record who needs data in this pack: a series of snapshots, or the current files if `series` is None.
+
+        If that data is not `movable` to another pack, compaction will not rewrite this pack.
+        """
         self.pinned |= not movable
         if series is not None and series not in self.series:
             self.series += (series,)
@@ -96,7 +99,7 @@ class Rewrite(Struct, frozen=True):
 
 
 class Footprint(Struct, frozen=True):
-    """What is known of a version's packs without reading its pages."""
+    """A file version's stored size and its packs, for estimating pack usage without reading the file's chunk list."""
 
     path: str
     stored: int
@@ -125,9 +128,9 @@ class PackUsage:
         self.pieces = 0
 
     def add(self, pack: BlockId, size: int, offset: int, stored: int) -> PackUse:
-        """Record a needed piece of a pack, and return that pack's usage.
+        """Record that the blob at `offset` in a pack is still needed, and return that pack's usage.
 
-        `size` is the size of the pack, and `stored` is the size of the piece within it, both in bytes.
+        `size` is the size of the pack, and `stored` is the size of the blob within it, both in bytes.
         """
         use = self.packs.get(pack) or self.packs.setdefault(pack, PackUse(size))
         self.pieces += use.add_piece(offset, stored)
@@ -138,7 +141,7 @@ class PackUsage:
         return [use.save(pack) for pack, use in self.packs.items()]
 
     def add_saved(self, uses: Iterable[SavedUse[Any]]) -> None:
-        """Merge pack usage that was saved earlier. A piece that is already recorded counts only once."""
+        """Add saved records of which blobs in each pack are still needed. A blob that is already known counts once."""
         for saved in uses:
             use = self.packs.setdefault(saved.pack, PackUse(saved.size))
             self.pieces += sum(map(use.add_piece, array("I", saved.offsets), array("I", saved.sizes)))
@@ -146,7 +149,7 @@ class PackUsage:
                 use.add_user(series, movable=not saved.pinned)
 
     def may_be_sparse(self, pack: BlockId, size: int, estimate: int) -> bool:
-        """Whether a pack would be rewritten if `estimate` bytes were needed in addition to its counted pieces."""
+        """Whether compaction would rewrite a pack of `size` bytes even if `estimate` more of its bytes were in use."""
         use = self.packs.get(pack) or PackUse(size)
         return not use.pinned and 100 * (use.alive + estimate) < _ALIVE_PERCENT_MAX * size
 

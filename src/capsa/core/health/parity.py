@@ -16,7 +16,7 @@ def check_corrections(lines: Iterable[TargetLine]) -> list[Finding]:
 
 
 def warn_of_corrections(lines: Iterable[TargetLine]) -> tuple[str, ...]:
-    """Return the findings of `check_corrections` as warnings for a terminal."""
+    """Return a warning for each backup target with unacknowledged bad sectors that parity data has corrected."""
     return tuple(f"{finding.message} {finding.remedy}" for finding in check_corrections(lines))
 
 

@@ -160,7 +160,10 @@ def _places(words: Sequence[_Word]) -> Iterator[int]:
 
 
 def _read_by_columns(words: Sequence[_Word]) -> Phrase:
-    """Read words that stand in columns of one length, column by column; return nothing if they do not."""
+    """Reorder recovery words that were printed in columns of equal length, by reading down each column.
+
+    The result is empty if the words do not form such a grid.
+    """
     rows = sum(word.first for word in words)
     if not 1 < rows < PHRASE_WORDS or PHRASE_WORDS % rows:
         return ()

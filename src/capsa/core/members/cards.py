@@ -45,7 +45,10 @@ class Contact(msgspec.Struct, frozen=True, array_like=True):
 
 
 class ContactCard(msgspec.Struct, frozen=True, array_like=True):
-    """The network's founding statement (its hash is the network's id), its secret, and some members."""
+    """All that a computer needs to connect to a network: its identity, its shared secret and some members' addresses.
+
+    The hash of `founding_statement` is the network's id.
+    """
 
     version: int
     founding_statement: Signed
@@ -67,7 +70,11 @@ class ContactCard(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Invite(msgspec.Struct, frozen=True, array_like=True):
-    """A contact card, a member's grant to a one-time key, and the 32-byte seed of that key."""
+    """A one-time token for joining a network.
+
+    `card` says how to reach the network. In `grant_statement`, a member authorizes a one-time key to join, and `seed`
+    is the 32-byte secret of that key.
+    """
 
     card: ContactCard
     grant_statement: Signed
@@ -93,7 +100,7 @@ class Invite(msgspec.Struct, frozen=True, array_like=True):
 
 
 def make_card(founding_statement: Signed, secret: bytes, members: tuple[Contact, ...]) -> ContactCard:
-    """Return a card with the first `CONTACTS_MAX` of the members."""
+    """Build a contact card, which tells a computer how to reach the network, with the first `CONTACTS_MAX` members."""
     return ContactCard(VERSION, founding_statement, secret, members[:CONTACTS_MAX])
 
 

@@ -1,4 +1,4 @@
-"""Nodes with their names, as replies to commands list them."""
+"""The structs with a node's id and display name, by which the local node describes other nodes to commands."""
 
 from __future__ import annotations
 

@@ -160,9 +160,11 @@ def _with(roster: Roster, drafts: Iterable[Signed]) -> Roster:
 
 
 def _split(roster: Roster, works: Iterable[bytes]) -> tuple[list[bytes], list[bytes]]:
-    """Split a revoked member's statements into those that the revocation keeps, and an overflow to sign again.
+    """Split the membership records that a revoked member has signed, and that must stay valid, into two lists.
 
-    Revocations come first, since no other member can repeat them, then invites: a new one changes who invited whom.
+    `works` are their digests. The first list has the `KEEPS_MAX` that fit into the revocation itself, and the second
+    the rest, which the revoker must sign again. Revocations come first, since no other member can repeat them, then
+    invites: a new one changes who invited whom.
     """
     bodies = {each: read_statement(roster.ledger.signed[each]) for each in works}
 
@@ -197,7 +199,7 @@ def _repeat(roster: Roster, body: Admission, device: DeviceKey) -> Signed:
 
 
 def _admit_again(roster: Roster, owners: Iterable[OwnerId], device: DeviceKey) -> list[Signed]:
-    """Repeat the admissions by which these owners are members."""
+    """Sign the owners' admissions to the network again with this device, so that a revocation does not expel them."""
     ways = (roster.admission_of(owner) for owner in sorted(owners))
     bodies = (read_statement(roster.ledger.signed[way[1]]) for way in ways if way is not None)
     return [_repeat(roster, body, device) for body in bodies if isinstance(body, Admission)]

@@ -43,7 +43,7 @@ def sign_record(key: DeviceKey, network: bytes, facts: PeerFacts) -> PeerRecord:
 
 
 def parse_record(data: bytes, network: bytes) -> PeerRecord:
-    """Verify a record. Raises `FormatError` or `SignatureError`."""
+    """Decode and verify a peer's signed name and addresses. Raises `FormatError` or `SignatureError`."""
     if len(data) > RECORD_SIZE_MAX:
         raise FormatError(f"A peer's record has more than {RECORD_SIZE_MAX:,} bytes.")
     signed = decode_signed(data)

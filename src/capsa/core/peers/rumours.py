@@ -32,7 +32,7 @@ class Rumour(Struct, frozen=True, array_like=True):
 
     @property
     def alive(self) -> bool:
-        """Whether the node itself says that it is there."""
+        """Whether this is a node's own announcement that it is alive, rather than another node's suspicion about it."""
         return self.by == self.node
 
 
@@ -118,7 +118,10 @@ def _is_signed(by: bytes, message: bytes, signature: bytes) -> bool:
 
 
 class RumourQueue:
-    """The rumours that must still be forwarded, each a limited number of times. The least sent go first."""
+    """The gossip about which nodes are alive or suspected (rumours) that this node must still forward.
+
+    Each rumour is sent a limited number of times, and the least sent go first.
+    """
 
     def __init__(self) -> None:
         self._by_times: list[dict[tuple[bytes, bytes], Rumour]] = [{}]
@@ -130,14 +133,17 @@ class RumourQueue:
         return sum(map(len, self._about.values()))
 
     def add(self, rumour: Rumour) -> None:
-        """Queue a rumour with a send count of zero. A node's own "alive" rumour replaces all suspicions about it."""
+        """Queue a report that a node is alive or suspected, to be gossiped to other nodes.
+
+        Its send count starts at zero. A node's own report that it is alive replaces all suspicions about it.
+        """
         if rumour.alive:
             self.drop(NodeId(rumour.node))
         self._remove(rumour.node, rumour.by)
         self._put(rumour, 0)
 
     def drop(self, node: NodeId) -> None:
-        """Pass on nothing more about a node."""
+        """Discard all queued liveness reports about a node, so that they are no longer gossiped."""
         for by in list(self._about.get(node, ())):
             self._remove(node, by)
 
@@ -158,7 +164,7 @@ class RumourQueue:
         self._about.setdefault(rumour.node, {})[rumour.by] = times
 
     def _remove(self, node: bytes, by: bytes) -> int:
-        """Remove a rumour, if it is here; return how often it was told."""
+        """Unqueue the liveness report that `by` signed about `node`; return how often it was sent, or 0 if absent."""
         sayers = self._about.get(node, {})
         times = sayers.pop(by, None)
         if times is None:

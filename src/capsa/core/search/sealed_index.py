@@ -36,7 +36,7 @@ class PartRef(msgspec.Struct, frozen=True, array_like=True):
     first: str
     last: str
     keys: int
-    """The number of paths in the part."""
+    """The number of file paths in this section of the search index."""
 
     def __repr__(self) -> str:
         return f"PartRef(id={self.id.hex()}, keys={self.keys})"

@@ -1,7 +1,8 @@
-"""Write a listing: the versions that a snapshot shows, with their notes, in the same pages as a catalog.
+"""Write a snapshot's listing: the Merkle tree of its file versions and their attributes, in the catalog's format.
 
-A page ends where a hash of its last item says so, or where it is full. So a change rewrites the pages around it, and
-all others are shared with the listing before, whatever the history of both.
+The boundaries of the tree's pages are content-defined: a page ends where a hash of its last item says so, or where it
+is full. So a change rewrites only the pages around it, and all others are shared with the previous listing, whatever
+the history of both.
 """
 
 from __future__ import annotations
@@ -44,9 +45,10 @@ Every boundary of such a page is also a boundary of the smaller, compact pages.
 _COMPACT_INNER_CUTS: Final = 32
 _COMPACT_PATHS_MIN: Final = 22
 _COMPACT_LEAF_CUTS: Final = 8
-"""Once a compact leaf has `_COMPACT_PATHS_MIN` paths, one path in this many ends the leaf.
+"""The divisor for content-defined page boundaries in a snapshot's file tree, in the format with small pages.
 
-This keeps the sizes even. With widely varying sizes, most changes would hit a large leaf.
+Once a leaf page has `_COMPACT_PATHS_MIN` paths, it ends at a path whose hash is divisible by this number. This keeps
+the sizes even. With widely varying sizes, most changes would hit a large leaf.
 """
 _CHILD_SIZE_MAX: Final = PATH_SIZE_MAX + 256
 _ENTRY_SIZE_MAX: Final = PATH_SIZE_MAX + 1024
@@ -56,7 +58,10 @@ _NOTE_SIZE_MAX: Final = PATH_SIZE_MAX + ATTRIBUTES_SIZE_MAX * 4 // 3
 LISTING: Final = NodeId(bytes(32))
 """A placeholder for the id of the device that wrote the entries of a snapshot's listing."""
 UNCLAIMED: Final = ClaimId(bytes(CLAIM_ID_SIZE))
-"""The placeholder claim id for a version whose blocks could not all be determined. The next snapshot retries."""
+"""The placeholder claim id of a file that a snapshot could not pin, because its blocks could not all be determined.
+
+The next snapshot tries again.
+"""
 
 
 class LeafEnds:
@@ -83,7 +88,11 @@ class ListingWriter:
     def __init__(
         self, secret: bytes, new_claim: Callable[[], ClaimId], known: Mapping[bytes, PageRef], *, compact: bool = False
     ) -> None:
-        """Create a writer. `secret` is the convergence key, and `known` has the older listing's pages by block id."""
+        """Prepare to write a snapshot's file tree, whose pages are encrypted with the convergence key `secret`.
+
+        `known` has the previous tree's reusable pages by block id, and `new_claim` supplies claim ids for new pages.
+        `compact` selects smaller, compressed pages.
+        """
         self._secret = secret
         self._new_claim = new_claim
         self._known = known
@@ -97,11 +106,14 @@ class ListingWriter:
 
     @property
     def at_cut(self) -> bool:
-        """Whether the next version begins a leaf, so that a leaf of the older listing can follow."""
+        """Whether the file tree is at a boundary between leaf pages, where an older tree's leaf can be reused as is."""
         return self._ends.reached
 
     def add(self, entry: VersionEntry) -> None:
-        """Append a version to the listing. Versions must be added in the order of path and dot."""
+        """Append a file version to the snapshot's file tree.
+
+        Versions must come sorted by path, and then by entry id.
+        """
         entries = as_entries(entry)
         # Only a folder's path can have a second version, which may have a note even if this one has none.
         may_be_noted = len(entries) > 1 or entry.kind is Kind.FOLDER
@@ -122,7 +134,7 @@ class ListingWriter:
         self._add_child(leaf, 0)
 
     def take_pages(self) -> list[NewPage]:
-        """Return the pages that were written since the last call, and are not `known`."""
+        """Return the tree pages finished since the last call, for the caller to store. Reused pages are left out."""
         pages, self._pages = self._pages, []
         return pages
 
@@ -221,7 +233,7 @@ def spans_of(leaves: Sequence[Place]) -> list[tuple[PathRange, Place | None]]:
 
 
 def versions_on(leaf: Place) -> Steps[list[VersionEntry]]:
-    """Return the versions on a leaf of a listing."""
+    """Fetch one leaf page of a snapshot's file tree, and return its file versions with their attributes."""
     page = yield from fetch(leaf)
     assert isinstance(page, Leaf)
     notes: dict[str, list[RemovalEntry]] = {}

@@ -36,7 +36,10 @@ class SnapshotState(IntEnum):
     ENDING = 3
     """The snapshot is being deleted."""
     RELEASED = 4
-    """A notice, not a snapshot: another device took this device for gone, and released its snapshots' claims."""
+    """The record is no snapshot, but a notice to a device that its snapshots no longer protect their data.
+
+    Another of the owner's devices presumed it lost, and released the snapshots' claims (pins).
+    """
 
 
 class SnapshotRecord(msgspec.Struct, frozen=True, array_like=True):
@@ -93,7 +96,10 @@ class InheritedRecord(SnapshotRecord, frozen=True, array_like=True, kw_only=True
 
 
 class FolderSnapshotRecord(InheritedRecord, frozen=True, array_like=True, kw_only=True):
-    """The record of a snapshot that was made by reading a folder on the disk. It need not be inherited."""
+    """The metadata of a snapshot that was made by backing up a folder on the disk, with the details of that run.
+
+    Despite the base class, the snapshot need not have been taken over from another computer.
+    """
 
     run: RunRecord
 

@@ -42,7 +42,7 @@ class TargetState(Struct, frozen=True, array_like=True):
     secrets: tuple[bytes, ...]
     """The network's secrets, the newest first."""
     parts: tuple[bytes, ...]
-    """The digests of the claim parts that this state covers.
+    """The digests of the signed block lists (claim parts) that make up this backup on the target.
 
     An interrupted update may have left others on the target.
     """
@@ -53,13 +53,19 @@ class TargetState(Struct, frozen=True, array_like=True):
     instead.
     """
     releases: tuple[bytes, ...]
-    """Signed releases of claims in the `parts` whose blocks were not copied. The store gets them after this state."""
+    """The signed releases (unpins) that explain why some blocks that this backup lists were not copied to the target.
+
+    The target's block store gets them only after this manifest is written.
+    """
     unasked: tuple[bytes, ...] = ()
-    """The members that may have further claim parts of revoked computers, which the target then lacks."""
+    """The members that could not yet be asked for the data of revoked computers, which the target may thus lack."""
     omitted: tuple[OmittedClaims, ...] = ()
-    """The claims whose missing blocks do not make their parts `incomplete`. Every update decides this again."""
+    """The revoked computers' claims (pins) that were left off the target, because they lost blocks and are unneeded.
+
+    They do not make the backup count as incomplete. Every update decides this again.
+    """
     acknowledged: tuple[bytes, ...] = ()
-    """The digests of the heads of revoked computers whose lost catalogs the owner has acknowledged on this computer."""
+    """The revoked computers' lost catalogs whose warning the owner dismissed here, by their catalog heads' digests."""
 
     def __repr__(self) -> str:
         return f"TargetState(heads={len(self.heads)})"

@@ -26,9 +26,10 @@ def looks_remote(text: str) -> bool:
 
 
 def read_typed_place(text: str) -> tuple[TargetKind, str]:
-    """Return the kind of a typed place, and its text. Unless it is a folder, the text begins with the kind's prefix.
+    """Classify a backup location that the user typed, such as a folder or bucket; return its kind and the location.
 
-    Raises `UsageError` if the text is a location in the notation of another program.
+    Unless it is a folder, the returned location begins with the kind's prefix, such as `s3://`. Raises `UsageError` if
+    the text is a location in the notation of another program.
     """
     bare = text.strip()
     for kind in KINDS:
@@ -50,7 +51,7 @@ def not_a_target() -> UsageError:
 
 
 def missing_prefix() -> UsageError:
-    """Return the error for a text that `looks_remote`, and is not the name of an existing folder."""
+    """Return the error for a target location such as `host:path`, which names neither a protocol nor a local folder."""
     return UsageError(
         "This is not an existing folder, and does not say which kind of remote location it is.",
         f"Write {SFTP_KIND.form} for a server with SSH, {RCLONE_KIND.form} for a remote of rclone, "

@@ -104,7 +104,11 @@ def _checksum(scheme: str, data: bytes) -> bytes:
 
 
 def _places(scheme: str, text: str) -> Iterator[tuple[int, int, int]]:
-    """Yield where each mention of this scheme begins and ends, and where the next scheme begins."""
+    """Locate the tokens in a text that begin with a prefix (`scheme`) such as `capsa-cap`.
+
+    Yields three offsets for each: the start and the end of its prefix, and the start of the next capsa prefix or else
+    the end of the text.
+    """
     before: re.Match[str] | None = None
     for found in (*_BEGINNING.finditer(text), None):
         if before is not None and f"capsa-{before[1].lower()}" == scheme:

@@ -92,7 +92,10 @@ class Operations(list[Operation]):
     """The list of S3 operations that one module registers."""
 
     def add(self, method: str, level: Level, selects: str = "", *parameters: str) -> Callable[[Handler], Handler]:
-        """Return a decorator that registers a handler for an S3 operation; see the fields of `Operation`."""
+        """Return a decorator that registers the handler for an HTTP method on the S3 service, a bucket or an object.
+
+        `selects` is a query parameter that a request must have, and `parameters` are the others that it may have.
+        """
 
         def register(handler: Handler) -> Handler:
             self.append(

@@ -67,21 +67,27 @@ class BackoffList:
         self._until.setdefault(scope, {})[node] = asyncio.get_running_loop().time() + times * self._seconds
 
     def nodes(self, scope: bytes | None = None) -> set[NodeId]:
-        """Return the nodes that are currently skipped for a scope, or for any scope if `scope` is None."""
+        """Return the nodes that are currently skipped for certain blocks, or for any blocks if `scope` is None.
+
+        `scope` identifies the blocks by their owner's id or their claim part's digest.
+        """
         now, scopes = asyncio.get_running_loop().time(), self._until if scope is None else (scope, _EVERYTHING)
         return {node for one in scopes for node, until in self._until.get(one, {}).items() if until > now}
 
     def discard(self, node: NodeId) -> None:
-        """End a node's backoff in all scopes."""
+        """Let a skipped node be tried again at once, for all blocks."""
         for nodes in self._until.values():
             nodes.pop(node, None)
 
     def forget(self, scope: bytes) -> None:
-        """End the backoff of all nodes in one scope."""
+        """Let the nodes that are skipped for certain blocks be tried again.
+
+        `scope` identifies those blocks by their owner's id or their claim part's digest.
+        """
         self._until.pop(scope, None)
 
     def clear(self, *, but: Container[bytes] = ()) -> None:
-        """End all backoffs, except in the scopes listed in `but`."""
+        """Let all skipped nodes be tried again, except for the owner ids or claim part digests listed in `but`."""
         self._until = {scope: nodes for scope, nodes in self._until.items() if scope in but}
 
 
@@ -155,7 +161,10 @@ class BlockSender(Component):
             refusals.discard(node)
 
     def record_failure(self, node: NodeId, error: CapsaError, *, pages: bool = False) -> None:
-        """Record a failed upload, and back off from the node if it timed out, refused the blocks or lacks space."""
+        """Record a failed upload, and back off from the node if it timed out, refused the blocks or lacks space.
+
+        `pages` says that the blocks were catalog pages, whose refusals are also tracked separately.
+        """
         _log.debug("blocks did not reach node %s: %s", node.hex()[:8], error.message)
         if pages and isinstance(error, NoSpaceError | DiskError) and node not in self.refusing(pages=True):
             self._without_page_room.add(node)
@@ -167,13 +176,13 @@ class BlockSender(Component):
             self._without_room.add(node)
 
     async def send(self, session: Session, claim: ClaimId, batch: BlockBatch) -> None:
-        """Upload a batch of blocks to a peer, which keeps them as pending blocks until the claim arrives."""
+        """Upload a batch of blocks to a peer, which keeps them temporarily until their signed claim (pin) arrives."""
         ids, sizes, payload = pack(batch)
         with self._transfers.copying(session.peer.node, batch):
             await session.call(Put(claim, ids, sizes), payload, timeout=self._timing.transfer, while_moving=True)
 
     async def spread(self, claim: ClaimId, copies: int, blocks: BlockBatch) -> None:
-        """Upload this node's blocks to their preferred holders, as pending blocks of a claim, on a best-effort basis.
+        """Try to upload each block to its `copies` preferred holders, ahead of the signed claim that will keep it.
 
         `Replicator.replicate` later sends blocks that failed, or that waited too long while the uplink was measured.
         """
@@ -247,7 +256,7 @@ class BlockSender(Component):
         return [node, *(other for other in rest if other in reply.body.nodes)]
 
     async def _send_to_each(self, claim: ClaimId, routes: Mapping[tuple[NodeId, ...], BlockBatch]) -> int:
-        """Send each node its copy; return the bytes that arrived, all copies counted."""
+        """Upload each batch of blocks directly to every node in its key; return the bytes delivered over all copies."""
         batches: defaultdict[NodeId, list[tuple[BlockId, Buffer]]] = defaultdict(list)
         for route, batch in routes.items():
             for node in route:
@@ -257,7 +266,10 @@ class BlockSender(Component):
         return sum(task.result() for task in sent)
 
     async def _send_to_chains(self, claim: ClaimId, routes: Mapping[tuple[NodeId, ...], BlockBatch]) -> int:
-        """Upload each batch to its forwarding chain; return the bytes delivered, counting all copies."""
+        """Upload each batch of blocks only once, to a chain of nodes that each store it and forward it to the next.
+
+        The keys of `routes` are the chains. Returns the bytes delivered, counting all copies.
+        """
         async with asyncio.TaskGroup() as group:
             sent = [group.create_task(self._send_down_chain(claim, batch, route)) for route, batch in routes.items()]
         return sum(task.result() for task in sent)

@@ -77,9 +77,10 @@ class LastCopyHandlers(Component):
         return Rescued(size, more=bool(size) or after != message.after, after=after), ()
 
     async def _parts_at(self, node: NodeId, owner: bytes = b"", after: bytes = b"") -> AsyncIterator[ClaimPart]:
-        """Yield the readable claim parts of this node or another, the latter's in the order of their digests.
+        """Yield the readable signed block lists (claim parts) on a node, which tell what data it may hold.
 
-        Another node lists only those of an `owner`, unless it is too old for that.
+        A remote node lists them in the order of their digests, from the cursor `after`. It lists only those of `owner`,
+        unless its capsa is too old for that. For the local node, both filters are ignored.
         """
         if node == self._config.node:
             for digest in await self._store.parts():

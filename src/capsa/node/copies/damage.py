@@ -55,7 +55,10 @@ class KnownDamage(Component):
     async def count(
         self, claims: Sequence[bytes], statuses: Mapping[NodeId, HolderStatus]
     ) -> tuple[list[CopyStatus | None], set[NodeId]]:
-        """Return the copy counts of claims, excluding damaged local copies, and their offline holders."""
+        """Count the copies of each claim's data, leaving out local copies that are damaged.
+
+        Returns one count for each claim, or None if it is not tracked, and the set of offline nodes that hold copies.
+        """
         damaged: dict[bytes, int] = {}
         if blocks := set(await self._damaged_here()):
             damaged = {part.digest: _bits_in(part, blocks) async for part in self._parts_of(claims)}

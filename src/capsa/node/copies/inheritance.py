@@ -54,7 +54,10 @@ class Inheritance(Component):
         self._sender = sender
         self._releases = releases
         self.silent = set[NodeId]()
-        """The nodes that failed to answer during `recount`. `InheritanceSearch` clears this set before each round."""
+        """The nodes that did not answer when they were asked for their copies of revoked computers' blocks.
+
+        `InheritanceSearch` clears this set before each round.
+        """
 
     async def take(self, part: ClaimPart) -> bool:
         """Store a revoked computer's claim part and track its copies; return False if it is tracked already."""
@@ -65,7 +68,10 @@ class Inheritance(Component):
         return is_new
 
     async def count(self, part: ClaimPart) -> None:
-        """Start tracking the unreleased claims of a stored claim part, and ask other nodes for unrecorded copies."""
+        """Start tracking the replication of the still needed blocks in a revoked computer's block list (claim part).
+
+        The part must be stored locally. Other nodes are asked for copies that are not recorded yet.
+        """
         async with self._storage.offloading:
             released = await self._storage.segments.released_in(part.digest)
             known = {*released, *await self._on_disk(self._copies.counted_claims, part.digest)}
@@ -114,8 +120,9 @@ class Inheritance(Component):
         return claims - {part.blocks[index][2].claim for index in gone}
 
     async def confirm_part_at(self, node: NodeId, digest: bytes) -> None:
-        """Send a revoked computer's claim part to a recorded holder, and stop counting the holder if it refuses.
+        """Make sure that a node which counts as holding a revoked computer's blocks also has the claim (pin) on them.
 
+        The claim part `digest` is sent to the node, whose copies stop counting if it refuses. This is needed because
         capsa 0.3.0 also counted nodes that kept the blocks under another claim alone.
         """
         part, held = await self._storage.readable_part(digest), await self._on_disk(self._copies.held, digest)
@@ -126,14 +133,18 @@ class Inheritance(Component):
                 await self._survey.record(digest, {node: HeldBlocks(held[node], 0)})
 
     async def can_add_copy(self, part: ClaimPart, takers: Set[NodeId]) -> bool:
-        """Whether this disk or a node in `takers` could store a missing copy, which justifies a costly `recount`."""
+        """Whether a revoked computer's under-replicated blocks in `part` could get another copy anywhere.
+
+        The candidates are this disk and `takers`, the nodes that accept blocks. Only then is it worth the cost to ask
+        all nodes for their copies (`recount`).
+        """
         short = set(await self._on_disk(self._copies.under_replicated_claims, part.digest))
         lacking = bits_of(index for index, (_, _, item) in enumerate(part.blocks) if item.claim in short)
         held = await self._on_disk(self._copies.held, part.digest)
         return any(lacking & ~held.get(node, 0) for node in takers) or bool(await self._fitting(part, short))
 
     async def fetch_local_copies(self, part: ClaimPart, claims: Set[ClaimId]) -> int:
-        """Download local copies of adopted, under-replicated claims, as far as the spare disk space allows.
+        """Add a copy of a revoked computer's under-replicated data by downloading it, as far as disk space allows.
 
         Returns the total size of the blocks that were requested.
         """
@@ -170,7 +181,10 @@ class Inheritance(Component):
         return adopted.intersection(await self._on_disk(self._copies.under_replicated_claims, digest))
 
     async def record_local_copies(self, digest: bytes) -> None:
-        """Record a local copy for each adopted, under-replicated claim of a claim part whose blocks are all local."""
+        """Start counting this disk as a copy of a revoked computer's under-replicated data, once it is downloaded.
+
+        This applies to each claim in the claim part `digest` whose blocks are now all stored locally.
+        """
         if (wanted := await self._wanted_here(digest)) and (part := await self._storage.readable_part(digest)):
             async with self._storage.offloading:
                 missing = set(await self._store.missing(part.ids))

@@ -75,9 +75,10 @@ class PendingReleases(Component):
         self.wake()
 
     async def release_withheld(self, *, told: int) -> bool:
-        """Send the withheld releases if the newest catalog is replicated, or if the network has no other node.
+        """Send the releases (unpins) that were held back until the catalog which records their deletions is safe.
 
-        `told` is the number of nodes that have the newest catalog head. Returns whether no release is still withheld.
+        They are sent if the newest catalog is replicated, or if the network has no other node. `told` is the number of
+        nodes that have the newest catalog head. Returns whether no release is still held back.
         """
         while True:
             notes, only_here = await self._on_disk(self._read_withheld)
@@ -90,14 +91,17 @@ class PendingReleases(Component):
                 await self.release(ReleaseNote.parse(signed, self._config.network))
 
     def _read_withheld(self) -> tuple[list[bytes], bool]:
-        """Return some withheld releases, and whether pages of the newest catalog are only here."""
+        """Read the signed releases (unpins) that are held back until another node has the newest catalog.
+
+        Returns a batch of them, and whether some of that catalog still exists only on this node.
+        """
         notes = self._claims.withheld()
         return notes, bool(notes) and self._claims.has_pages_only_here()
 
     def _waits_for_pages(self) -> bool:
-        """Whether releases should keep waiting for unreplicated catalog pages to reach another node.
+        """Whether releases (unpins) should still be held back because the newest catalog is not fully replicated.
 
-        They should not if a full node refuses the pages, because the releases may be what frees space there.
+        They should not if a full node refuses the catalog's pages, because the releases may be what frees space there.
         """
         if self._sender.is_background_paused:
             self._waiting_since = math.inf
@@ -113,10 +117,10 @@ class PendingReleases(Component):
         return bool(self._sender.takers(pages=True)) and now - self._waiting_since < self._timing.repair_after
 
     async def ended(self, note: ReleaseNote, *, is_explained: bool = False) -> None:
-        """Update this node's records for a release that came from another node, and is already in the block store.
+        """Wake garbage collection and update this node's records, after another node's release (unpin) was stored.
 
-        `is_explained` says that a catalog that the targets receive already shows the deletion. Otherwise the release is
-        withheld from the targets until the deletion is copied into such a catalog.
+        `is_explained` says that a catalog which goes to the backup targets already shows the deletion. Otherwise the
+        targets keep the data until the deletion is copied into such a catalog.
         """
         self._storage.released.set()
         # Another of the owner's computers may have released this node's claims.
@@ -125,7 +129,10 @@ class PendingReleases(Component):
             await self._on_disk(partial(self._claims.end_from_elsewhere, note, has_targets=must_wait))
 
     async def learn(self, part: ClaimPart, lacking: Mapping[NodeId, Set[int]]) -> set[ClaimId]:
-        """Ask nodes that lack blocks whether their claims were released; keep the releases, and return the claims."""
+        """Ask nodes that lack blocks whether those were released (unpinned) on purpose, and store any such releases.
+
+        `lacking` has the indexes in `part` of the blocks that each node lacks. Returns the ids of the released claims.
+        """
         ended = set[ClaimId]()
         for node, indexes in lacking.items():
             claims = {part.blocks[index][2].claim for index in indexes} - ended
@@ -137,7 +144,9 @@ class PendingReleases(Component):
         return ended
 
     async def learn_all(self, part: ClaimPart) -> set[ClaimId]:
-        """Fetch and store the releases of a claim part from all reachable nodes; return the released claims."""
+        """Ask all reachable nodes which claims (pins) in `part` were released; store the releases and return the
+        ids.
+        """
         everything = frozenset(range(len(part.blocks)))
         return await self.learn(part, dict.fromkeys(self._peers.links.within_reach(), everything))
 

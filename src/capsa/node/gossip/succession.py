@@ -18,7 +18,11 @@ _log = logging.getLogger(__name__)
 
 
 class TakeoverWitness(Component):
-    """Signs a takeover (`capsa.core.members.succession`) if this node's owner is a witness and nothing objects."""
+    """Countersigns a member's valid request to take over the network's leadership.
+
+    It does so only if this node's owner is a witness: a member whose confirmation counts
+    (`capsa.core.members.succession`).
+    """
 
     def __init__(self, context: NodeContext, members: Members, gossiper: Gossiper, features: NodeFeatures) -> None:
         super().__init__(context)

@@ -61,11 +61,11 @@ class ActivePuts(Component):
         self._by_session: defaultdict[Session, set[ClaimId]] = defaultdict(set)
 
     def add(self, session: Session, claims: Iterable[bytes]) -> None:
-        """Note that a command works on the puts with these claims."""
+        """Register a command's running uploads by their claim ids, so that garbage collection spares their blocks."""
         self._by_session[session].update(map(ClaimId, claims))
 
     def closed(self, session: Session) -> None:
-        """Note that a command has ended."""
+        """Stop counting a command's uploads as running, because its connection to the node has ended."""
         self._by_session.pop(session, None)
 
     def all(self) -> frozenset[ClaimId]:
@@ -266,7 +266,10 @@ class Collector(Component):
         return await self._load_value(_CLOCK_HISTORY, ClockHistory, size_max=_CLOCK_HISTORY_SIZE_MAX) or ClockHistory()
 
     async def _count_time(self) -> None:
-        """Add the elapsed running time to the timers of blocks that entered the bin under an unconfirmed clock."""
+        """Advance the expiry timers of blocks that entered the bin while no other node had confirmed the wall clock.
+
+        That clock may be wrong, so these timers count the node's running time.
+        """
         before, passed = await self._load_unconfirmed(), loop_time()
         after = before.passed(passed - self._counted_until, self._timing.bin)
         self._counted_until = passed

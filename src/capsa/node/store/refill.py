@@ -30,19 +30,26 @@ from capsa.stores.base import BlockStore, StoreStats
 
 _log = logging.getLogger(__name__)
 _RECOVERED = "refilled after"
-"""The `state.db` key for the last store recovery after which other nodes were asked for lost claims."""
+"""The `state.db` key for the time of the last damage to the store for which lost data was requested from other
+nodes.
+"""
 _RESTORED = "refilled after heads"
-"""The `state.db` key for how many catalog heads from clones of this data directory were known at the last refill."""
+"""The `state.db` key for the number of commits by other copies of this data directory whose data was already
+fetched.
+"""
 _LOOKED_OVER = "looked over after"
 """The `state.db` key for the last store recovery after which the local claims were checked for missing blocks."""
 _LEFT_OUT = "refilled without"
-"""The `state.db` key for the ids of the nodes that were offline, or did not send all claims, in the last refill."""
-_AGAIN_SECONDS = 6 * 3600.0
-"""The delay before a refill retries missing claim parts and skipped nodes, which may have been switched off."""
-_TRIES_MAX = 40
-"""The number of failed attempts after which a refill skips a node for now.
+"""The `state.db` key for the ids of the nodes that must be asked again for data that this store may lack.
 
-Garbage collection is suspended during a refill, so one lying or failing node must not prolong it forever.
+At the last attempt, they were offline, or did not send all claims.
+"""
+_AGAIN_SECONDS = 6 * 3600.0
+"""The delay before the data that this store still lacks is requested again from nodes, which may have been off."""
+_TRIES_MAX = 40
+"""The number of failed attempts to fetch this store's missing data from a node, after which it is skipped for now.
+
+Garbage collection is suspended meanwhile, so one lying or failing node must not prolong the fetching forever.
 """
 _AT_ONCE = 4
 
@@ -71,14 +78,15 @@ class Refiller(Component):
         self._sought: dict[bytes, float] = {}
         self._left_out_at = -math.inf
         self._asked = set[NodeId]()
-        """The members that any refill since this node's start has asked, with success or not."""
+        """The nodes that were asked for this store's missing data since this node's start, with success or not."""
         self._full_stores: set[BlockStore] = set()
         """The views of the store that ran out of space in this refill. Own and others' blocks have different limits."""
 
     async def run(self) -> None:
-        """Refill if the store opened empty, an earlier refill was cut short, or claims are lost, until cancelled.
+        """Download the data that belongs in this store from other nodes whenever some may be missing, until cancelled.
 
-        Before that, find the blocks that a recovery may have forgotten.
+        That is so if the store opened empty, an earlier download was cut short, or claims are lost. First, this finds
+        the blocks that the store's recovery may have forgotten.
         """
         await self._worker.run(at_once=True)
 
@@ -210,7 +218,9 @@ class Refiller(Component):
         await self._on_disk(self._state.set_value, REFILLING, b"")
 
     async def _take_uncounted(self) -> None:
-        """Start tracking this node's stored claim parts that no other node listed, so that they get replicated."""
+        """Start replicating this node's stored block lists (claim parts) that are untracked, and that no node
+        listed.
+        """
         for digest in sorted(await self._claim_recovery.uncounted()):
             if (part := await self._storage.readable_part(digest)) is not None:
                 # A failed download is ignored, because the part's copies are tracked before its blocks are fetched.
@@ -218,7 +228,7 @@ class Refiller(Component):
                     await self._take_part(part, lost=False)
 
     async def _forget_lost(self) -> None:
-        """Delete the copy records of this node's claim parts that the refill could not recover.
+        """Stop tracking the copies for this node's lost block lists (claim parts) that no other node could supply.
 
         From then on, questions about their copies go to the other nodes.
         """
@@ -230,9 +240,10 @@ class Refiller(Component):
             await self._on_disk(self._state.copies.forget, gone)
 
     async def _new_foreign_heads(self) -> bytes:
-        """Return the number of catalog heads signed by clones of this data directory, as ASCII digits.
+        """Detect that another copy of this data directory has made commits whose data this node may need to fetch.
 
-        Returns empty bytes if that number has not changed since the last refill.
+        Returns the number of catalog heads that such copies have signed, as ASCII digits, or empty bytes if that number
+        has not changed since data was last fetched.
         """
         heads = str(len(self._members.chain.foreign) or "").encode()
         return heads if heads and await self._on_disk(self._state.value, _RESTORED) != heads else b""
@@ -242,9 +253,10 @@ class Refiller(Component):
         return self._links.reachable() & set(self._members.others())
 
     async def _take_from(self, node: NodeId) -> bool:
-        """Fetch the parts that a member has and we lack, with their blocks; return whether nothing is left to ask for.
+        """Fetch a node's signed block lists (claim parts) that this store lacks, with the blocks that belong here.
 
-        A part that lacks blocks which only an absent node may have is left for another time; the rest is taken.
+        Returns whether nothing is left to ask that node for. A part with blocks that only an offline node may have is
+        left for another time.
         """
         whole = True
         await self._pause.wait_until_resumed()
@@ -267,9 +279,10 @@ class Refiller(Component):
             return False
 
     async def _take_part(self, part: ClaimPart, *, lost: bool) -> bool:
-        """Store a claim part and its blocks that belong on this node; return False if some are unreachable for now.
+        """Store a signed block list (claim part), and download those of its blocks that belong on this node.
 
-        The claim part is stored even if no block belongs here, if `lost` is true or it covers unclaimed local blocks.
+        Returns False if some are unreachable for now. Even if no block belongs here, the part is stored if this node
+        has lost it (`lost`), or if it covers unclaimed local blocks.
         """
         if part.owner in self._evicted or not self._members.roster.is_member(part.owner):
             # This node keeps nothing for an evicted or revoked owner, even if other nodes still do.
@@ -287,10 +300,11 @@ class Refiller(Component):
             return True
 
     async def _keep(self, part: ClaimPart, store: BlockStore, ended: Container[ClaimId], *, lost: bool) -> bool:
-        """Download a claim part's wanted blocks into `store`, and claim them; return False if some are unreachable.
+        """Download the blocks in the signed list `part` that belong on this node, and store the list to keep them.
 
-        Claims in `ended` are skipped. Raises `NoSpaceError`; nothing is downloaded into a store that has raised it
-        before.
+        Returns False if some are unreachable. `ended` has the released claims, which are skipped. `lost` says that this
+        node has lost the list, which is then stored in any case. Raises `NoSpaceError`; nothing is downloaded into a
+        store that has raised it before.
         """
         wanted = [(block, claim) for block, claim in await self.wanted(part) if claim not in ended]
         # Released blocks are skipped, because a bucket would charge for data that is only in other nodes' bins.
@@ -312,7 +326,10 @@ class Refiller(Component):
         return True
 
     async def _fetch(self, part: ClaimPart, store: BlockStore, blocks: Sequence[tuple[BlockId, ClaimId]]) -> bool:
-        """Store these blocks of a part, then the part; return False if some cannot be fetched for now."""
+        """Download blocks into `store`, and then store the signed list that keeps them (`part`).
+
+        Returns False, without storing the list, if some blocks are unreachable for now.
+        """
         own = store is self._store
         errors = await self._fetcher.fetch_into(
             store,
@@ -330,7 +347,10 @@ class Refiller(Component):
         return True
 
     async def _claim_unclaimed(self, part: ClaimPart, store: BlockStore) -> None:
-        """Store a claim part whose blocks do not all fit, if it protects local blocks from being deleted."""
+        """Protect those of a claim part's blocks that are already local, when there is no space to download the rest.
+
+        The part (a signed list of blocks to keep) is stored only if it covers a local block that has no claim yet.
+        """
         if await self._has_unclaimed(part.ids):
             await store.claim(part)
             # The local copies of this node's own claims count as existing. So the missing blocks are marked as damaged,

@@ -168,10 +168,10 @@ class TargetRecovery(Component):
         return [Head.parse(signed, self._config.network) for signed in state.heads]
 
     async def follow_releases(self, store: TargetStore, states: States) -> None:
-        """Import the releases from a target's store, unless this computer may lack the catalog with those deletions.
+        """Import a backup target's releases (unpins), so that blocks deleted there on purpose are not taken for lost.
 
-        A state does not list the parts that are released, but this computer may have them from an earlier state. It
-        would take the deletion of their blocks for a loss.
+        This computer may know those blocks from an earlier manifest (`states`), while the newest no longer lists them.
+        Nothing is imported if this computer may lack the catalog that records the deletions.
         """
         if states.newest is None or states.rejected_newer:
             return
@@ -197,7 +197,7 @@ class TargetRecovery(Component):
             await self._releases.ended(note, is_explained=not await self._ends_own_claims(note))
 
     async def _ends_own_claims(self, note: ReleaseNote) -> bool:
-        """Whether a release ends a claim that this computer has signed itself."""
+        """Whether a release (unpin) affects data that this computer has stored, rather than only other computers'."""
         for digest in await self._on_disk(self._state.copies.parts_with, note.claims):
             if (part := await self._storage.readable_part(digest)) is None or part.home == self._config.node:
                 return True
@@ -212,7 +212,7 @@ class TargetRecovery(Component):
         await self._secrets.keep(state.secrets)
 
     async def _take_old_heads(self, states: States) -> None:
-        """Note when each head was on the target, for `bin restore --at`."""
+        """Import past catalog versions and their times from a target's manifests (`states`), for `bin restore --at`."""
         network = self._config.network
 
         def add(times: Mapping[Head, int]) -> None:
@@ -266,7 +266,10 @@ class TargetRecovery(Component):
                 progress.lacking.update(await self._storage.store.missing([one for one in blocks if one not in spared]))
 
     async def take_released(self, store: StoreWithReleases, digests: Sequence[bytes], progress: Progress) -> None:
-        """After `take_claims`, copy the blocks of released claims that a store still has in its bin."""
+        """Import the blocks of removed files that are still in the bin of the store which is being recovered from.
+
+        `digests` are the signed block lists (claim parts) to examine. Call this after `take_claims`.
+        """
         for digest in digests:
             with suppress(IntegrityError, NotFoundError):
                 if released := set(await store.released_in(digest)):
@@ -284,10 +287,10 @@ class TargetRecovery(Component):
         progress: Progress,
         target: str | None,
     ) -> None:
-        """Copy the given blocks into the local store or, if `target` is given, only the small ones and catalog pages.
+        """Import the given blocks from `store`, which is being recovered from, unless they are local already.
 
-        Those suffice to list and back up files while the target is absent. The rest are recorded as being on the
-        target.
+        If `target` has a backup target's id, only small blocks and catalog pages are copied, which suffice to list and
+        back up files while the target is absent. The rest are recorded as being on the target.
         """
         wanted = await self._segments.missing(list(blocks))
         absent = set(await store.missing(wanted))

@@ -31,7 +31,7 @@ class Listing(Struct, frozen=True, array_like=True):
     """A summary of the newest state files (backup manifests) last seen on a target, one for each writing computer."""
 
     states: tuple[str, ...] = ()
-    """The names of the state files."""
+    """The names of the newest backup manifests (state files) on the target, one for each writing computer."""
     heads: tuple[DeviceMark, ...] = ()
     """The newest catalog version of each device in these state files."""
     time: int = 0
@@ -61,33 +61,39 @@ class TargetRecord(Struct, frozen=True, array_like=True):
     """The name of the last state file that this computer wrote to the target, or imported from it."""
     state_digest: bytes = b""
     upkeep: int = 0
-    """The Unix time at which releases were last written to the target."""
+    """The Unix time at which deletions (signed releases) were last passed on to the target."""
     last_collection: int = 0
     scrubbed: int = 0
     """The position in the target's store at which scrubbing continues."""
     lacks: tuple[str, ...] = ()
     counted: tuple[DeviceMark, ...] = ()
-    """The catalog version for which a command found that the target lacks only the snapshots in `lacks`."""
+    """The catalog version at which a command found the target complete except for certain snapshots (`lacks`)."""
     excused: tuple[bytes, ...] = ()
-    """The digests of the incomplete claim parts that belong only to snapshots that the target is known to lack."""
+    """The target's known gaps: the digests of the block lists (claim parts) whose missing blocks only snapshots need.
+
+    Those snapshots are already recorded as missing from the target.
+    """
     taken: tuple[str, ...] = ()
     """The names of the state files that this computer did not write, but has imported as its own."""
     earlier: tuple[TargetAddress, ...] = ()
     """The most recent previous addresses of the target."""
     only_there: int = 0
     inherited: tuple[DeviceMark, ...] = ()
-    """The versions of the revoked computers' catalogs whose claims were all known at the target's last update.
+    """The revoked computers' catalog versions for which the target's last update knew all the data to copy.
 
     Unlike `heads`, this includes catalogs that were merged into this computer's.
     """
     unasked: tuple[bytes, ...] = ()
     """The nodes that had not yet reported the revoked computers' claims at the target's last update."""
     discoveries: int = 0
-    """How often files of revoked computers had been found when the last update began (`StoredCount.discoveries`)."""
+    """How often data of revoked computers had been discovered when the target's last update began.
+
+    If the node's counter (`StoredCount.discoveries`) has changed since, the target is out of date.
+    """
     listing: Listing | None = None
     """The state files last seen on the target. None until the target is first seen after an upgrade from 0.4.0."""
     revision: int = 0
-    """A counter that increases whenever the target's rows in `capsa.node.state.target_parts` change."""
+    """A change counter for the record of which data the target has (`capsa.node.state.target_parts`)."""
     is_damaged: bool = False
     """Whether a read has found a missing or damaged block on the target since its last update."""
     is_catalog_damaged: bool = False
@@ -99,7 +105,10 @@ class TargetRecord(Struct, frozen=True, array_like=True):
     clock: ClockHistory = ClockHistory()
     """The clock's readings at the target's recent garbage collections, including failed ones, to detect jumps."""
     spent: tuple[bytes, ...] = ()
-    """The digests of fully released claim parts that the target's states still list. Compaction may drop them."""
+    """The digests of the block lists (claim parts) that keep nothing any more, but are still in the target's manifests.
+
+    Compaction may drop these lists.
+    """
 
     @property
     def fault(self) -> Condition | None:
@@ -109,7 +118,10 @@ class TargetRecord(Struct, frozen=True, array_like=True):
         return Condition.DAMAGED if self.is_damaged else Condition.UNREADABLE if self.is_unreadable else None
 
     def excuses(self, incomplete: Set[bytes], heads: tuple[DeviceMark, ...]) -> bool:
-        """Whether incomplete parts concern only the snapshots that the target is known to lack."""
+        """Whether all data that is missing from the target belongs to snapshots that it is already known to lack.
+
+        `incomplete` has the digests of the claim parts with missing blocks, and `heads` is the catalog's version.
+        """
         return bool(self.lacks) and (heads == self.counted or incomplete <= set(self.excused))
 
 

@@ -1,7 +1,8 @@
-"""Update a target: copy the claim parts and blocks that it lacks, write a state, and only then pass on releases.
+"""Update a backup target: copy the data that it lacks, write a manifest (state file), and only then apply deletions.
 
-In this order, the newest state always names data that is on the target and claimed there, whenever the disk is pulled.
-A release reaches the target only once it has all that replaces the released data, so it never loses a copy by one.
+In this order, the newest manifest always names data that is on the target and claimed (pinned) there, whenever the disk
+is pulled. A release (unpin) reaches the target only once the target has all that replaces the released data, so it
+never costs a copy.
 """
 
 from __future__ import annotations
@@ -58,7 +59,7 @@ _INHERITANCE_SECONDS: Final = 60.0
 Until those claims and their releases are known, the update cannot tell what the target needs.
 """
 _HELD_PARTS_MAX: Final = 64
-"""The maximum number of claim parts that are loaded together in the last round of an update."""
+"""The maximum number of block lists (claim parts) that a target's update loads at once in its last copying round."""
 _ROUNDS_MAX: Final = 50
 _BATCHES_AT_ONCE: Final = 2
 _UPLOAD_RATE_MIN: Final = 50_000
@@ -66,16 +67,22 @@ _SCRUB_SIZE: Final = 64 * 1024 * 1024
 
 
 class _PartToCopy(Struct, frozen=True):
-    """A claim part, and those of its blocks that are still needed."""
+    """One unit of a target's update: a signed block list (claim part), and its still needed blocks, to be copied."""
 
     part: ClaimPart
     blocks: Mapping[BlockId, ClaimId]
     releases: Sequence[bytes]
-    """The signed releases that explain why the claim part's other blocks are not copied."""
+    """The signed releases (unpins) of those listed blocks that are no longer needed, and so not copied to the
+    target.
+    """
 
 
 class _CopiedParts(Struct):
-    """The working record of a target update: the claim parts copied so far, and the releases for its new state file."""
+    """Collects what an update has copied to a backup target so far, as the content of the target's next manifest.
+
+    `whole` and `incomplete` have the digests of the block lists (claim parts) that were copied with all their needed
+    blocks, or without some.
+    """
 
     whole: set[bytes] = set()
     incomplete: set[bytes] = set()
@@ -84,11 +91,11 @@ class _CopiedParts(Struct):
     still_listed: Set[ClaimId] = frozenset()
     """Claims that another computer released, but that are kept because the local catalog still lists them."""
     in_other_stores: Set[bytes] = frozenset()
-    """The parts that the stores of other computers on the same target have in full."""
+    """The digests of the block lists (claim parts) that other computers' backups on the same target have in full."""
     lacks_carried: bool = False
     """Whether some data of a recovered computer is only on other targets. It is unknown if current files need it."""
     unrecorded: Sequence[ClaimSpan] = ()
-    """The claims of the puts that had not ended when the heads were read."""
+    """The claims (pins) of uploads that were still running, and so are not in the catalog that the target gets."""
 
 
 class TargetUpdater(Component):
@@ -137,7 +144,7 @@ class TargetUpdater(Component):
         return {self._config.node, own.device, *own.ended, *self._members.revoked()}
 
     def _copied_homes(self) -> set[NodeId]:
-        """Return the computers whose claim parts go to targets."""
+        """Return the computers whose data is copied to targets: this one, and the owner's revoked or recovered ones."""
         carried = map(self._members.home_of, self._recovered.carried())
         return {self._config.node, *self._members.revoked_devices(), *carried}
 
@@ -148,9 +155,10 @@ class TargetUpdater(Component):
         return {ClaimId(value[start : start + CLAIM_ID_SIZE]) for value, start in starts}
 
     async def note_removals_copied(self, marks: Collection[DeviceMark]) -> None:
-        """Allow other computers' releases to reach the targets, now that the local catalog records their deletions.
+        """Let backup targets drop files that the owner's other computers deleted, now that the local catalog agrees.
 
-        `marks` are the catalog versions whose deletions were copied. Nothing changes if a newer version exists.
+        `marks` are the versions of those computers' catalogs whose deletions were copied into the local catalog.
+        Nothing changes if a newer version exists.
         """
         # The search for revoked computers' claims must end first, because it may find further releases.
         await self._inheritance_search.wait(_INHERITANCE_SECONDS)
@@ -161,14 +169,14 @@ class TargetUpdater(Component):
             await self._on_disk(self._state.change_values, {}, [REMOVED_ELSEWHERE + name for name in noted])
 
     def own_prefixes(self) -> set[str]:
-        """Return the prefixes of this computer and those that it replaces."""
+        """Return the names of the folders on a backup target that belong to this computer, or to those it replaces."""
         return set(map(short_id, (self._config.node, *self._members.roster.predecessors(self._config.node))))
 
     async def own_states(self, connection: TargetConnection, *, use_cache: bool = False) -> States:
-        """Return the state files, if any, of the store on a target that this computer should write to.
+        """Choose the folder on a backup target to which this computer writes, and return its manifests (state files).
 
-        That is the prefix of a computer that this one replaces if there is one, so that nothing is copied again. It
-        needs an authentic state, unless this computer has recorded that it wrote the last state there itself.
+        The folder of a computer that this one replaces is preferred, so that nothing is copied again. It must have an
+        authentic manifest, unless this computer has recorded that it wrote the last one there itself.
         """
         own, listing = short_id(self._config.node), await connection.states(self.own_prefixes(), use_cache=use_cache)
         usable, recorded = dict(listing.authentic), self._recorded_state(connection)
@@ -187,9 +195,10 @@ class TargetUpdater(Component):
     async def writing(
         self, connection: TargetConnection, *, compare: bool = True
     ) -> AsyncIterator[tuple[TargetStore, str, States]]:
-        """Yield this computer's store on a target, with its prefix and its states.
+        """Open this computer's block store on a target for writing; yield it, its folder's name and its manifests.
 
-        With `compare`, its index is compared with the target first, and its newest state is read even if it is cached.
+        With `compare`, the store's index is compared with the target first, and the newest manifest is read even if it
+        is cached.
         """
         states = await self.own_states(connection, use_cache=not compare)
         async with connection.using(states.prefix, self._members.roster.predecessors(self._config.node)) as store:
@@ -317,14 +326,16 @@ class TargetUpdater(Component):
                 progress.lacking = set()
 
     def _revoked_heads(self) -> list[Head]:
-        """Return the newest heads of the revoked computers, also those that this computer's catalog has merged."""
+        """Return the pointers to the newest catalogs of the owner's revoked computers, even if merged into this
+        one's.
+        """
         heads = (head for head, _ in self._members.own_newest())
         return [head for head in heads if self._members.is_revoked(self._config.owner, head.device)]
 
     def _unproven_heads(self) -> list[Head]:
-        """Return the revoked computers' catalog heads whose claims no target has had in full.
+        """Return the revoked computers' newest catalog versions whose data no backup target is known to have in full.
 
-        Only other nodes can list those claims.
+        Only other nodes can list the claims (pins) on that data.
         """
         proven = set[DeviceMark]()
         for record in self._registry.records.values():
@@ -347,7 +358,10 @@ class TargetUpdater(Component):
         return [one for one in releases if not claims or claims.isdisjoint(ReleaseNote.parse(one, network).claims)]
 
     async def _take_in_others(self, connection: TargetConnection, used: str) -> None:
-        """Import the other stores of this computer and its predecessors on a target, so that the update copies them."""
+        """Import the backups that this computer, or those it replaces, left in other folders of a target than `used`.
+
+        The update then copies their data into that folder.
+        """
         if not (others := self.own_prefixes() - {used}):
             return
         for prefix, states in (await connection.states(others)).authentic.items():
@@ -443,7 +457,11 @@ class TargetUpdater(Component):
         copy: _CopiedParts,
         progress: Progress,
     ) -> None:
-        """Decide whether to keep listing claim parts that a target has, but that were released or lost locally."""
+        """Carry data that the local store no longer has over from a target's `last` manifest into the next (`copy`).
+
+        A block list (claim part) whose claims were all released is dropped. Any other was lost locally and stays
+        listed, and the blocks that it lacks on the target are tried again.
+        """
         owner, earlier = self._config.owner, set(last.parts if last else ())
         with_gaps = last.with_gaps if last else set()
         there, here = set(await store.parts(owner)), set(await self._storage.store.parts(owner))
@@ -465,7 +483,10 @@ class TargetUpdater(Component):
             )
 
     async def _check_catalog(self, store: TargetStore, heads: Sequence[Head]) -> None:
-        """Raise if the target lacks the newest catalog's root, since a new state would hide the last readable one."""
+        """Raise `IntegrityError` if the root block of this computer's newest catalog has not reached the target.
+
+        A new manifest would then hide the target's last readable backup.
+        """
         own = [head for head in heads if head.device == self._members.chain.own.device]
         if own and (root := own[-1].root_id) and await store.missing([root]):
             raise IntegrityError(
@@ -615,13 +636,16 @@ class TargetUpdater(Component):
         return None
 
     async def _note_lacking(self, connection: TargetConnection, blocks: Sequence[BlockId], progress: Progress) -> None:
-        """Count blocks that a target cannot get. If this computer relied on it for them, they are damaged here, too."""
+        """Record in `progress` the blocks that could not be copied to a backup target, because no source had them.
+
+        Blocks that this computer kept on that target instead of locally then count as damaged here, too.
+        """
         progress.lacking.update(blocks)
         progress.elsewhere.update(await self._find_elsewhere(connection, blocks))
         await self._storage.tier.stop_relying(connection.id, blocks)
 
     async def _find_elsewhere(self, connection: TargetConnection, blocks: Sequence[BlockId]) -> list[BlockId]:
-        """Return those blocks that other targets have in place of the local copy."""
+        """Return the given blocks that have no local copy because they are kept on a backup target other than this."""
         found = await self._storage.tier.places.find(blocks)
         return [block for block, targets in found.items() if targets - {connection.id}]
 
@@ -650,7 +674,10 @@ class TargetUpdater(Component):
         await connection.requests.publish(str(name), [sealed], len(sealed) / _UPLOAD_RATE_MIN)
 
     async def unlist_spent_parts(self, connection: TargetConnection, store: TargetStore, states: States) -> None:
-        """Write the newest state again without the parts that compaction may drop: a recovery would miss them."""
+        """Rewrite a target's newest manifest without the block lists (claim parts) that keep no data any more.
+
+        Compaction may delete those lists, and a recovery would otherwise report them as missing.
+        """
         if states.newest is None:
             return
         last, state = states.newest
@@ -668,7 +695,7 @@ class TargetUpdater(Component):
     # --- upkeep
 
     async def _release(self, store: TargetStore, releases: Sequence[bytes], states: States) -> None:
-        """Pass on releases, and move what nothing keeps any more into the target's bin."""
+        """Apply signed releases (unpins) to a backup target, and move the blocks that are now unneeded into its bin."""
         for signed in releases:
             await store.release(ReleaseNote.parse(signed, self._config.network))
         # Without this, blocks that were repaired in the last week would still be pending, and would not enter the bin.
@@ -718,7 +745,10 @@ class TargetUpdater(Component):
 
 
 def _note_unknown_parts(heads: Sequence[Head], copy: _CopiedParts, progress: Progress) -> None:
-    """Mark an update as incomplete, with each catalog head's digest as a placeholder for its unknown claim parts."""
+    """Mark a target's update as incomplete, because not all the data of the catalogs in `heads` could be listed.
+
+    Each catalog head's digest is recorded as missing, as a placeholder for the unknown data.
+    """
     progress.lacking.update(BlockId(head.digest) for head in heads)
     copy.incomplete.update(head.digest for head in heads)
 

@@ -66,9 +66,10 @@ class _StateRun(Struct):
     """Whether the series consists of complete backups. The last complete state must outlive later incomplete ones."""
 
     def is_continued_by(self, name: StateName, *, is_complete: bool) -> bool:
-        """Whether a new state file continues this series.
+        """Whether a target's new manifest (state file) extends this series, and so supersedes the earlier manifests.
 
-        It does not if its number has started again, as after an older copy of the disk was restored.
+        It must be in the same folder, and agree on whether the backup is complete. Its number must not have started
+        again, as after an older copy of the disk was restored.
         """
         last = self.states[-1]
         return is_complete == self.is_complete and name.prefix == last.prefix and name.number > last.number
@@ -102,7 +103,7 @@ class TargetWrites(Component):
         """The current series of state files written to each target, by the target's id."""
 
     async def stage(self, claim: ClaimId, blocks: Sequence[BlockId]) -> None:
-        """Copy blocks to one available target, as pending blocks of a claim."""
+        """Copy an upload's blocks to one available target, which keeps them temporarily until their claim is signed."""
         await self._on_any(partial(self._stage, claim, blocks))
 
     async def hold_head(self, head: Head, claims: Sequence[bytes]) -> None:
@@ -210,7 +211,7 @@ class TargetWrites(Component):
         return target in self._locations.rule().independent
 
     async def _lacks_pages(self, progress: Progress) -> bool:
-        """Whether an update has left out a page of a catalog, without which a new computer may not find the write."""
+        """Whether a target's update failed to copy a catalog block, without which a recovery may not find new files."""
         for some in batched(progress.lacking, LIST_MAX):
             if any(
                 is_page_claim(claim) for _, claim in await self._storage.segments.covering(some, self._config.owner)

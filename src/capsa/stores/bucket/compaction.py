@@ -110,7 +110,8 @@ class ObjectCompaction:
     async def _delete(self, emptied: Sequence[tuple[StoredObject, int]]) -> int:
         """Delete compacted objects once their copied records are uploaded, and return the number of bytes freed.
 
-        If the bucket is full, the objects that had no live records are still deleted.
+        `emptied` pairs each object with the bytes that its deletion gains. If the bucket is full, the objects that had
+        no live records are still deleted.
         """
         if any(gain < stored.name.size for stored, gain in emptied):
             with suppress(BucketError, NoSpaceError):

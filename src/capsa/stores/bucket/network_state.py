@@ -28,7 +28,7 @@ _UPLOAD_RATE: Final = 50_000
 
 
 async def list_network_states(requests: Requests) -> dict[NetworkStateName, int]:
-    """Return the name and size of each network state object, oldest first.
+    """Return the name and size of each object in which a bucket saves membership and catalog heads, oldest first.
 
     There are several only if a deletion failed.
     """
@@ -39,7 +39,10 @@ async def list_network_states(requests: Requests) -> dict[NetworkStateName, int]
 
 
 async def read_network_state(requests: Requests, secrets: Sequence[bytes]) -> NetworkState:
-    """Download and decrypt the newest intact network state. Raises the same errors as `open_network_state`."""
+    """Download and decrypt a bucket's newest intact copy of the network's membership and catalog heads.
+
+    Raises `RefusedError` if none of the network `secrets` fits, and `IntegrityError` if no copy is intact.
+    """
     for name, size in reversed((await list_network_states(requests)).items()):
         if 0 < size <= SIZE_MAX and (found := await requests.get(str(name), 0, size)):
             with suppress(IntegrityError):
@@ -50,7 +53,10 @@ async def read_network_state(requests: Requests, secrets: Sequence[bytes]) -> Ne
 async def replace_network_states(
     requests: Requests, older: Sequence[NetworkStateName], state: NetworkState, secrets: Sequence[bytes], key: bytes
 ) -> None:
-    """Upload a new network state, and only then delete the older ones. `key` is a random encryption key."""
+    """Save the network's membership and catalog heads in a bucket, and only then delete the `older` copies.
+
+    `key` is a random encryption key. Any of the network `secrets` can decrypt the new object.
+    """
     name = NetworkStateName(older[-1].number + 1 if older else 1, state.fingerprint(secrets))
     data = seal_network_state(state, secrets, name, key)
     await requests.put(str(name), [data], len(data) / _UPLOAD_RATE)

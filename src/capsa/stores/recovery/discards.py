@@ -1,7 +1,8 @@
-"""Defer the deletion records that recovery finds until all other records are indexed.
+"""Defer the deletion records that a store's recovery finds in its log until all other records are indexed.
 
-They then only delete blocks that nothing protects; `capsa.stores.recovery.startup` gives the reasons. A segment's
-frontier does not advance past a deferred record, so an interrupted recovery finds that record again.
+They then only delete blocks that nothing protects; `capsa.stores.recovery.startup` gives the reasons. The offset up to
+which a segment counts as indexed does not advance past a deferred record, so an interrupted recovery finds that record
+again.
 """
 
 from __future__ import annotations

@@ -203,7 +203,10 @@ class BlockRows:
         self._candidates.add_covering(came)
 
     def hold(self, blocks: Sequence[BlockId], claim: bytes, came: int) -> None:
-        """Mark blocks as pending for a claim since the Unix time `came`, unless a part of that claim covers them."""
+        """Protect uploaded blocks temporarily from garbage collection, until their signed claim (pin) arrives.
+
+        `came` is the Unix time at which the protection starts. Blocks that the claim already covers are skipped.
+        """
         self._hold(array("q", self.numbers(blocks).values()), claim, came)
 
     def _hold(self, numbers: array[int], claim: bytes, came: int) -> None:
@@ -221,7 +224,10 @@ class BlockRows:
             self._candidates.affected(numbers)
 
     def keep(self, numbers: array[int]) -> array[int]:
-        """Take newly claimed or pending blocks out of the bin, and return the row numbers of those that were in it."""
+        """Take blocks out of the bin because they were just claimed or uploaded again; return those that were in it.
+
+        Blocks are given and returned as row numbers.
+        """
         if numbers:
             self._db.execute(_NO_ORPHANS, (apsw.carray(numbers), _ORPHAN_CLAIM))
         return self._unbin(numbers)
@@ -241,7 +247,7 @@ class BlockRows:
             self._db.execute(sql, (apsw.carray(numbers),))
 
     def discard(self, blocks: Sequence[BlockId]) -> None:
-        """Delete blocks from the index, together with their pending and damaged marks."""
+        """Delete blocks from the index, including any record that they are damaged or temporarily protected."""
         numbers = array("q", self._ids.find(blocks).values())
         self._mark_absent(numbers)
         self._delete("rot", numbers)
@@ -249,7 +255,7 @@ class BlockRows:
         self._prune(numbers)
 
     def abandon(self, claims: Sequence[ClaimId], blocks: Iterable[BlockId]) -> dict[BlockId, int]:
-        """Remove the pending entries that blocks have for abandoned claims.
+        """End the temporary protection of the blocks of cancelled uploads, which are identified by their claim ids.
 
         Returns the stored blocks that nothing else has ever protected, with their sizes in bytes. A repeated call
         returns them again, until they are claimed or discarded.
@@ -263,20 +269,26 @@ class BlockRows:
         return {BlockId(block): length for block, length in rows}
 
     def superseded(self, first: int, limit: int) -> list[tuple[int, bytes]]:
-        """Return the pending entries that are obsolete because the block's own claim has arrived.
+        """Find blocks whose temporary protection from their upload is obsolete, since a signed claim now pins them.
 
-        These are up to `limit` pairs of a block's row number, from `first` on, and a claim id. No transaction is
-        needed.
+        Returns up to `limit` pairs of a block's row number, from `first` on, and the claim id under which it was
+        uploaded. No transaction is needed.
         """
         return list(self._db.execute(_SUPERSEDED, (first, NO_CLAIM, limit)))
 
     def end_pending(self, rows: Sequence[tuple[int, bytes]]) -> None:
-        """Remove pending entries, each given as a block's row number and a claim id."""
+        """End the temporary protection from garbage collection that blocks got when they were uploaded.
+
+        Each pair is a block's row number, and the claim id under which the block was uploaded.
+        """
         self._db.executemany("DELETE FROM pending WHERE number = ? AND claim = ?", rows)
         self.uncovered(array("q", sorted({number for number, _ in rows})))
 
     def expire(self, numbers: array[int], now: int) -> None:
-        """Take blocks out of the bin, and remove their pending entries that have expired by the Unix time `now`."""
+        """Take blocks out of the bin, and drop the temporary protection from their upload if it has run out.
+
+        `numbers` are the blocks' row numbers, and `now` is a Unix time.
+        """
         self._unbin(numbers)
         self._db.executemany(
             f"DELETE FROM pending WHERE number = ? AND came + {PENDING_SECONDS} <= ?", [(n, now) for n in numbers]
@@ -294,7 +306,10 @@ class BlockRows:
             self._db.execute(_MARK_MISSING_AS_DAMAGED, (apsw.carray(numbers),))
 
     def give_up(self, numbers: array[int], owner: OwnerId, claims: Sequence[ClaimId]) -> None:
-        """Mark offloaded blocks as not stored, unless anything but the owner's given claims protects them."""
+        """Mark blocks, given by row number, as not stored here, because their owner keeps them only elsewhere.
+
+        A block stays if anything but the owner's given claims (pins) protects it.
+        """
         if numbers:
             rows = self._db.execute(_CLAIMED_ONLY_BY, (apsw.carray(numbers), owner, apsw.carray(tuple(claims))))
             given_up = array("q", [number for (number,) in rows])
@@ -327,9 +342,10 @@ class BlockRows:
                 self._totals.add_record(new, number)
 
     def uncovered(self, numbers: array[int]) -> None:
-        """Make sure that garbage collection finds blocks that have just lost a claim or a pending entry.
+        """Make sure that garbage collection examines blocks that have just lost a claim (pin) or temporary protection.
 
-        A stored block to which nothing refers any more gets a pending entry that has already expired.
+        `numbers` are their row numbers. A stored block to which nothing refers any more gets a temporary protection (a
+        row in `pending`) that has already expired.
         """
         if numbers:
             self._db.execute(_ORPHANS, (apsw.carray(numbers), _ORPHAN_CLAIM))

@@ -20,7 +20,7 @@ ERRORS: Final = (apsw.Error, LookupError, OverflowError, TypeError, ValueError)
 VERSION: Final = 5
 
 ID_TIERS: Final = ("names0", "names1", "names2", "names3")
-"""The table names of the id map's tiers, from the smallest, which receives new ids, to the largest."""
+"""The tables that map block ids to row numbers, from the smallest, which receives new ids, to the largest."""
 NUMBER_BITS: Final = 33
 """How many low bits of a key in the id map hold a block's row number. The higher bits are a prefix of its id."""
 
@@ -80,9 +80,10 @@ INSERT INTO doubts VALUES (1, 0);
 
 
 def is_covered(condition: str) -> str:
-    """Return an SQL expression that tests whether a claim item matching `condition` covers a row of `blocks`.
+    """Return an SQL expression that tests whether a row of `blocks` is listed by a claim (pin) that meets a condition.
 
-    The newest item is tried first: thousands of older ones may be released.
+    `condition` is SQL on the claim's row in `items`. The newest row is tried first: thousands of older ones may be
+    released.
     """
     return f"""((SELECT 1 FROM cover CROSS JOIN items USING (item) WHERE cover.number = blocks.number AND ({condition})
                  ORDER BY cover.item DESC LIMIT 1) IS NOT NULL)"""

@@ -1,4 +1,4 @@
-"""Keep some space on a target, so that releases can be written and objects compacted when it is full."""
+"""Reserve space on a backup target with filler files, so that a full target can still record deletions and compact."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import delete_files
 
 _PIECES: Final = 4
-"""The minimum number of files into which the reserve is divided. It is refilled once a whole file is missing."""
+"""The minimum number of filler files that reserve emergency space on a backup target.
+
+The reserve is refilled once a whole file is missing.
+"""
 _CLOUD_PIECES_AT_ONCE: Final = 5
 """The number of reserve files that are uploaded in parallel to a cloud drive, where each takes many round trips."""
 _PIECE_SIZE_MIN: Final = 512

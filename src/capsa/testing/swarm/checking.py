@@ -194,7 +194,7 @@ class InvariantChecker:
             await asyncio.sleep(_POLL_SECONDS)
 
     async def _check_forks_reported(self) -> None:
-        """Check that all nodes know of each fork that one node saw."""
+        """Check that all nodes report a fork (a device's conflicting catalog versions) if any node has seen one."""
         cluster, loop = self._cluster, asyncio.get_running_loop()
         deadline = loop.time() + HEALING_SECONDS
         for name in cluster.homes if self._coverage.counts[RareEvent.FORK_SEEN] else ():

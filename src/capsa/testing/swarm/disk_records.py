@@ -104,7 +104,9 @@ class DiskRecords:
 
 
 def cached_records(host: Host) -> set[bytes]:
-    """Return the ids of the intact blocks and claim parts that a host reads, also if their writes were lost."""
+    """Return the ids of the intact blocks and claim parts that a simulated host can read, even if they are not
+    durable.
+    """
     ids = set[bytes]()
     for name, data in host.disk.contents().items():
         if name.startswith(_SEGMENTS):

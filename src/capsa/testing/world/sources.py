@@ -73,11 +73,11 @@ class VirtualClock:
 
 
 class InlineWorkers:
-    """Simulated worker threads, which run each job on the event loop after a seeded delay, in order within each lane.
+    """Simulated worker threads, which run each job on the event loop after a seeded delay.
 
-    `halt` simulates a power failure: no further job starts, and every waiting or new caller is cancelled. `after_job`
-    is called before a job's result is delivered, and may call `halt`. `lag` returns the additional delay of a job on a
-    lane, in seconds.
+    The jobs of each queue (`Lane`) run in order. `halt` simulates a power failure: no further job starts, and every
+    waiting or new caller is cancelled. `after_job` is called before a job's result is delivered, and may call `halt`.
+    `lag` returns the additional delay of a job in a queue, in seconds.
     """
 
     def __init__(

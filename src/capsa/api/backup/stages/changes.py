@@ -57,7 +57,10 @@ def worst_copies(one: Copies | None, other: Copies) -> Copies:
 
 
 class FolderChanges:
-    """The changes of one folder since its last backup. The scan is left in the findings of the sources."""
+    """Finds the files of a folder that have changed since its last backup, so that the others can be skipped.
+
+    The result of the scan is stored in `sources.findings`, for the later stages of the backup.
+    """
 
     def __init__(self, connection: CommandContext, settings: BackupSettings, sources: PutSources) -> None:
         assert sources.findings is not None
@@ -141,9 +144,11 @@ class FolderChanges:
         return sum(one.size or 0 for one in scan.changes or () if isinstance(one, Job))
 
     async def check_unchanged(self, *, local_copy: bool) -> Unchanged:
-        """Sum up the unchanged files. If any is lost, or keeps an unwanted local copy, all files are compared.
+        """Return the number, size and copy counts of the files that this incremental backup skips as unchanged.
 
-        Missing copies are no reason for that, because the node and the update of the targets make them.
+        If such a file's stored data is lost, or has a local copy although `local_copy` is false, the backup compares
+        all files with the catalog instead. Missing copies are no reason for that, because the node and the update of
+        the targets make them.
         """
         connection, settings, scan, cached = self._connection, self._settings, self.findings.scan, self._cached
         self._local_copy = local_copy

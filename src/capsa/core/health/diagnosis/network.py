@@ -112,7 +112,11 @@ def check_own_addresses(answers: Sequence[Answer], *, listening: bool, reachable
 
 
 def check_router(state: str, addresses: Sequence[str], sentence: str, advice: Hint) -> Finding:
-    """Check that the router forwards the port, as its owner wants; the arguments are those of a `RouterReport`."""
+    """Return the health finding on whether the router forwards the node's port.
+
+    `state` is the result of the attempt, such as `open` or `failed`, and `sentence` describes it for the user.
+    `addresses` are the node's public addresses.
+    """
     if state == "open":
         return Finding("router", Level.OK, f"{sentence} The public address is {listed(addresses)}.", advice)
     if state == "elsewhere":
@@ -361,7 +365,10 @@ def has_misplaced_files(failure: str) -> bool:
 
 
 def describe_copies(*, joining: bool, joined: int, now: float) -> str:
-    """Return a message if a second copy of this data directory was in use within the last month; otherwise ""."""
+    """Return a message if a second copy of this data directory was in use within the last month; otherwise "".
+
+    `joining` says that the two copies' catalogs still have to be merged. `joined` is the Unix time of the last merge.
+    """
     if joining:
         return (
             "Another copy of this data directory was in use, or an old copy was restored. The next backup or "

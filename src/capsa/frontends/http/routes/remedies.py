@@ -44,7 +44,7 @@ class Banner(Struct, frozen=True):
     messages: tuple[BannerMessage, ...]
     """The current problems, the worst first. If there are none, a message says where the files are stored."""
     drilled: datetime | None
-    """When a drill passed last."""
+    """When a test restore (drill) last passed."""
 
 
 class ChosenRemedy(Struct, frozen=True):

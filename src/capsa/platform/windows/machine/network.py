@@ -1,4 +1,4 @@
-"""Read the tables of the IP Helper API."""
+"""Read the routing table and the ARP table on Windows, through the IP Helper API."""
 
 from __future__ import annotations
 

@@ -139,7 +139,11 @@ class FinalChecks:
         return ""
 
     def _never_left(self, promise: Promise, inside: Collection[str], disks: Collection[Container[bytes]]) -> bool:
-        """Whether a claim was lost because its node was revoked or rolled back before other members had copies."""
+        """Whether the loss of stored data is excused, since its node was revoked or rolled back before replicating it.
+
+        `promise` describes the data, `inside` names the computers that are still members, and `disks` has the ids of
+        the records on each disk.
+        """
         stayed = [home for home in inside if home not in self._cluster.restored]
         if promise.home in map(self._cluster.device, stayed) or promise.was_on(stayed):
             return False

@@ -32,7 +32,7 @@ class _Image(Struct, frozen=True):
     disk: SimDisk
     folder: Path
     others: list[NodeData]
-    """What the other computers had then, which the receipts in the image describe."""
+    """The data that the other computers stored when the disk image was taken, as the image's receipts describe it."""
 
 
 class Conditions:
@@ -86,7 +86,9 @@ class Conditions:
         return True
 
     async def reunite(self, how: Command, rng: random.Random) -> bool:
-        """Bring all members online, and wait until they have exchanged their heads."""
+        """Bring all members online, and wait until they know each other's newest catalogs; return whether any was
+        off.
+        """
         cluster = self._cluster
         away = [home for home in cluster.members if home in cluster.offline or not cluster.host(home).running]
         for home in away:

@@ -126,7 +126,11 @@ class HealthChecks:
         ]
 
     def _uncopied(self, before: DataView, after: DataView, others: list[NodeData]) -> set[str]:
-        """Return the ids of the snapshots in both catalogs that the others lack, and that no computer has forgotten."""
+        """Return the ids of a computer's snapshots that cannot be restored from the other computers' data (`others`).
+
+        Only snapshots count that its catalog listed both `before` and `after` the check, and that no computer has
+        forgotten.
+        """
         cluster = self._cluster
         data_view = cluster.oracle.data_view(others)
         lacking = [one for one in before.snapshots() if not data_view.has_snapshot(one) and one in after.snapshots()]
