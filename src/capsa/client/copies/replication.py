@@ -47,9 +47,7 @@ async def ask_summary(link: ControlClient) -> GradeSummary:
 
 
 async def wait_for_census(link: ControlClient) -> None:
-    """Wait, for a bounded time, until the node has asked the members what they store for the owner's other
-    computers.
-    """
+    """Wait a bounded time until the node has asked the members what they store for the owner's other computers."""
     with suppress(UnknownKindError):
         for _ in range(_CENSUS_LOOKS):
             if not (await ask_summary(link)).searching:

@@ -157,9 +157,10 @@ async def _find_short(link: ControlClient, needs: AsyncIterator[Need]) -> AsyncI
 
 
 def _subjects_of(need: Need) -> Sequence[object]:
-    """Return lookup keys for a needed file or metadata block, to find other claims (pins) that keep the same data.
+    """Return the values that identify a needed file or metadata block, to find other claims (pins) on the same data.
 
-    A file's keys are its identity and its root block. All catalog pages share one key, and other blocks use their id.
+    For a file, these are its identity and its root block. All catalog pages share one value, and other blocks use their
+    id.
     """
     if isinstance(need.entry, VersionEntry):
         return file_of(need.entry), need.entry.root

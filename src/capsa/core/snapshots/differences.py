@@ -93,9 +93,7 @@ class _Tree:
 
 
 def _take_current(trees: Sequence[_Tree], path: str) -> Steps[VersionEntry | None]:
-    """Advance the catalog trees past a path's entries, and return the file's current version, or None if it has
-    none.
-    """
+    """Advance the catalog trees past a path's entries, and return the file's current version, if any."""
     entries: list[StoredEntry] = []
     for tree in trees:
         while tree.ahead and _path_of(item := tree.ahead[-1]) == path:

@@ -58,9 +58,7 @@ class _StoredFolds(Struct, frozen=True, array_like=True):
 
 
 class _StoredLeads(Struct, frozen=True, array_like=True):
-    """The saved bootstrap addresses for finding the network, from contact cards that the owner entered, newest
-    first.
-    """
+    """The saved bootstrap addresses of the network, from contact cards that the owner entered, newest first."""
 
     addresses: tuple[str, ...]
 
@@ -281,9 +279,7 @@ class Members(Component):
         return self._revoked
 
     def is_inherited(self, part: ClaimPart) -> bool:
-        """Whether this node has taken over the blocks in `part`, because a revoked computer of its owner stored
-        them.
-        """
+        """Whether this node has taken over the blocks in `part` from a revoked computer of the same owner."""
         return part.owner == self._config.owner and part.home in self.revoked_devices()
 
     def has_inherited(self, node: NodeId, part: ClaimPart) -> bool:

@@ -45,9 +45,7 @@ class OfferedHeads(Component):
     def __init__(self, context: NodeContext) -> None:
         super().__init__(context)
         self.confirmed: dict[bytes, bool] = {}
-        """For each catalog head (root pointer) that awaits its commit, whether another node has confirmed storing
-        it.
-        """
+        """For each uncommitted catalog head (root pointer), whether another node has confirmed storing it."""
         self.undecided: PublishHead | None = None
         self.pages: tuple[bytes, ...] = ()
         """The ids of the claims (pins) on the catalog blocks that the last uncommitted catalog update wrote."""

@@ -182,9 +182,7 @@ class OffloadedClaims:
         return {packed[at : at + BATCH_SIZE] for at in range(0, len(packed), BATCH_SIZE)}
 
     def parts(self) -> list[bytes]:
-        """Return the digests of the signed block lists (claim parts) with data that is to be kept only on other
-        nodes.
-        """
+        """Return the digests of the signed block lists with data that is to be kept only on other nodes."""
         return self.database.blobs("SELECT digest FROM parts WHERE number IN (SELECT part FROM offloaded)")
 
     def whole(self, claims: Sequence[bytes]) -> dict[ClaimId, Redundancy]:

@@ -63,9 +63,7 @@ class ParityUpkeep:
 
     @staticmethod
     def of(connection: TargetConnection, store: TargetStore, states: States) -> ParityUpkeep | None:
-        """Create the maintainer of parity files for a target being written; None if its kind of target has no
-        parity.
-        """
+        """Create the maintainer of parity files for a target being written; None if its kind has no parity."""
         bucket = connection.parity_bucket(states.prefix)
         return (
             ParityUpkeep(connection.id, connection.parity, bucket, store, states)
@@ -102,8 +100,9 @@ class ParityUpkeep:
                     await self._repair_object(path, name)
 
     async def verify_states(self) -> None:
-        """Compare each state file (manifest) on a target with its spare copy; rewrite any damaged, stale or missing
-        one.
+        """Compare each state file (manifest) on a backup target with its spare copy.
+
+        Whichever of the two is damaged, stale or missing is rewritten.
         """
         with _postponing():
             async for name, _ in self._states.oldest_first():

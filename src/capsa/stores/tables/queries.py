@@ -160,9 +160,7 @@ class Queries:
         return self._place("SELECT segment, offset, length FROM parts WHERE digest = ? AND segment <> 0", digest)
 
     def note_place(self, digest: bytes) -> Place | None:
-        """Return where a release (a signed request to unpin blocks) is stored on disk; None if it is unknown or
-        lost.
-        """
+        """Return where a release (a signed request to unpin blocks) is stored; None if it is unknown or lost."""
         return self._place("SELECT segment, offset, length FROM notes WHERE digest = ? AND segment <> 0", digest)
 
     def notes_ending(self, owner: OwnerId, claims: Sequence[ClaimId], limit: int) -> list[bytes]:
@@ -199,8 +197,9 @@ class Queries:
         return [block for block in blocks if block in claimed]
 
     def parts(self, owner: OwnerId | None) -> list[bytes]:
-        """Return the digests of the stored claim parts (signed lists of blocks to keep) of an owner, or of all if
-        None.
+        """Return the digests of an owner's stored claim parts (signed lists of blocks to keep).
+
+        If `owner` is None, those of all owners are returned.
         """
         if owner is None:
             return self._column("SELECT digest FROM parts WHERE segment <> 0 ORDER BY digest")
@@ -372,9 +371,7 @@ class Queries:
         ]
 
     def signed_place(self, kind: RecordKind, identifier: bytes) -> Place | None:
-        """Return where a signed pin or unpin record is stored on disk; None if it is not stored, or is of another
-        kind.
-        """
+        """Return where a signed pin or unpin record is stored; None if it is missing, or of another kind."""
         match kind:
             case RecordKind.CLAIM:
                 return self.part_place(identifier)

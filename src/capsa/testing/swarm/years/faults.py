@@ -46,7 +46,7 @@ class FaultInjector:
     # --- the owner's computers
 
     async def lose(self, how: Command, rng: random.Random) -> bool:
-        """Simulate the loss of one of the owner's computers with all its data, and cut its power."""
+        """Simulate the loss of a computer with all its data, and cut its power."""
         self.lose_now(how.home)
         await self._cluster.cut_power(how.home)
         return True

@@ -140,9 +140,7 @@ class Model:
             self.backed_up.clear()
 
     def is_rewritten(self, *, since: float) -> bool:
-        """Whether deleted files may have reappeared since a time, through a simulated attack, its undoing or a
-        rollback.
-        """
+        """Whether a simulated attack, its undoing or a rollback may have revived deleted files since a time."""
         return bool(self._rewriting or self.forks) or self._rewritten > since
 
     def _excuse_rewritten(self) -> None:
