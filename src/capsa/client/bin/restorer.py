@@ -221,8 +221,7 @@ class BinRestorer:
         return restoring
 
     async def finish(self, restoring: Sequence[PendingRestore], progress: Progress = ignore_progress) -> list[Stored]:
-        """Complete the restore of removed file versions: fetch their blocks, claim (pin) them, and add them to the
-        catalog.
+        """Finish restoring removed file versions: fetch and claim (pin) their blocks, and add them to the catalog.
 
         Returns the outcomes, with the failures first. The caller must have recorded the claims in the crash journal.
         """

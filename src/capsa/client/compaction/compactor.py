@@ -168,9 +168,7 @@ class Compactor:
         return _Move(need, claim, piece)
 
     async def _claim_remotely(self, claim: PackClaim, old_packs: Collection[BlockId]) -> None:
-        """Extend a repacked file's new claim (pin) to the old packs on other nodes that it still needs, without
-        fetching them.
-        """
+        """Extend a repacked file's new claim (pin) to the old packs that it still needs, without fetching them."""
         parts = self._recorder.signer.adopting(listed=True)
         for packs in batched(claim.take_among(old_packs), PART_BLOCKS_MAX):
             await parts.add(claim.open, packs, elsewhere=True)

@@ -86,9 +86,7 @@ class Uplink:
         return self._period_size * (_FAST_PERIODS if was_fast else 1)
 
     def _is_slow(self, period: Period) -> bool:
-        """Whether uploading to each peer is so slow that its speed test should end early, to let peers forward
-        instead.
-        """
+        """Whether uploading to each peer is so slow that its speed test ends early, to try forwarding by peers."""
         return not period.passes_on and period.size < period.busy * self._fast_rate / 4
 
     def _better(self, now: float) -> bool:

@@ -86,8 +86,7 @@ class WatchedPart(Struct):
         self.offloaded = self.without_local_copy = sum(self.claimed.values()) & ~self.held.get(self.home, 0)
 
     def holders(self, statuses: Mapping[NodeId, HolderStatus]) -> Mapping[NodeId, int]:
-        """Return, for each node, a bit mask of the blocks that count as copies of another of the owner's computers'
-        data.
+        """Return, for each node, a bit mask of the blocks there that count as copies of another computer's data.
 
         While the storing computer is online and has a block, only the copies for which it has receipts count, and no
         cached copies. If it is offline and was never asked, it is assumed to have the blocks that it has uploaded.

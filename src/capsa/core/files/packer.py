@@ -44,7 +44,7 @@ class Pack:
 
 
 class Piece(Struct, frozen=True):
-    """The location and encryption key of a file chunk or Merkle tree page, in a pack that may still be unfinished.
+    """The location and encryption key of a chunk or Merkle tree page, in a pack that may still be unfinished.
 
     `stored` is the encrypted size within the pack. `length` and `digest` describe the plaintext.
     """
@@ -95,9 +95,7 @@ class Content(Struct, frozen=True):
 
 
 class Packer:
-    """Encrypts file chunks and Merkle tree pages into pack files, and starts a new pack when the current one is
-    full.
-    """
+    """Encrypts file chunks and Merkle tree pages into pack files, and starts a new pack when one is full."""
 
     def __init__(self, secret: bytes, seed: bytes, shape: Shape) -> None:
         """Create a packer. `secret` is the owner's convergence key.
@@ -223,9 +221,7 @@ class PackedTree:
         self._levels.append(chunk)
 
     def finish(self, metadata: Metadata, digest: bytes) -> Piece:
-        """Complete the file's Merkle tree after its last chunk, and return the location of the tree's root in its
-        pack.
-        """
+        """Complete the file's Merkle tree after its last chunk, and return the pack location of the tree's root."""
         height, entries = self._levels.finish()
         root = self._packer.add_root(metadata, Content(Kind.FILE, self.size, digest, height=height, entries=entries))
         self._pieces.append(root)

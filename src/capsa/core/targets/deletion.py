@@ -35,8 +35,7 @@ def binning_time(now: float, states: Sequence[StateName]) -> float:
 def find_never_listed(
     on_target: Set[bytes], at_home: Set[bytes], listed: Set[bytes], states: Sequence[StateName]
 ) -> set[bytes]:
-    """Find the data on a backup target that certainly no state file (manifest) has ever listed, so no recovery needs
-    it.
+    """Find the data on a backup target that certainly no state file (backup manifest) has ever listed.
 
     All sets hold digests of claim parts (signed block lists). `listed` has the parts of all remaining `states`, which
     are given with the oldest first. A deleted state file may have listed further parts. But an update lists every part
@@ -47,8 +46,7 @@ def find_never_listed(
 
 
 def outdated_states(states: Sequence[StateName], *, now: float, ripe: float) -> list[StateName]:
-    """Select which of one computer's old state files (backup manifests) to delete from a target, given the oldest
-    first.
+    """Select which of a computer's state files (backup manifests), given oldest first, to delete from a target.
 
     They are thinned to one per minute, hour or day, depending on their age. Those that were superseded at or before the
     Unix time `ripe` have expired.
@@ -62,8 +60,7 @@ def outdated_states(states: Sequence[StateName], *, now: float, ripe: float) -> 
 
 
 def reaches_back(states: Sequence[StateName], complete: StateName | None, *, before: float, ripe: float) -> bool:
-    """Whether a target still has the backup that was a computer's newest just before the Unix time `before`, if any
-    was.
+    """Whether a target still has the last backup, if any, that a computer wrote before a given Unix time.
 
     `states` are the computer's state files (backup manifests), the oldest first. They expire in that order, except for
     the last complete one, `complete`. Those superseded at or before the Unix time `ripe` have expired.

@@ -205,8 +205,7 @@ class Uploads(TaskOwner):
         return upload
 
     def offer(self, upload: Upload) -> int:
-        """Return the byte offset at which a client may resume, by taking over the latest matching upload if that is
-        idle.
+        """Return the byte offset at which a client may resume the latest matching upload, if that upload is idle.
 
         The earlier upload may be of a different file. A client that cannot prove otherwise is rejected once, and its
         own upload is then the latest.

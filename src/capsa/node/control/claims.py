@@ -47,9 +47,7 @@ class Run(Struct, frozen=True):
     first: int
     """The index of the first block within the claim part."""
     blocks: Sequence[tuple[BlockId, int, ClaimItem]]
-    """Each block's id, size in bytes, and the terms of the claim that pins it; empty if the block list is
-    unreadable.
-    """
+    """Each block's id, size in bytes, and the terms of its claim (pin); empty if the block list is unreadable."""
 
 
 async def read_runs(

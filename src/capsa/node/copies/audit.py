@@ -292,8 +292,7 @@ class Auditor(Component):
             self._replicator.check([part], at_once=False)
 
     async def _find_others(self, giver: NodeId, digest: bytes, indexes: Sequence[int]) -> dict[NodeId, HeldBlocks]:
-        """Find other nodes that prove to store the blocks which the node `giver` is deleting; return the blocks of
-        each.
+        """Find other copies of the blocks that the node `giver` is deleting; return the proven blocks by node.
 
         `digest` identifies a claim part (signed block list), and `indexes` the blocks in it. Only likely holders are
         asked.
@@ -400,8 +399,9 @@ class Auditor(Component):
             await asyncio.sleep(self._timing.confirm_returned)
 
     def _sample(self, parts: Sequence[PartHolding], count: int) -> list[PartHolding]:
-        """Choose the blocks that a holder must prove in an audit: up to `count` from each of `count` random claim
-        parts.
+        """Choose the blocks that a holder must prove in an audit: up to `count` in each of `count` claim parts.
+
+        Both the claim parts (signed block lists) and their blocks are drawn at random.
         """
         drawn = [parts[self._random_below(len(parts))] for _ in range(count if parts else 0)]
         sample = []

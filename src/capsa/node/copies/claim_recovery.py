@@ -33,8 +33,7 @@ class ClaimRecovery(Component):
 
     @asynccontextmanager
     async def taking(self, part: ClaimPart) -> AsyncIterator[Set[ClaimId]]:
-        """Resume tracking the copies of a claim part (signed block list) that a rollback of the data directory had
-        lost.
+        """Resume tracking the copies of a claim part (signed block list) lost in a rollback of the data directory.
 
         The caller stores the claim part within the context. Yields the released claims, whose blocks need not be
         downloaded. The copy records are created first, because an interrupted download of lost data does not revisit a

@@ -84,9 +84,7 @@ class InheritanceSearch(Component):
 
     @property
     def unasked(self) -> list[NodeId]:
-        """Return the nodes that have not been asked yet, and so may hold revoked computers' data that is unknown
-        here.
-        """
+        """Return the nodes that were not asked yet, and so may hold revoked computers' data that is unknown here."""
         return [node for node in self._members.others() if node in self._progress.unasked]
 
     def awaited(self) -> list[NodeId]:

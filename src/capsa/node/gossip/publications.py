@@ -86,9 +86,7 @@ class PublicationExchange(Component):
             self._opened.put_nowait(session)
 
     async def run(self) -> None:
-        """Gossip the members' lists of published folders until cancelled: on connecting, periodically, and on
-        changes.
-        """
+        """Gossip the lists of published folders until cancelled: on connecting, periodically, and on changes."""
         try:
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._ask_new(group))
@@ -191,9 +189,7 @@ class PublicationExchange(Component):
                 await self._exchange(session)
 
     async def _pass_on(self) -> None:
-        """Save and gossip changed lists of published folders, at a limited rate, so no member can keep this node
-        busy.
-        """
+        """Save and gossip changed lists of published folders, throttled so that no member can keep this node busy."""
         while True:
             await self._changed.wait()
             self._changed.clear()
@@ -238,9 +234,7 @@ class PublicationExchange(Component):
             return False
 
     async def compare(self, session: Session, message: ComparePublications, payload: memoryview) -> Answer:
-        """Answer a peer's checksum of its lists of published folders: confirm a match, or send the digests known
-        here.
-        """
+        """Answer a peer's checksum of its lists of published folders: confirm a match, or send the local digests."""
         current = self._current()
         if message.sum == sum_of(current):
             return PublicationNames(same=True), ()

@@ -36,9 +36,7 @@ class NetworkSecrets(Component):
         self._first = commit(self._config.network, self._config.secret)
         self._held = {self._first: self._config.secret}
         self._heard: dict[OwnerId | None, bytes] = {}
-        """The last network secret that each member sent, kept in memory until a signed membership record confirms
-        it.
-        """
+        """The last network secret from each member, kept in memory until a signed membership record confirms it."""
         self._saving = asyncio.Lock()
         self._seen = -1
         self._order = SecretOrder()

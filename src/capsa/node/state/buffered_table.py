@@ -78,9 +78,7 @@ class BufferedTable:
             self._logged.pop(name, None)
 
     def flush(self) -> None:
-        """Merge this process's buffered writes into the main table before exit, as older releases read only that
-        table.
-        """
+        """Merge this process's buffered writes into the main table before exit. Older releases ignore the buffer."""
         if self._has_appended:
             self._merge()
 

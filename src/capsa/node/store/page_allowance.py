@@ -50,8 +50,7 @@ class PageAllowance(Component):
             await self._store.put_pages(claim, batch)
 
     async def claim(self, part: ClaimPart, refusal: NoSpaceError) -> None:
-        """Accept a claim part (request to keep blocks) despite a full quota if an exemption applies, or raise
-        `refusal`.
+        """Accept a claim part (request to keep blocks) despite a full quota if it is exempt, or raise `refusal`.
 
         Exempt are claims on blocks in the bin (trash), and claims on catalog pages within the owner's extra allowance.
         """
@@ -66,8 +65,7 @@ class PageAllowance(Component):
             await self._store.claim(part)
 
     async def _charge(self, owner: OwnerId, sizes: dict[bytes, int], refusal: NoSpaceError) -> None:
-        """Charge catalog data to the extra space that an owner gets beyond its quota; raise `refusal` if it does not
-        fit.
+        """Charge catalog data to an owner's extra space beyond its quota; raise `refusal` if it does not fit.
 
         `sizes` has the bytes of each block or claim part, by its id. Call this before storing them, so that a crash in
         between cannot leave them uncharged.

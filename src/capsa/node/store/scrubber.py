@@ -58,9 +58,7 @@ class Scrubber(Component):
         await self._worker.run(at_once=True)
 
     async def scrub_until(self, until: float) -> None:
-        """Verify stored blocks without pauses, until no more scrubbing is due or the event loop's time reaches
-        `until`.
-        """
+        """Verify stored blocks without pauses, until no scrubbing is due or the event loop's time is `until`."""
         while loop_time() < until:
             await self._scrub_next()
             if not (await self.progress()).under_way:

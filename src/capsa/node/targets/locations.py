@@ -158,9 +158,7 @@ class TargetLocations(Component):
         return {part for part, gaps in (await self._on_disk(self._rows.of_target, target)).items() if gaps}
 
     async def has_unexplained_loss(self, target: str) -> bool:
-        """Whether a backup target has lost manifests (state files) or blocks, other than what another computer
-        removed.
-        """
+        """Whether a backup target has lost state files (manifests), or blocks that no other computer released."""
         if (listing := self._registry.get(target).listing) and listing.fault:
             return True
         for digest, gaps in (await self._on_disk(self._rows.of_target, target)).items():
@@ -378,8 +376,7 @@ class TargetLocations(Component):
             connection.forget_reported()
 
     async def _find_hidden(self, states: Sequence[AuthenticState], gaps: Mapping[bytes, int]) -> set[bytes]:
-        """Find intact data on a backup target that does not count as a copy, since the catalog that lists it is
-        damaged.
+        """Find intact data on a backup target that does not count as a copy, because its catalog is damaged.
 
         That is the catalog of another computer on a shared target, which only that computer's update repairs. Returns
         digests of claim parts (signed block lists). `gaps` has a bit mask of each claim part's missing blocks.
@@ -397,9 +394,7 @@ class TargetLocations(Component):
         return {digest for digest in hidden - shown if not gaps.get(digest)}
 
     async def _find_gaps(self, connection: TargetConnection, part: ClaimPart) -> int:
-        """Return a bit mask of the still needed blocks of a claim part (signed block list) that a backup target
-        lacks.
-        """
+        """Return a bit mask of the needed blocks of a claim part (signed block list) that a backup target lacks."""
         missing = set(await connection.find_missing(list(await live_blocks(self._segments, part, self._clock.now()))))
         return bits_of(index for index, block in enumerate(part.ids) if block in missing)
 

@@ -95,8 +95,7 @@ class ObjectTable:
     def add(
         self, objects: Iterable[tuple[StoredObject, Sequence[Record]]], partial: Container[ObjectName] = ()
     ) -> None:
-        """Durably add bucket objects to the local cache, each with the list of records (such as blocks) that it
-        contains.
+        """Durably add bucket objects to the local cache, each with the list of its records (such as blocks).
 
         `partial` names the objects whose lists are incomplete because of read errors.
         """

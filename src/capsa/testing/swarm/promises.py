@@ -53,9 +53,7 @@ class Promise:
     """The simulated hosts that really had the data when it was acknowledged: a set for its claim and for each block."""
 
     def was_on(self, hosts: Collection[str]) -> bool:
-        """Whether the given simulated hosts together had all the promised data, and its claim, when it was
-        acknowledged.
-        """
+        """Whether these simulated hosts together had all the promised data and its claim when it was acknowledged."""
         return not any(holders.isdisjoint(hosts) for holders in self.holders)
 
 
@@ -97,9 +95,7 @@ class Promises:
         self._newest: dict[tuple[str, NodeId], int] = {}
 
     def kept(self, now: float) -> Iterator[Promise]:
-        """Yield the acknowledged writes that must still exist at the Unix time `now`: not released, or still
-        retained.
-        """
+        """Yield the acknowledged writes that must exist at the Unix time `now`: not released, or still retained."""
         for promise in self._promises.values():
             if promise.claim not in self._released or promise.retain_until > now:
                 yield promise

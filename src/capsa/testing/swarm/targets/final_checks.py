@@ -138,9 +138,7 @@ class FinalChecks:
             owner.folder(home).change(self._rng, cluster.host(home).clock.now())
 
     async def _rewrite_worn_files(self, how: Command) -> None:
-        """Run `target sync --check`, and check that it rewrites this computer's target files with simulated bad
-        sectors.
-        """
+        """Check that `target sync --check` rewrites this computer's target files that have simulated bad sectors."""
         await self._owner.sync_targets(how, check=True)
         prefix = short_id(self._cluster.node(how.home))
         left = [one.name for medium in self._shelf for one in medium.wear if f"/{prefix}" in one.name]
