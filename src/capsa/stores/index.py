@@ -295,8 +295,7 @@ class Index(Queries):
             self._lost_claims.open()
 
     def restart_grace_periods(self, now: int) -> None:
-        """Postpone the deletion of all unpinned blocks if damage may have destroyed claims (pins) that were not
-        indexed.
+        """Postpone the deletion of all unpinned blocks if damage may have destroyed unindexed claims (pins).
 
         The grace periods restart at the Unix time `now` for blocks that await their claim, blocks in the bin, and
         blocks whose claims are all released. Lost claim parts that protect nothing are dropped, too. Call this after

@@ -37,14 +37,13 @@ _MODES: Final = {Kind.FILE: stat.S_IFREG | 0o600, Kind.FOLDER: stat.S_IFDIR | 0o
 
 
 class _Piece(Struct, frozen=True):
-    """A slice of a stored file that was read ahead for a ZIP archive.
-
-    `start` is the slice's offset in the file. `root` is the file's metadata record, or the error if the read failed.
-    """
+    """A slice of a stored file that was read ahead for a ZIP archive, or the error of that read."""
 
     version: VersionEntry
     root: Root | CapsaError
+    """The root of the file's Merkle tree, which has its metadata; or the error if the read has failed."""
     start: int = 0
+    """The offset in the file at which this slice begins."""
     data: bytes = b""
 
 

@@ -71,9 +71,7 @@ class SealedPage(msgspec.Struct, frozen=True):
 
     @property
     def cap(self) -> Cap:
-        """Return the cap (read capability: block id and key) of the file whose Merkle tree has this node as its
-        root.
-        """
+        """Return the cap (read capability) of the file whose Merkle tree has this node as its root."""
         return Cap(self.id, self.key)
 
     def __repr__(self) -> str:

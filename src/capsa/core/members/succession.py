@@ -71,7 +71,7 @@ class Succession(Struct, frozen=True):
         return revocation.digest in self.upheld and revocation.signer in self.leaders
 
     def comes_too_late(self, signer: bytes, naming: Naming, digest: bytes) -> bool:
-        """Whether a former network leader's nomination of a successor predates the one by which a member took over.
+        """Whether a nomination of the network's next leader predates the one by which its signer was replaced.
 
         Such a nomination is refused, because it would retroactively change who leads the network.
         """

@@ -241,8 +241,7 @@ class Verifier(Component):
     # --- steps for both kinds of files
 
     async def _ask(self, blocks: Sequence[_Block], asked: Mapping[int, Sequence[NodeId]], *, deep: bool) -> Findings:
-        """Check the local copies of blocks, ask other nodes for proofs of storage, and record the results in the
-        blocks.
+        """Check the local copies of blocks, ask other nodes for proofs of storage, and record the results.
 
         `asked` maps each block's index to the nodes to ask. With `deep`, whole blocks are read instead of samples. A
         node that does not answer counts as offline.

@@ -223,9 +223,7 @@ class State:
             self.set_value(key, value)
 
     def known(self) -> tuple[list[bytes], list[bytes], list[bytes]]:
-        """Return all saved gossip as three lists of signed bytes: membership statements, node records, catalog
-        heads.
-        """
+        """Return all saved gossip in signed form: the membership statements, node records and catalog heads."""
         return (
             self.database.blobs("SELECT signed FROM statements"),
             self.database.blobs("SELECT signed FROM records"),

@@ -162,9 +162,7 @@ class TargetCollector(Component):
         return not (await store.lost_parts() or await self._find_damage(connection, store, states))
 
     async def _note_clock(self, connection: TargetConnection, now: float) -> ClockHistory:
-        """Record the time of a garbage collection on a target, and return the recent times, which reveal clock
-        jumps.
-        """
+        """Record the time of a target's garbage collection; return the recent times, which reveal clock jumps."""
         record = self._registry.get(connection.id)
         history = (record.clock if record.clock.last else ClockHistory(last=record.last_collection)).seen(now)
         await self._registry.change(connection.id, clock=history)

@@ -229,9 +229,7 @@ class ClaimRows:
         self.drop(_LOST_AND_SPENT, ())
 
     def _restore_place(self, table: str, column: str, number: int, place: Place) -> None:
-        """Point the index row of a lost pin or unpin record (claim part or release) to its rewritten copy in the
-        log.
-        """
+        """Point the index row of a lost pin or unpin record to its rewritten copy in the log."""
         self._db.execute(
             f"UPDATE {table} SET segment = ?, offset = ?, length = ? WHERE {column} = ?",
             (place.segment, place.offset, place.length, number),

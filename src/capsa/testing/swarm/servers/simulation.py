@@ -103,9 +103,7 @@ class ServersSimulation:
         return [view.path async for view in views if any(one.id not in self._seen for one in view.versions[1:])]
 
     async def _compare(self) -> list[Answers]:
-        """Check that the nodes in each network partition report the same files and health; return one report for
-        each.
-        """
+        """Check that the nodes in each network partition agree on files and health; return one report for each."""
         servers, agreed = self._servers, []
         await servers.catch_up()
         for first, *others in servers.groups:

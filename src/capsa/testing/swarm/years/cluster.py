@@ -246,9 +246,7 @@ class Cluster(Machines):
         return self.grid.power_off(home)
 
     async def cut_power(self, home: str) -> None:
-        """Simulate a power failure of a computer, and wait until its processes have ended, so that it can start
-        again.
-        """
+        """Simulate a power failure of a computer, and wait until the computer can start again."""
         for host in self.power_off(home):
             await host.ended()
 
@@ -355,9 +353,7 @@ class Cluster(Machines):
         return math.inf if self._busy[home] else self._idle_since.get(home, 0.0)
 
     async def command(self, how: Command, work: Callable[[CommandContext], Awaitable[T]]) -> T | CapsaError | None:
-        """Run an API call as a command on a simulated computer; return its result, its error, or None if it was
-        killed.
-        """
+        """Run an API call on a simulated computer; return its result, its error, or None if it was killed."""
         keys = None if how.locked else self.grid.members[how.home].keys
 
         async def main(client: SimulatedClient) -> T:
