@@ -43,8 +43,11 @@ from capsa.testing.swarm.years.upkeep import Upkeep, wanted_copies
 _PATIENCE_SECONDS: Final = 400.0
 _LAG_SECONDS: Final = 3600.0
 """The delay after which a node tells the owner's other computers that a backup works again."""
-_OTHER_REMEDIES: Final = ("backup", "schedule", "drill", "changes")
-"""Findings that ask for other commands than `backup` and `repair`, such as `resume`. Later steps run those."""
+_OTHER_REMEDIES: Final = ("backup", "schedule", "drill", "changes", "conflicts")
+"""Findings that ask for other commands than `backup` and `repair`, such as `resume`. Later steps run those.
+
+A conflict between two versions needs no command, because the status is green despite it.
+"""
 _LOSS_SHARE: Final = 0.2
 """The share of runs that end with the loss of a computer whose status has become green."""
 _AGAIN_SECONDS: Final = (2.0, 30.0)
