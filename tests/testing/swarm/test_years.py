@@ -177,6 +177,7 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed):
         275075,
         276249,
         282390,
+        701706,
     ],
     ids=[
         "a superseded schedule is lost",
@@ -199,6 +200,7 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed):
         "one part of an inherited claim has a local copy, and another has none",
         "a lost computer had forked, and its last catalog reached no holder",
         "a node gives a receipt for a cached block just before its rot is found",
+        "a put without a network conflicts with a lost computer's",
     ],
 )
 def test_lives_with_a_rare_coincidence_end_well(seed):
@@ -209,7 +211,7 @@ def test_lives_with_a_rare_coincidence_end_well(seed):
 @pytest.mark.full
 @pytest.mark.parametrize(
     "seed",
-    [412007, 412043, 412075, 412135, 412207, 412243, 412275, 412483, 413143],
+    [412007, 412043, 412075, 412135, 412207, 412243, 412275, 412483, 413143, 701343],
     ids=[
         "a lost computer's target is left behind",
         "an update begins before a lost computer's releases are known",
@@ -220,6 +222,7 @@ def test_lives_with_a_rare_coincidence_end_well(seed):
         "a recovered computer stores a file whose content is only on the target",
         "a target that is plugged in lacks a rotten listing, too",
         "a removal is lost with its catalog, and the target still has the file",
+        "two computers each count on the other's copy of an inherited block",
     ],
 )
 def test_lives_with_a_target_end_well(seed):

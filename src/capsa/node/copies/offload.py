@@ -376,7 +376,8 @@ class Offloader(Component):
             goals = {
                 index: goal.before_drop for index in indexes if (goal := wanted[part.ids[index]]).without_local_copy
             }
-            proven = await self._prove(part, indexes, drop_goals=goals)
+            inherited = await self._find_inherited(part, {part.ids[index] for index in goals})
+            proven = await self._prove(part, indexes, drop_goals=goals, inherited=inherited)
             # Claims that were released, or want fewer copies, have fewer receipts for the same block.
             indexes.sort(key=lambda index: (proven[index], part.blocks[index][2].claim in claims))
             places = {part.ids[index]: index for index in indexes}
@@ -390,6 +391,19 @@ class Offloader(Component):
             self._relied_on, self.pending_deletion = b"", frozenset()
         short = {index: proven[index] for block, index in places.items() if not wanted[block].may_drop(proven[index])}
         return sum(sizes[block] for block in free), short
+
+    async def _find_inherited(self, part: ClaimPart, blocks: Set[BlockId]) -> set[BlockId]:
+        """Return those of `blocks` that a revoked computer had stored, if the owner has another computer left.
+
+        Each remaining computer looks after such blocks as its own. `part` is a signed list that has all of `blocks`.
+        """
+        if not (blocks and self._members.revoked_devices() and self._members.other_computers()):
+            return set()
+        found = set[BlockId]()
+        for digest in (part.digest, *await self._segments.parts_sharing(part.digest, sorted(blocks))):
+            if (sharing := await self._storage.readable_part(digest)) and self._members.is_inherited(sharing):
+                found.update(block for block in sharing.ids if block in blocks)
+        return found
 
     async def _find_shared(self, part: ClaimPart, kept_by: Mapping[BlockId, Set[ClaimId]]) -> dict[BlockId, Redundancy]:
         """Find the blocks that remain on this disk only for the owner's other computers, which have enough copies.
@@ -517,22 +531,32 @@ class Offloader(Component):
         indexes: Sequence[int],
         without: NodeId | None = None,
         drop_goals: Mapping[int, int] | None = None,
+        inherited: Set[BlockId] = frozenset(),
     ) -> dict[int, int]:
         """Ask the online holders for proofs of storage, and return the number of proven copies by block index.
 
         `without` is a node to leave out. `drop_goals` gives the wanted copies of blocks that keep no local copy. If one
         holder proves such a block now, recent proofs by other holders count too.
+
+        `inherited` are blocks of a revoked computer. For these, one copy on the owner's other computers is not counted:
+        that computer regards it as its local copy, and would still count the copy here as the remote one.
         """
         held, answering = await self._on_disk(self._copies.held, part.digest), self._liveness.present()
         present = [node for node in held if node != without and node in answering]
         asked = {index: [node for node in present if held[node] >> index & 1] for index in indexes}
         found = await self._survey.prove(part.ids, asked)
-        short = [index for index, goal in (drop_goals or {}).items() if len(found.holders[index]) < goal]
+        computers = self._members.other_computers() if inherited else set()
+
+        def count(index: int) -> int:
+            holders = found.holders[index]
+            return len(holders) - (part.ids[index] in inherited and not computers.isdisjoint(holders))
+
+        short = [index for index, goal in (drop_goals or {}).items() if count(index) < goal]
         if short:
             self._unproven.add(part.digest)
         if short or found.lacking:
             await self._add_recent_proofs(part, [index for index in short if found.holders[index]], found)
-        return {index: len(found.holders[index]) for index in indexes}
+        return {index: count(index) for index in indexes}
 
     async def _add_recent_proofs(self, part: ClaimPart, indexes: Sequence[int], found: Findings) -> None:
         """Let recent proofs of storage count as copies, so that a block's holders need not be online together.
