@@ -14,9 +14,10 @@ from capsa.api.drill.run import drill, try_and_record
 from capsa.api.drill.unattended import UnattendedDrill
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.folder import DataDirectory
-from capsa.api.keystore import keychain, kit
+from capsa.api.keystore import kit
 from capsa.api.keystore.unlock import lock_node_keys
 from capsa.api.members.revoke import revoke
+from capsa.api.runtime import ThreadWorkers
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.client.drill.trial import DrillOptions
@@ -537,7 +538,9 @@ def test_the_node_leaves_the_line_to_others_and_waits_for_a_backup(family):
 @pytest.mark.full
 def test_the_node_ends_its_try_when_the_keys_are_locked(family, monkeypatch):
     monkeypatch.delenv("CAPSA_PASSPHRASE", raising=False)
-    monkeypatch.setattr(keychain, "recall_keys", lambda home: None)
+    monkeypatch.setattr("capsa.api.keystore.unattended.recall_keys", lambda home: None)
+    # Simulated time would race ahead of real threads.
+    monkeypatch.setattr(ThreadWorkers, "run", lambda workers, lane, work: asyncio.sleep(0, work()))
     monkeypatch.setattr(asyncio, "to_thread", lambda work, home: asyncio.sleep(0, work(home)))
     entropies, derive = [], OwnerKeys.from_entropy
     monkeypatch.setattr(OwnerKeys, "from_entropy", lambda entropy: entropies.append(entropy) or derive(entropy))
