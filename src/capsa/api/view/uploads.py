@@ -58,7 +58,7 @@ class NoUploadError(NotFoundError):
 
 
 class Upload(Struct, frozen=True):
-    """An unfinished upload."""
+    """A multipart upload that a client has begun, and has neither completed nor aborted."""
 
     id: str
     record: UploadRecord

@@ -175,7 +175,7 @@ def former_roots(view: PathView, version: VersionEntry) -> list[BlockId]:
 
 
 def is_shared(view: PathView, version: VersionEntry) -> bool:
-    """Whether the cap of a version was handed out."""
+    """Whether the owner has shared a file version by giving out its cap (read capability)."""
     return version.root in shared_roots(view.removals)
 
 

@@ -321,7 +321,10 @@ class FinalChecks:
         return outcome if isinstance(outcome, str) else f"cannot list: {outcome!r}"
 
     async def _lack(self, home: str) -> str:
-        """Describe what a target really lacks, if anything: then an alarm is not false, but the advice has failed."""
+        """Describe a file or snapshot of the computer `home` that cannot be recovered from one of its targets.
+
+        The result is empty if there is none, in which case a health warning about the targets is a false alarm.
+        """
         if (outcome := await self._statements.run(Command(home), list_snapshots)) is None:
             return "the files cannot be listed, and "
         snapshots, observation = outcome
