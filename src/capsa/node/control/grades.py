@@ -225,12 +225,13 @@ class GradeHandlers(Component):
         claims = message.claims
         if len(message.blocks) != len(claims):
             raise ProtocolError("Each claim needs its number of blocks.")
+        has_caught_up = await self._census.catch_up_locally()
         own, _ = await self._damage.count(claims, self._liveness.holders())
         counted = await self._on_disk(self._copies.block_counts, claims)
         watched, whole, sure = (
             await self._census.grade(claims),
             await self._has_local_copies(),
-            await self._has_heard_from_all(),
+            has_caught_up and await self._has_heard_from_all(),
         )
         recorded, hoped = await self._count_with_absent(claims, own)
         uncounted = [ClaimId(claim) for claim, status in zip(claims, own, strict=True) if status is None]

@@ -155,6 +155,8 @@ class Census(Component):
         """
         if not self.other_heads():
             return True
+        if self._must_poll_locally():
+            return await self.catch_up_locally()
         has_faults, is_being_copied = self._cached_fault_summary()
         doubtful = doubtful or has_faults or self._tried != self.heard.keys()
         pause = self._timing.confirm_returned if doubtful else self._timing.confirm
@@ -165,11 +167,33 @@ class Census(Component):
             not self._is_recent() or self._online_nodes() - (self._tried - self._met) or self._absent() != self._missed
         )
         if (changed or loop_time() >= self._looked_at + pause) and loop_time() >= self._rest_until:
-            if self._idle.is_set():
-                self._idle.clear()
-                self._worker.wake()
+            self._start_poll()
             await wait_at_most(self._timing.hedge, self._idle)
         return self._is_recent()
+
+    async def catch_up_locally(self) -> bool:
+        """If the network has no other node, wait until the claims of all known catalogs are monitored.
+
+        Such a node has nobody's answer to wait for, so it would report the files of a catalog that a target has just
+        brought as lost. Its poll reads only the local disk, and therefore needs neither a timeout nor a pause.
+
+        Returns False if that poll is still needed afterwards, for example because the disk has failed.
+        """
+        if self._must_poll_locally():
+            # A poll that is under way may have begun before the catalog arrived.
+            await self._idle.wait()
+        if self._must_poll_locally():
+            self._start_poll()
+            await self._idle.wait()
+        return not self._must_poll_locally()
+
+    def _must_poll_locally(self) -> bool:
+        return not self._peers.members.others() and self._heads != self.other_heads()
+
+    def _start_poll(self) -> None:
+        if self._idle.is_set():
+            self._idle.clear()
+            self._worker.wake()
 
     def _cached_fault_summary(self) -> tuple[bool, bool]:
         """Return whether any claim is unsafe, and whether a computer with under-replicated claims is online.

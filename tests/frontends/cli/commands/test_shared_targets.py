@@ -21,6 +21,7 @@ from capsa.core.backup.settings import BackupSettings
 from capsa.core.catalog.labels import Labels
 from capsa.errors import CapsaError
 from capsa.frontends.cli.exits import Exit
+from capsa.node.copies.census import Census
 from capsa.node.targets import recovery
 from tests.frontends.cli.commands.small_target import EMPTY, MB, ann, read
 from tests.frontends.cli.inprocess import run
@@ -285,8 +286,25 @@ def test_a_read_of_its_needed_data_that_is_gone_does(ann, copy):
         assert "may be failing" in run(ann.home, "target", "sync").stderr
 
 
+@pytest.fixture(params=["quick", "resting", "slow"])
+def census(request, monkeypatch):
+    """In a large store, the census rests after each poll, and a poll takes longer than a status waits for members."""
+    watch_parts = Census._watch_parts
+
+    async def watch_a_large_store(census):
+        for _ in range(300):
+            await census._on_disk(lambda: None)
+        return await watch_parts(census)
+
+    if request.param == "resting":
+        monkeypatch.setattr("capsa.node.copies.census.pause_after_count", lambda seconds: 600.0)
+    if request.param == "slow":
+        monkeypatch.setattr(Census, "_watch_parts", watch_a_large_store)
+        monkeypatch.setattr("capsa.node.copies.census.wait_at_most", lambda seconds, event: asyncio.sleep(0))
+
+
 @without_nodes
-def test_a_status_with_locked_keys_knows_the_files_that_an_update_has_brought(ann, copy):
+def test_a_status_with_locked_keys_knows_the_files_that_an_update_has_brought(ann, copy, census):
     (secret := ann.folder / "secret").write_text("twelve boxers hunt")
     secret.chmod(0o600)
     ann.make("later", MB)
