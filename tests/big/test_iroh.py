@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import socket
 import subprocess
 import sys
 from contextlib import ExitStack
@@ -22,7 +23,7 @@ from capsa.testing.transports import TRANSPORT_CHECKS, Recorder, TransportCheck,
 from tests.big.network import wait_for
 from tests.homes import stop_all
 from tests.net.cast import joined_by_pools
-from tests.node.network import noise
+from tests.node.network import noise, until
 from tests.walks.lan import lan
 from tests.walks.pages import Line
 from tests.walks.walking import walking
@@ -77,7 +78,7 @@ async def test_it_listens_where_it_was_told_to(host: str, dialled: list[str]) ->
     async with opened(IrohTransport(SECRET), f"iroh://{host}:0") as server:
         told = server.listener.address
         assert told.startswith(f"iroh://{host}:")
-        places = {socket.partition(":")[0] for socket in _udp_sockets() - before}
+        places = {address.partition(":")[0] for address in _udp_sockets() - before}
         assert any(set(place) == {"0"} for place in places) == (host == "[::]")
         for one in dialled:
             here = Recorder()
@@ -89,6 +90,44 @@ def _udp_sockets() -> set[str]:
     """Local addresses and ports, as the kernel writes them: 0 and 0 stand for all."""
     tables = (Path(f"/proc/net/{name}").read_text().splitlines()[1:] for name in ("udp", "udp6"))
     return {row.split()[1] for rows in tables for row in rows}
+
+
+async def _until_only_these_are_open(sockets):
+    """The package closes its sockets in a thread of its own."""
+
+    async def are_others_closed():
+        return _udp_sockets() <= sockets
+
+    await until(are_others_closed)
+
+
+@pytest.mark.parametrize("ending", ["close", "abort"])
+@pytest.mark.parametrize("side", ["client", "server"])
+async def test_a_connection_that_has_ended_holds_no_sockets(side, ending):
+    async with opened(IrohTransport(SECRET), HERE) as server:
+        before, here = _udp_sockets(), Recorder()
+        await IrohTransport().dial(server.listener.address, here)
+        await here.write(b"here")
+        await server.until(lambda: bool(server.accepted and server.accepted[0].data))
+        assert _udp_sockets() - before
+        getattr((here if side == "client" else server.accepted[0]).connection, ending)()
+        await here.end()
+        await _until_only_these_are_open(before)
+
+
+async def test_the_error_of_a_cancelled_dial_holds_no_sockets():
+    with socket.socket(type=socket.SOCK_DGRAM) as silent:
+        silent.bind(("127.0.0.1", 0))
+        silent.setblocking(False)
+        before = _udp_sockets()
+        address = f"iroh://127.0.0.1:{silent.getsockname()[1]}/{Ed25519Key(SECRET).public.hex()}"
+        dial = asyncio.create_task(IrohTransport().dial(address, Recorder()))
+        await asyncio.get_running_loop().sock_recv(silent, 1)
+        dial.cancel()
+        with pytest.raises(asyncio.CancelledError) as caught:
+            await dial
+        await _until_only_these_are_open(before)
+        assert caught.value.__traceback__ is not None
 
 
 async def test_a_relay_that_is_gone_is_done_without() -> None:

@@ -14,6 +14,7 @@ import ctypes
 import os
 import re
 import socket
+import traceback
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack, suppress
 from typing import Any, Final, NamedTuple
@@ -132,8 +133,7 @@ class _Dialler:
     async def connect(self, key: bytes, places: list[str]) -> Any:
         """Connect to the node with the public `key`, and return the connection; None if that fails.
 
-        `places` are its socket addresses. Call `give_back` when the connection has ended. A failure is not raised,
-        because the error would keep the endpoint's sockets open for as long as it is referenced.
+        `places` are its socket addresses. Call `give_back` when the connection has ended.
         """
         import iroh
 
@@ -144,9 +144,10 @@ class _Dialler:
                 async with self._changing:
                     if self._endpoint is None:
                         self._endpoint = await bind([], None, self._relay)
-                    endpoint = self._endpoint
-                return await endpoint.connect(peer, ALPN)
+                return await self._endpoint.connect(peer, ALPN)
         except BaseException as error:
+            # iroh's frames refer to the endpoint, and would keep its sockets open for as long as the error exists.
+            traceback.clear_frames(error.__traceback__)
             await self.give_back()
             if isinstance(error, iroh.IrohError | TimeoutError):
                 return None
@@ -168,8 +169,8 @@ class _IrohConnection(QueuedConnection):
     def __init__(self, receiver: Receiver, remote: str, connection: Any) -> None:
         super().__init__(receiver, remote)
         self._connection = connection
-        """iroh's connection object. It is dropped at the end, because it keeps its sockets open while it exists."""
-        self._stream: Any
+        """iroh's connection object, or None after the connection has ended."""
+        self._stream: Any = None
         """The unidirectional QUIC stream on which this end sends."""
         receiver.connected(self)
 
@@ -195,7 +196,8 @@ class _IrohConnection(QueuedConnection):
                     self._connection.close(0, b"")
         finally:
             self._ended = True
-            self._connection = None
+            # Each of these objects keeps the endpoint's sockets open while it exists.
+            self._connection = self._stream = None
             self._outgoing.clear()
             self._receiver.disconnected(self._fault)
 
