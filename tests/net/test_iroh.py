@@ -16,6 +16,8 @@ from capsa.net.transports.urls import Url
 from capsa.testing.transports import Recorder, pattern
 
 KEY = "0a" * 32
+UNPATCHED_WRITE = iroh_ffi._UniffiRustBufferBuilder.write
+"""This is saved before any test runs, because the first use of the transport replaces it."""
 
 
 def test_an_address_may_have_a_key() -> None:
@@ -71,7 +73,7 @@ async def test_a_missing_package_is_named(monkeypatch: pytest.MonkeyPatch) -> No
 def test_the_package_copies_the_same_bytes_faster(monkeypatch: pytest.MonkeyPatch) -> None:
     """Its own way is tried, too: whoever changes what it copies into breaks both."""
     builder = iroh_ffi._UniffiRustBufferBuilder
-    monkeypatch.setattr(builder, "write", builder.write)  # so that it is put back
+    monkeypatch.setattr(builder, "write", UNPATCHED_WRITE)
     slow, written = builder.write, []
     for fast in (False, True):
         assert not fast or patch_buffer_copy(iroh_ffi)
