@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from capsa.core.control import commands as c
 from capsa.core.control import status as q
 from capsa.errors import UnreachableError
-from tests.node.network import live, until
+from capsa.node.gossip.gossiper import Gossiper
+from tests.node.network import FAST, PATIENCE_SECONDS, live, until
 
 
 @pytest.mark.gate
@@ -68,6 +71,32 @@ async def test_a_command_that_runs_without_up_is_no_node_of_the_network(tmp_path
             await until(met)
         async with network.client("ann") as ann:
             assert await ann.alive() == ["ann"]
+
+
+@pytest.mark.gate
+async def test_a_first_command_waits_until_gossip_has_named_the_other_nodes(tmp_path, monkeypatch):
+    """A connection alone names no node, so a put that began then would make no remote copy."""
+    answer, asked, may_answer = Gossiper.answer, asyncio.Event(), asyncio.Event()
+
+    async def answer_late(gossiper, session, sync):
+        if not session.dialled:
+            asked.set()
+        await may_answer.wait()
+        return await answer(gossiper, session, sync)
+
+    monkeypatch.setattr(Gossiper, "answer", answer_late)
+    async with live(tmp_path, "ann") as network:
+        await network.up("bob", listen=(), serving=False, capacity=0, timing=replace(FAST, ask=PATIENCE_SECONDS))
+        async with network.client("bob") as bob:
+
+            async def is_settled():
+                return (await bob.link.ask(c.Greet(), c.Greeted)).settled
+
+            await asked.wait()
+            assert not await is_settled()
+            may_answer.set()
+            await until(is_settled)
+            assert (await bob.link.ask(c.Greet(), c.Greeted)).members == 2
 
 
 @pytest.mark.gate

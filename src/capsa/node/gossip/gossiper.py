@@ -110,10 +110,16 @@ class Gossiper(Component):
         return count > _STREAM_HEADS
 
     def settled(self) -> bool:
-        """Whether every known node is connected, or was tried in vain."""
+        """Whether the other nodes are known, and each of them is connected or was tried in vain."""
         if self._untried and not self._pool.sessions:
             return False
-        return all(node in self._pool.sessions or node in self.prober.tried for node in self._members.others())
+        if others := self._members.others():
+            return all(node in self._pool.sessions or node in self.prober.tried for node in others)
+        # A new node learns of the others only from its first gossip exchange, and not from the handshake.
+        return self._has_synced_with_connected()
+
+    def _has_synced_with_connected(self) -> bool:
+        return self._synced_nodes >= self._pool.sessions.keys()
 
     async def catch_up(self) -> None:
         """Wait until this node has synchronised with every reachable node once since it started.
@@ -254,7 +260,7 @@ class Gossiper(Component):
         self._end_revoked()
 
     def _look_whether_caught_up(self) -> None:
-        if self._members.admitted and self.settled() and self._synced_nodes >= self._pool.sessions.keys():
+        if self._members.admitted and self.settled() and self._has_synced_with_connected():
             self._caught_up.set()
 
     async def _exchange_with_new(self, group: asyncio.TaskGroup) -> None:
@@ -394,7 +400,7 @@ class Gossiper(Component):
 
     def _may_be_partitioned(self) -> bool:
         """Whether the network may be partitioned: no known member has any of the unanswered bootstrap addresses."""
-        if not self._leads or not self._synced_nodes >= self._pool.sessions.keys():
+        if not self._leads or not self._has_synced_with_connected():
             return False
         return all(self._leads.isdisjoint(self._members.addresses(node)) for node in self._members.others())
 
