@@ -225,17 +225,22 @@ class GradeHandlers(Component):
         claims = message.claims
         if len(message.blocks) != len(claims):
             raise ProtocolError("Each claim needs its number of blocks.")
-        has_caught_up = await self._census.catch_up_locally()
         own, _ = await self._damage.count(claims, self._liveness.holders())
         counted = await self._on_disk(self._copies.block_counts, claims)
+        uncounted = [ClaimId(claim) for claim, status in zip(claims, own, strict=True) if status is None]
+        released = await self._storage.segments.released(self._config.owner, uncounted) if uncounted else ()
+        # An incremental backup asks only about own or released claims, and must not wait until all others are indexed.
+        needs_census = any(
+            claim not in released and (status is None or known < blocks)
+            for claim, status, known, blocks in zip(claims, own, counted, message.blocks, strict=True)
+        )
+        has_caught_up = not needs_census or await self._census.catch_up_locally()
         watched, whole, sure = (
             await self._census.grade(claims),
             await self._has_local_copies(),
             has_caught_up and await self._has_heard_from_all(),
         )
         recorded, hoped = await self._count_with_absent(claims, own)
-        uncounted = [ClaimId(claim) for claim, status in zip(claims, own, strict=True) if status is None]
-        released = await self._storage.segments.released(self._config.owner, uncounted) if uncounted else ()
         unasked, missing = bool(self._search.unasked), Grade.LOST if sure else Grade.UNKNOWN
         rule = self._storage.own_rule
         is_exact = not (unasked or self._search.under_way or await self._refiller.has_uncounted_copies())

@@ -288,7 +288,11 @@ def test_a_read_of_its_needed_data_that_is_gone_does(ann, copy):
 
 @pytest.fixture(params=["quick", "resting", "slow"])
 def census(request, monkeypatch):
-    """In a large store, the census rests after each poll, and a poll takes longer than a status waits for members."""
+    """Make the census behave as it does in a small store ("quick"), or in a large one.
+
+    A "resting" census pauses for long after each poll. The poll of a "slow" one takes 300 more turns on the disk, which
+    is longer than a status waits for members.
+    """
     watch_parts = Census._watch_parts
 
     async def watch_a_large_store(census):
@@ -313,6 +317,27 @@ def test_a_status_with_locked_keys_knows_the_files_that_an_update_has_brought(an
         ann("passphrase", "--new-passphrase-file", secret)
         ann("target", "sync", "--passphrase-file", secret)
         assert ann("status").last["health"] == "ok"
+
+
+@pytest.mark.parametrize("copy", ["only computer"], indirect=True)
+def test_an_incremental_backup_does_not_index_the_other_computers_claims(ann, copy, monkeypatch):
+    watch_parts, polls = Census._watch_parts, []
+
+    async def count_polls(census):
+        polls.append(census)
+        return await watch_parts(census)
+
+    with at_the_laptop(ann):
+        (work := ann.folder / "work").mkdir()
+        (work / "thesis").write_text("Chapter 1")
+        ann("backup", work, "--copies", "0")
+        monkeypatch.setattr(Census, "_watch_parts", count_polls)
+        for chapter in (2, 3):
+            (work / "thesis").write_bytes(random.Random(chapter).randbytes(MB))
+            ann("backup", work, "--copies", "0")
+        assert not polls
+        ann("status")
+        assert polls
 
 
 # --- going back in time
