@@ -23,7 +23,7 @@ from capsa.testing.transports import TRANSPORT_CHECKS, Recorder, TransportCheck,
 from tests.big.network import wait_for
 from tests.homes import stop_all
 from tests.net.cast import joined_by_pools
-from tests.node.network import noise, until
+from tests.node.network import PATIENCE_SECONDS, noise, until
 from tests.walks.lan import lan
 from tests.walks.pages import Line
 from tests.walks.walking import walking
@@ -122,12 +122,13 @@ async def test_the_error_of_a_cancelled_dial_holds_no_sockets():
         before = _udp_sockets()
         address = f"iroh://127.0.0.1:{silent.getsockname()[1]}/{Ed25519Key(SECRET).public.hex()}"
         dial = asyncio.create_task(IrohTransport().dial(address, Recorder()))
-        await asyncio.get_running_loop().sock_recv(silent, 1)
+        await asyncio.wait_for(asyncio.get_running_loop().sock_recv(silent, 1), PATIENCE_SECONDS)
         dial.cancel()
         with pytest.raises(asyncio.CancelledError) as caught:
             await dial
         await _until_only_these_are_open(before)
-        assert caught.value.__traceback__ is not None
+        # The error is kept until here, because its traceback is what could hold the sockets.
+        del caught
 
 
 async def test_a_relay_that_is_gone_is_done_without() -> None:

@@ -92,7 +92,7 @@ async def test_a_first_command_waits_until_gossip_has_named_the_other_nodes(tmp_
             async def is_settled():
                 return (await bob.link.ask(c.Greet(), c.Greeted)).settled
 
-            await asked.wait()
+            await asyncio.wait_for(asked.wait(), PATIENCE_SECONDS)
             assert not await is_settled()
             may_answer.set()
             await until(is_settled)

@@ -98,7 +98,7 @@ class Greeted(Message, frozen=True, array_like=True):
     members: Count
     """The number of known nodes, including this node."""
     settled: bool
-    """Whether the other nodes are known, and each is either connected or has been dialled without success."""
+    """Whether the node has asked which other nodes exist, and each is connected or was dialled without success."""
     refusal: Text = ""
     """The reason that a member gave for not admitting this computer, if any."""
     serving: bool = False

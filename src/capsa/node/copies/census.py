@@ -151,7 +151,8 @@ class Census(Component):
     async def catch_up(self, *, doubtful: bool) -> bool:
         """Start a poll of the holders if one is due, wait briefly, and return whether the results are up to date.
 
-        Polls are more frequent while copies are missing, or if `doubtful` says that the caller suspects a loss.
+        Polls are more frequent while copies are missing, or if `doubtful` says that the caller suspects a loss. A node
+        that is alone in its network waits for the whole poll, as in `catch_up_locally`.
         """
         if not self.other_heads():
             return True
@@ -174,8 +175,9 @@ class Census(Component):
     async def catch_up_locally(self) -> bool:
         """If the network has no other node, wait until the claims of all known catalogs are monitored.
 
-        Such a node has nobody's answer to wait for, so it would report the files of a catalog that a target has just
-        brought as lost. Its poll reads only the local disk, and therefore needs neither a timeout nor a pause.
+        Without this wait, such a node would report the files of a catalog that a target has just brought as lost,
+        because no other node's answer is outstanding. Its poll reads only the local disk, and therefore needs neither a
+        timeout nor a pause.
 
         Returns False if that poll is still needed afterwards, for example because the disk has failed.
         """

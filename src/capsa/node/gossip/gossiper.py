@@ -110,7 +110,7 @@ class Gossiper(Component):
         return count > _STREAM_HEADS
 
     def settled(self) -> bool:
-        """Whether the other nodes are known, and each of them is connected or was tried in vain."""
+        """Whether this node has asked which other nodes exist, and each of them is connected or was tried in vain."""
         if self._untried and not self._pool.sessions:
             return False
         if others := self._members.others():
