@@ -165,7 +165,7 @@ class StatusReply(Message, frozen=True, array_like=True):
     """The number of other nodes that went offline at the same time, which suggests that this node is cut off."""
     refusing: NamedNodes = ()
     """The nodes that accept no more data from this computer's owner."""
-    holders: NamedNodes = ()
+    holders: NamedNodes = msgspec.field(default=(), name="keepers")
     """The nodes whose copies of this computer's files count."""
     announced: Count = 0
     """How many of the unresponsive nodes had announced their absence."""

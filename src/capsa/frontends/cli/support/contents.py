@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Final
 
 from msgspec import Struct
-from msgspec.structs import asdict, replace
+from msgspec.structs import asdict
 
 from capsa.api.health.doctor.checks import examine
 from capsa.api.home.builds import this_build
@@ -36,6 +36,7 @@ from capsa.api.home.node_status import (
 )
 from capsa.api.home.settings import SECRET_SETTINGS, HomeSettings, read_settings
 from capsa.core.backup.settings import BackupSettings
+from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.text.charsets import decode_text
 from capsa.errors import CapsaError
 from capsa.frontends.cli.exits import as_capsa_error
@@ -75,14 +76,27 @@ class NodeDiagnostics(Struct, frozen=True):
     """Why the node could not be queried; empty on success."""
 
 
+class BundledFinding(Struct, frozen=True):
+    """A finding of `capsa doctor`, with the fields that it has in a support bundle."""
+
+    name: str
+    level: Level
+    message: str
+    """Empty for a check whose message may name folders or people."""
+    remedy: str
+    details: Mapping[str, object]
+
+    @classmethod
+    def of(cls, finding: Finding) -> BundledFinding:
+        message = "" if finding.name in _PERSONAL else finding.message
+        return cls(finding.name, finding.level, message, finding.remedy, finding.details)
+
+
 async def gather(root: Path) -> dict[str, bytes]:
     """Return the support bundle's files, by name. Errors in collecting the information are recorded in those files."""
     home = DataDirectory.open(root)
     network = await _ask(root)
-    findings = [
-        replace(finding, message="") if finding.name in _PERSONAL else finding
-        for finding in (await examine(root, as_capsa_error)).findings
-    ]
+    findings = [BundledFinding.of(finding) for finding in (await examine(root, as_capsa_error)).findings]
     settings, problem = _settings(root)
     masker = _masker(home, settings, network.peers)
     documents: Mapping[str, tuple[str, object]] = {

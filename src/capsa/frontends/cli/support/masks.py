@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import astuple
 
 import capsa
 from capsa.core.ids import ID_SIZE, format_id
@@ -117,10 +118,10 @@ class Masker:
     def value(self, value: object) -> object:
         """Recursively redact a value and convert it to JSON types.
 
-        Structs become dictionaries, and ids are shortened.
+        Ids are shortened. Structs become dictionaries with their fields' encoded names, which a release never changes.
         """
         if isinstance(value, Struct):
-            return {name: self.value(getattr(value, name)) for name in value.__struct_fields__}
+            return dict(zip(value.__struct_encode_fields__, map(self.value, astuple(value)), strict=True))
         if isinstance(value, Mapping):
             return {
                 self.text(str(name)): self._name(str(each)) if name in _NAMES else self.value(each)
