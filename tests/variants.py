@@ -30,7 +30,7 @@ def few(variants: Iterable[Any] | Mapping[str, Any], count: int = 1, *, rest: st
 
 
 def some(count: int) -> int:
-    """So many examples of a search; a quarter of them in `make test`."""
+    """Return how many examples to try: all `count`, or a quarter of them in `make test` and `make gate`."""
     return count // _SHARE if "full" in _left_out else count
 
 

@@ -74,6 +74,7 @@ async def test_a_search_goes_on_through_the_albums_of_others(ann, bob):
     assert not (await ann.search_albums("sea")).files
 
 
+@pytest.mark.full
 async def test_saving_overwrites_nothing_and_can_be_repeated(house, ann, bob):
     film = random.Random(1).randbytes(17 * 2**20)
     await ann.write("trips/Rome/film", film)

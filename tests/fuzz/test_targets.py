@@ -16,7 +16,7 @@ from capsa.errors import CapsaError
 from tests.fuzz.mutations import mutations
 from tests.fuzz.target import Target
 from tests.fuzz.targets import TARGETS
-from tests.variants import few
+from tests.variants import few, some
 
 ROOT = Path(__file__).parents[2]
 MEMORY_MAX = 48 * 1024 * 1024
@@ -48,12 +48,12 @@ def test_a_little_garbage(target: Target) -> None:
 @pytest.mark.gate
 @pytest.mark.parametrize("target", TARGETS, ids=lambda target: target.name)
 def test_fresh_garbage(target: Target, fresh_seed: int) -> None:
-    feed(target, target.rounds, seed=fresh_seed)
+    feed(target, some(target.rounds), seed=fresh_seed)
     seeds = target.seeds()
-    some = replace(target, seeds=lambda: seeds[:: 1 + len(seeds) // TRACED])
+    traced = replace(target, seeds=lambda: seeds[:: 1 + len(seeds) // TRACED])
     tracemalloc.start()
     try:
-        feed(some, 20, seed=1)
+        feed(traced, 20, seed=1)
         assert tracemalloc.get_traced_memory()[1] < MEMORY_MAX
     finally:
         tracemalloc.stop()

@@ -9,7 +9,7 @@ from tests.restores.options import call
 from tests.restores.oracle import describe, differences
 from tests.restores.trees import FIXED, WindowsTree, remove
 
-SEEDS = [pytest.param(number, marks=pytest.mark.gate if number < 8 else pytest.mark.full) for number in range(40)]
+SEEDS = [pytest.param(number, marks=pytest.mark.gate if number < 3 else pytest.mark.full) for number in range(40)]
 
 
 @pytest.fixture(scope="module", autouse=True)

@@ -96,6 +96,7 @@ def test_deleted_objects_come_back_from_other_holders():
     scenario(main)
 
 
+@pytest.mark.full
 def test_objects_that_expire_with_the_marker_come_back_within_minutes():
     async def main(friends):
         expired = list(friends.bucket.objects)
@@ -145,6 +146,7 @@ def test_hundreds_of_proofs_come_in_time_from_a_distant_bucket():
     scenario(main)
 
 
+@pytest.mark.full
 def test_a_rebuilt_node_does_not_fetch_what_it_deleted_from_the_bins_of_others():
     async def main(friends):
         grid, host = friends.grid, friends.grid.host("cloud")

@@ -65,6 +65,7 @@ def test_a_lower_number_completes_files_and_snapshots_that_are_stored(among, fou
         assert not (await net.at("laptop", verify_copies)).missing
 
 
+@pytest.mark.full
 def test_whoever_lowers_the_number_takes_no_copy_away_and_stops_no_repair(among):  # noqa: F811
     @among("ann ben cat dan", copies=3)
     async def story(net):

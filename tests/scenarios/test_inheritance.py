@@ -164,7 +164,7 @@ def test_a_remaining_computer_makes_the_missing_copy_on_its_own_disk_and_uploads
         assert not (await estate.ask(q.Unfinished(), q.UnfinishedReply)).unasked
 
 
-@pytest.mark.gate
+@pytest.mark.full
 def test_what_holders_have_made_up_for_stays_with_them_until_it_is_asked_for():
     @scenario("ben cat")
     async def _(estate):
@@ -260,7 +260,7 @@ def test_a_holder_that_evicts_the_owner_is_not_accused_or_sent_it_again():
         assert (await estate.verify()).missing == 0
 
 
-@pytest.mark.gate
+@pytest.mark.full
 def test_a_member_that_was_off_is_named_and_asked_when_it_is_back():
     @scenario("ben cat")
     async def _(estate):
@@ -555,7 +555,7 @@ def test_snapshots_are_inherited_and_offloaded_with_their_files():
         assert (await estate.status()).underreplicated == 0
 
 
-@pytest.mark.gate
+@pytest.mark.full
 @pytest.mark.parametrize("counted_by", ["this release", pytest.param("capsa 0.3.0", marks=pytest.mark.full)])
 def test_a_holder_of_a_file_counts_for_its_inherited_snapshot_only_with_the_snapshots_claim(counted_by, monkeypatch):
     @scenario("ben")
@@ -666,7 +666,7 @@ def test_a_version_of_which_not_all_parts_were_found_is_not_counted():
             assert found.counted is counted
 
 
-@pytest.mark.gate
+@pytest.mark.full
 def test_offload_with_too_few_members_says_how_many_are_needed():
     @scenario("ben cat dan", copies=3)
     async def _(estate):

@@ -109,7 +109,7 @@ def test_the_loss_of_a_file_that_only_a_snapshot_shows_is_found_and_named(among,
         assert (await net.health(checker)).safety == "safe"
 
 
-@pytest.mark.parametrize("part", ["listing", "file"])
+@pytest.mark.parametrize("part", ["listing", full("file")])
 def test_an_unreadable_snapshot_is_named_blocks_nothing_and_can_be_forgotten(among, part):
     @among()
     async def story(net):
@@ -445,6 +445,7 @@ def test_taking_a_file_out_while_the_holder_sleeps_does_not_make_a_pause_count_f
         assert not (await net.at("ann", forget_snapshots, SnapshotChoice(), KeepRules(within=7 * DAY))).forgotten
 
 
+@pytest.mark.full
 def test_a_rewritten_snapshot_is_kept_while_only_its_finished_record_lacks_copies(among, monkeypatch):
     @among()
     async def story(net):
@@ -514,6 +515,7 @@ def test_a_damaged_snapshot_with_copies_does_not_give_way_to_one_without(among):
         assert await net.damaged() == [copied]
 
 
+@pytest.mark.full
 def test_a_backup_between_two_tries_of_a_restore_takes_nothing_from_it(among):
     @among()
     async def story(net):
@@ -556,7 +558,7 @@ def test_a_deleted_file_stays_while_its_snapshot_has_fewer_copies(among):
         assert not (await net.back_up()).left_undone and not await net.version("photo")
 
 
-@pytest.mark.parametrize("forgotten", ["after the merge", "before the image returned"])
+@pytest.mark.parametrize("forgotten", ["after the merge", full("before the image returned")])
 def test_an_old_disk_image_costs_no_snapshot_its_files(among, forgotten):
     @among()
     async def story(net):
@@ -649,6 +651,7 @@ def test_the_chain_of_a_forked_computer_is_revoked_with_it(among):
         assert not (await net.at("ben", lambda home: ask_status(home.link))).forks
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("holder", ["is online", full("returns later")])
 def test_an_old_disk_image_counts_the_later_copies_at_a_full_holder(among, holder):
     @among("ann ben cat", copies=2)
@@ -1070,6 +1073,7 @@ def test_a_holder_that_is_offline_makes_nothing_count_as_lost(among):
         assert (await net.health()).safety == "working"
 
 
+@pytest.mark.full
 def test_a_deleted_file_that_never_fitted_stops_taking_space(among):
     @among(capacity=3_000_000)
     async def story(net):
@@ -1109,6 +1113,7 @@ def test_a_needed_claim_that_was_released_is_renewed_within_a_week(among, claim)
         await net.check_restores()
 
 
+@pytest.mark.full
 def test_an_unexplained_claim_goes_after_a_week_in_which_each_member_confirmed_the_head(among):
     @among("ann ben cat", copies=2)
     async def story(net):

@@ -221,6 +221,7 @@ def test_emptying_the_bin_names_what_no_other_computer_has(among):
         assert (await net.at("ann", empty_bin)).loss.files == 0
 
 
+@pytest.mark.full
 def test_both_sides_and_all_commands_have_the_same_figures(among):
     @among("ann ben cat", copies=2)
     async def story(net):

@@ -20,6 +20,7 @@ from capsa.errors import CapsaError
 from capsa.testing.world.inspection import holdings, lose_disk
 from tests.node.network import noise
 from tests.scenarios.programs import DESTROYER, KEEPER, in_street, pieces_of
+from tests.variants import few
 
 pytestmark = pytest.mark.gate
 
@@ -131,7 +132,7 @@ def test_two_computers_agree_on_what_is_hidden(tmp_path):
     in_street(tmp_path, main)
 
 
-@pytest.mark.parametrize("seed", [*range(4), *(pytest.param(seed, marks=pytest.mark.full) for seed in range(4, 40))])
+@pytest.mark.parametrize("seed", few(range(40), 2))
 def test_what_was_acknowledged_outlives_power_failures_and_the_loss_of_the_computer(tmp_path, seed):
     rng, numbers, key = random.Random(seed), count(), (KEEPER, DESTROYER)[seed % 2]
     names = [f"b/{number}" for number in range(6)]

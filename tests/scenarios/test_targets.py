@@ -223,6 +223,7 @@ async def fail_to_update(ann, *days, **options):
         assert [(one.state, one.failure) for one in await ann.sync(**options)] == [("failed", "usb is full.")]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("room", few([0, 140_000]))
 def test_forgotten_snapshots_make_room_on_a_full_target_after_the_period_of_its_bin(tell, room):
     @tell

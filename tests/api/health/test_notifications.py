@@ -50,7 +50,7 @@ def test_a_name_stays_text():
     assert notification("/bin/osascript", alarm)[-1] == '-<a href="x">\\n & failed.'
 
 
-@pytest.mark.steady
+@pytest.mark.full
 async def test_a_backup_that_has_failed_for_days_is_shown_once(tmp_path, program):
     async with household(tmp_path) as house:
         (folder := tmp_path / "Pictures").mkdir()

@@ -32,7 +32,7 @@ async def let_run(root: Path, folders: Folders, seconds: float) -> None:
     await asyncio.wait([task])
 
 
-@pytest.mark.gate
+@pytest.mark.full
 def test_a_laptop_that_sleeps_keeps_its_folder_soon_after_it_wakes(tmp_path: Path) -> None:
     async def month() -> None:
         wall = Wall()
@@ -93,7 +93,7 @@ def test_waiting_for_copies_does_not_lengthen_the_pause_after_a_run(tmp_path: Pa
     run(story())
 
 
-@pytest.mark.gate
+@pytest.mark.full
 def test_a_clock_that_jumps_to_and_fro_makes_no_flood_and_no_drought(tmp_path: Path) -> None:
     async def jumps() -> None:
         wall = Wall()
@@ -120,7 +120,7 @@ def test_a_node_that_was_ended_in_the_middle_goes_on(tmp_path: Path) -> None:
     run(life())
 
 
-@pytest.mark.gate
+@pytest.mark.full
 def test_locked_keys_are_waited_for_without_many_tries_and_used_within_a_minute(tmp_path: Path) -> None:
     async def life() -> None:
         folders, open_now = Folders(Wall(), lambda: Run(problem="run 'capsa unlock'", locked=True)), asyncio.Event()

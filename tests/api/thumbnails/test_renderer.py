@@ -49,6 +49,7 @@ def png_claiming(width, height):
     return data[:12] + header + struct.pack(">I", zlib.crc32(header)) + data[33:]
 
 
+@pytest.mark.full
 async def test_all_orientations_come_out_upright_and_without_metadata(renderer):
     upright, left, right = quarters(), quarters().rotate(90, expand=True), quarters().rotate(-90, expand=True)
     mirror, flip = ImageOps.mirror, ImageOps.flip

@@ -90,6 +90,7 @@ async def test_other_computers_and_members_need_no_original(house, ann, original
     assert originals == ["Rome/a.jpg", "private/b.jpg"]
 
 
+@pytest.mark.full
 async def test_a_computer_takes_over_the_thumbnails_of_the_one_that_it_replaces(house, ann, originals):
     await update_thumbnails(await house.connect("ann"))
     await house.lose("ann")
@@ -119,6 +120,7 @@ async def test_they_are_no_files_and_lie_nowhere_in_plain(house, ann):
     assert not (await ann.drill()).missed
 
 
+@pytest.mark.full
 async def test_they_follow_changes_and_moves_and_go_with_their_photos(house, ann, originals):
     connection = await house.connect("ann")
     await ann.write_several([NewFile(f"many/{number}.jpg", photo("black")) for number in range(300)])
@@ -226,6 +228,7 @@ async def test_an_album_that_lies_changes_no_other_picture(house, ann, monkeypat
     assert colour_of(await bob.thumbnail("own.jpg")) == "lime"
 
 
+@pytest.mark.full
 async def test_a_scheduled_backup_makes_them_from_the_folder_and_its_album_follows(house, tmp_path, originals):
     root, folder = house.network.root / "ann", tmp_path / "Pictures"
     folder.mkdir()
@@ -242,6 +245,7 @@ async def test_a_scheduled_backup_makes_them_from_the_folder_and_its_album_follo
     assert not originals
 
 
+@pytest.mark.full
 async def test_all_of_a_large_album_gets_thumbnails_that_come_later(house, ann, originals):
     await ann.write_several([NewFile(f"Rome/{number:03}.jpg", photo("red")) for number in range(600)])
     await ann.publish("Rome")

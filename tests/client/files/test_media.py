@@ -79,7 +79,7 @@ def test_a_head_that_ends_in_the_middle_of_a_character_is_text(shift: int) -> No
     assert media_type_of("", b"x" * shift + "😀".encode() * HEAD_SIZE) == "text/plain"
 
 
-@pytest.mark.gate
+@pytest.mark.full
 @given(st.text(max_size=20), st.binary(max_size=100))
 def test_it_never_fails(name: str, head: bytes) -> None:
     check_media_type(media_type_of(name, head))

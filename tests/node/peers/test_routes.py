@@ -15,7 +15,7 @@ from tests.variants import few
 WEB = "ws://127.0.0.1:0/capsa"
 
 
-@pytest.mark.gate
+@pytest.mark.full
 @pytest.mark.parametrize("address", few({"ws": WEB, "http": "http://127.0.0.1:0/capsa"}))
 async def test_a_file_comes_back_on_both_sides_of_the_web(address: str, tmp_path: Path) -> None:
     data = noise(3_000_000)

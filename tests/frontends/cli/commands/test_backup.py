@@ -223,7 +223,7 @@ def test_a_clock_that_was_a_week_ahead_does_not_decide_which_backup_is_the_last(
     assert ann.backup()["changed"] == 0
 
 
-@pytest.mark.gate
+@pytest.mark.full
 def test_a_schedule_is_written_changed_stopped_and_resumed(ann):
     write(ann.docs, {"sub/x.tmp": ""})
     ann.backup("--daily", "3:00", "--exclude", "./docs/sub/x.tmp", "--copies", "0")

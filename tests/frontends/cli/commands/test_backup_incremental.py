@@ -77,6 +77,7 @@ def want_copies(ann):
     (ann.folder / "usb").mkdir()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("disk", few(["in the drawer", "present", "none"]))
 @pytest.mark.parametrize("local_copy", few(["no", "yes"]))
 def test_files_that_lack_copies_are_not_compared_again_and_the_exit_code_stays_4(ann, compared, disk, local_copy):
@@ -272,6 +273,7 @@ def seeded(monkeypatch):
     monkeypatch.setattr(SystemClock, "now", lambda _: LATER)
 
 
+@pytest.mark.full
 @pytest.mark.usefixtures("seeded")
 @pytest.mark.parametrize("lacks_copies", few([False, True]))
 def test_one_changed_file_costs_the_same_few_pages_and_requests_in_a_larger_folder(ann, monkeypatch, lacks_copies):

@@ -129,6 +129,7 @@ def test_placeholders_keep_their_versions_night_after_night(ann, cloud, monkeypa
     assert not cloud.downloaded
 
 
+@pytest.mark.full
 def test_a_computer_that_replaces_a_lost_one_keeps_the_versions_of_its_placeholders(ann, cloud, tmp_path):
     (disk := tmp_path / "disk").mkdir()
     ann("kit", "-o", tmp_path / "kit")
@@ -163,6 +164,7 @@ def test_a_placeholder_that_is_deleted_leaves_the_next_snapshot(ann, cloud):
     assert "docs/a" not in ann.keys("docs")
 
 
+@pytest.mark.full
 def test_placeholders_without_a_current_version_are_named_until_they_are_stored(ann, cloud):
     ann.backup()
     write(ann.docs, {"new/d": "d", "a": "A"})
@@ -233,6 +235,7 @@ def move_into_unlisted_folder(ann, cloud):
     cloud.evict("sub")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("change", few([edit_and_rename, move_into_unlisted_folder]))
 def test_no_file_counts_as_deleted_until_placeholders_are_acknowledged(ann, cloud, change):
     ann.backup()
@@ -268,6 +271,7 @@ def test_a_file_that_is_excluded_leaves_the_snapshots_beside_an_unacknowledged_p
     assert restored(ann, code=1) == {"a": "a", "sub/c": "c"}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("new_name", few(["moved", "other/sub"]))
 @pytest.mark.parametrize("has_cache", few([True, False]))
 def test_a_renamed_folder_that_is_not_listed_keeps_its_content_under_the_old_name(ann, cloud, new_name, has_cache):
@@ -309,6 +313,7 @@ def test_a_put_fails_only_for_placeholders_that_are_not_stored(ann, cloud):
     assert [one["key"] for one in ann("put", "-r", "docs", code=1).documents if "error" in one] == ["docs/d"]
 
 
+@pytest.mark.full
 def test_compaction_moves_the_stored_versions_of_placeholders(ann, cloud):
     write(ann.docs, files := {f"photo{number}": Random(number).randbytes(40_000).hex() for number in range(12)})
     ann.backup()

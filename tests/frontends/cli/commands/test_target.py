@@ -103,6 +103,7 @@ def test_a_recovered_computer_backs_up_without_the_disk_that_has_a_related_file(
     assert ann.restored() == read(ann.docs)
 
 
+@pytest.mark.full
 def test_an_absent_disk_is_normal_until_it_is_named_or_overdue_and_its_mount_point_stays_empty(ann, days):
     ann.backup("--to", ann.usb)
     plug_in = ann.unplug(ann.usb)

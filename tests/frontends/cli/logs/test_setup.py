@@ -12,7 +12,7 @@ from capsa.api.home.settings import HomeSettings
 from capsa.frontends.cli.logs.setup import end_logging, start_logging
 
 
-@pytest.mark.gate
+@pytest.mark.full
 def test_a_log_file_begins_anew_and_takes_no_more_and_more_room(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
