@@ -27,6 +27,7 @@ from capsa.core.members.statements import revoke
 from capsa.core.messages import Find, GetPart, Have
 from capsa.errors import DiskError, UnknownKindError
 from capsa.node.control.grades import GradeHandlers
+from capsa.node.copies.census import Census
 from capsa.node.gossip.gossiper import Gossiper
 from capsa.node.peer_handlers import PeerHandlers
 from capsa.stores.segments import SegmentStore
@@ -198,6 +199,35 @@ def test_the_files_of_a_lost_computer_are_safe_before_it_is_revoked(story):
         assert (await ann.ask("new", locked=True)).safety == "safe"
 
     story(main, "ann ben cleo", copies=2)
+
+
+def test_a_claim_that_is_released_while_the_census_catches_up_is_graded_as_released(story, monkeypatch):
+    async def remove_while_grading(client):
+        waiting, caught_up = asyncio.Event(), asyncio.Event()
+
+        async def catch_up_slowly(census):
+            waiting.set()
+            await caught_up.wait()
+            return True
+
+        file = (await (await client.files.catalog.contents()).look_up("a")).current
+        unknown_claim = bytes(len(file.claim))
+        with monkeypatch.context() as patch:
+            patch.setattr(Census, "must_poll_locally", lambda census: True)
+            patch.setattr(Census, "catch_up_locally", catch_up_slowly)
+            async with asyncio.TaskGroup() as group:
+                question = GradeClaims((file.claim, unknown_claim), (file.blocks, 1))
+                grading = group.create_task(client.link.ask(question, Grades))
+                await waiting.wait()
+                assert [one async for one in client.files.remover.remove(["a"])]
+                caught_up.set()
+        assert grading.result().details[0].released
+
+    async def main(ann):
+        await ann.put("ann", "a")
+        await ann.grid.run("ann", remove_while_grading)
+
+    story(main, "ann", copies=0)
 
 
 @pytest.mark.parametrize("seen", [True, False], ids=["after a count", "before any"])

@@ -225,16 +225,17 @@ class GradeHandlers(Component):
         claims = message.claims
         if len(message.blocks) != len(claims):
             raise ProtocolError("Each claim needs its number of blocks.")
-        own, _ = await self._damage.count(claims, self._liveness.holders())
-        counted = await self._on_disk(self._copies.block_counts, claims)
-        uncounted = [ClaimId(claim) for claim, status in zip(claims, own, strict=True) if status is None]
-        released = await self._storage.segments.released(self._config.owner, uncounted) if uncounted else ()
+        own, counted, released = await self._read_own_records(claims)
         # An incremental backup asks only about own or released claims, and must not wait until all others are indexed.
         needs_census = any(
             claim not in released and (status is None or known < blocks)
             for claim, status, known, blocks in zip(claims, own, counted, message.blocks, strict=True)
         )
-        has_caught_up = not needs_census or await self._census.catch_up_locally()
+        has_caught_up = True
+        if needs_census and self._census.must_poll_locally():
+            has_caught_up = await self._census.catch_up_locally()
+            # That wait can be long, and other commands may have stored or released claims in the meantime.
+            own, counted, released = await self._read_own_records(claims)
         watched, whole, sure = (
             await self._census.grade(claims),
             await self._has_local_copies(),
@@ -273,6 +274,16 @@ class GradeHandlers(Component):
             pairs = zip(claims, details, strict=True)
             details = [grade_with_targets(one, having.get(claim, ()), target_rule) for claim, one in pairs]
         return g.Grades(tuple(one.grade for one in details), tuple(details)), ()
+
+    async def _read_own_records(
+        self, claims: Sequence[bytes]
+    ) -> tuple[list[CopyStatus | None], list[int], set[ClaimId]]:
+        """Return each claim's copy status and number of tracked blocks, and the untracked claims that are released."""
+        own, _ = await self._damage.count(claims, self._liveness.holders())
+        counted = await self._on_disk(self._copies.block_counts, claims)
+        uncounted = [ClaimId(claim) for claim, status in zip(claims, own, strict=True) if status is None]
+        released = await self._storage.segments.released(self._config.owner, uncounted) if uncounted else set()
+        return own, counted, released
 
     async def _reconsider(self, lost: Sequence[bytes]) -> dict[bytes, Grade]:
         """Return a better replication rating for each seemingly lost claim whose blocks other claims (pins) may

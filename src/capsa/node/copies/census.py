@@ -156,7 +156,7 @@ class Census(Component):
         """
         if not self.other_heads():
             return True
-        if self._must_poll_locally():
+        if self.must_poll_locally():
             return await self.catch_up_locally()
         has_faults, is_being_copied = self._cached_fault_summary()
         doubtful = doubtful or has_faults or self._tried != self.heard.keys()
@@ -181,15 +181,16 @@ class Census(Component):
 
         Returns False if that poll is still needed afterwards, for example because the disk has failed.
         """
-        if self._must_poll_locally():
+        if self.must_poll_locally():
             # A poll that is under way may have begun before the catalog arrived.
             await self._idle.wait()
-        if self._must_poll_locally():
+        if self.must_poll_locally():
             self._start_poll()
             await self._idle.wait()
-        return not self._must_poll_locally()
+        return not self.must_poll_locally()
 
-    def _must_poll_locally(self) -> bool:
+    def must_poll_locally(self) -> bool:
+        """Whether this node is alone in its network, and has not yet indexed the claims of all known catalogs."""
         return not self._peers.members.others() and self._heads != self.other_heads()
 
     def _start_poll(self) -> None:
