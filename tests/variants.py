@@ -1,4 +1,4 @@
-"""How much of a search is made: a little in `make test`, all of it in `make test-all`, or in `make long`."""
+"""How much of a search is made: a little in `make test` and `make gate`, and all in `make test-all` or `make long`."""
 
 from __future__ import annotations
 
@@ -35,5 +35,5 @@ def some(count: int) -> int:
 
 
 def one_in(count: int) -> int:
-    """One in so many steps of a search; a quarter of these in `make test`."""
+    """Return the interval between tried steps: `count`, or four times as many in `make test` and `make gate`."""
     return count * _SHARE if "full" in _left_out else count

@@ -9,7 +9,7 @@ import pytest
 
 from tests.releases.capsas import TODAY, released
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.gate
 
 
 def fields_of(value, path):
@@ -32,7 +32,7 @@ def fields_of_bundle(capsa, home, bundle):
     return {field for name, document in documents.items() for field in fields_of(document, name)}
 
 
-def test_a_bundle_has_all_fields_that_it_had_in_0_4(tmp_path):
+def test_the_bundle_of_a_new_data_directory_has_all_fields_that_it_had_in_0_4(tmp_path):
     old, home = released("0.4.0"), tmp_path / "home"
     old.ask(home, "init", "--no-passphrase", "--name", "Ann")
 

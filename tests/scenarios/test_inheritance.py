@@ -556,7 +556,7 @@ def test_snapshots_are_inherited_and_offloaded_with_their_files():
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("counted_by", ["this release", pytest.param("capsa 0.3.0", marks=pytest.mark.full)])
+@pytest.mark.parametrize("counted_by", ["this release", "capsa 0.3.0"])
 def test_a_holder_of_a_file_counts_for_its_inherited_snapshot_only_with_the_snapshots_claim(counted_by, monkeypatch):
     @scenario("ben")
     async def _(estate):

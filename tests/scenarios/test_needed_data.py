@@ -652,7 +652,7 @@ def test_the_chain_of_a_forked_computer_is_revoked_with_it(among):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("holder", ["is online", full("returns later")])
+@pytest.mark.parametrize("holder", ["is online", "returns later"])
 def test_an_old_disk_image_counts_the_later_copies_at_a_full_holder(among, holder):
     @among("ann ben cat", copies=2)
     async def story(net):

@@ -32,7 +32,7 @@ async def let_run(root: Path, folders: Folders, seconds: float) -> None:
     await asyncio.wait([task])
 
 
-@pytest.mark.full
+@pytest.mark.gate
 def test_a_laptop_that_sleeps_keeps_its_folder_soon_after_it_wakes(tmp_path: Path) -> None:
     async def month() -> None:
         wall = Wall()

@@ -118,7 +118,8 @@ class Masker:
     def value(self, value: object) -> object:
         """Recursively redact a value and convert it to JSON types.
 
-        Ids are shortened. Structs become dictionaries with their fields' encoded names, which a release never changes.
+        Ids are shortened. Structs become dictionaries with their fields' encoded names, so that a renamed field can
+        keep its earlier name in the bundle.
         """
         if isinstance(value, Struct):
             return dict(zip(value.__struct_encode_fields__, map(self.value, astuple(value)), strict=True))
