@@ -10,8 +10,8 @@ from dataclasses import dataclass
 class Target:
     """`run` takes bytes and may raise a `CapsaError`, and nothing else; what it checks besides, it asserts.
 
-    Mutations begin from `seeds`, which are genuine inputs. `make test-all` tries `rounds` mutations, and `make gate` a
-    quarter of them.
+    Mutations begin from `seeds`, which are genuine inputs. `make test-all` tries `rounds` mutations, and `make test` a
+    small share of them.
     """
 
     name: str

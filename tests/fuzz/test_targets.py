@@ -16,7 +16,7 @@ from capsa.errors import CapsaError
 from tests.fuzz.mutations import mutations
 from tests.fuzz.target import Target
 from tests.fuzz.targets import TARGETS
-from tests.variants import few, some
+from tests.variants import few
 
 ROOT = Path(__file__).parents[2]
 MEMORY_MAX = 48 * 1024 * 1024
@@ -45,10 +45,10 @@ def test_a_little_garbage(target: Target) -> None:
     feed(target, target.rounds // SHARE, seed=0)
 
 
-@pytest.mark.gate
+@pytest.mark.full
 @pytest.mark.parametrize("target", TARGETS, ids=lambda target: target.name)
 def test_fresh_garbage(target: Target, fresh_seed: int) -> None:
-    feed(target, some(target.rounds), seed=fresh_seed)
+    feed(target, target.rounds, seed=fresh_seed)
     seeds = target.seeds()
     traced = replace(target, seeds=lambda: seeds[:: 1 + len(seeds) // TRACED])
     tracemalloc.start()

@@ -39,7 +39,7 @@ BUGS = {
 }
 
 
-@pytest.mark.gate
+@pytest.mark.full
 @pytest.mark.parametrize("name", BUGS)
 def test_the_bug_is_caught(name, tmp_path):
     edit, scenario = BUGS[name]

@@ -44,6 +44,7 @@ def test_the_power_fails_in_a_put_and_the_clock_jumps(seed):
     scenario(main, seed)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("trouble", "seconds"), [(RequestFault.HANGS, 900), pytest.param(RequestFault.BUSY, DAY, marks=pytest.mark.full)]
 )

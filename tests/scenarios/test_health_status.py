@@ -169,6 +169,7 @@ def test_it_is_not_green_while_a_put_is_under_way(story):
     story(main)
 
 
+@pytest.mark.full
 def test_the_files_of_a_lost_computer_are_safe_before_it_is_revoked(story):
     async def main(ann):
         await ann.put("ann", "a", "b", "c")

@@ -96,6 +96,7 @@ def among(tmp_path):
     return run
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", [0, full(1)])
 @pytest.mark.parametrize("order", ["ben cat", full("cat ben"), full("dan ben cat")])
 @pytest.mark.parametrize("computer", ["new", full("ann")])

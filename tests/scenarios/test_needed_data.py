@@ -177,6 +177,7 @@ def test_no_rule_forgets_the_last_backup_that_has_copies(among, trouble, copies)
         await net.check_restores()
 
 
+@pytest.mark.full
 def test_no_rule_forgets_the_last_whole_backup_for_one_whose_listing_has_rotted_unnoticed(among):
     @among()
     async def story(net):
@@ -191,6 +192,7 @@ def test_no_rule_forgets_the_last_whole_backup_for_one_whose_listing_has_rotted_
         assert read_tree(net.folder / "back/docs") == net.shown[whole.id]
 
 
+@pytest.mark.full
 def test_the_last_copied_version_of_a_file_stays_though_no_snapshot_ever_fitted(among):
     @among(capacity=300_000)
     async def story(net):
@@ -617,6 +619,7 @@ def test_an_old_disk_image_that_was_used_offline_goes_on_while_a_holder_is_away(
         await net.check_restores()
 
 
+@pytest.mark.full
 def test_the_chain_of_a_forked_computer_is_revoked_with_it(among):
     @among()
     async def story(net):
@@ -795,7 +798,8 @@ async def rot_until_the_backup_ends(net, monkeypatch, name, then=lambda: None):
     monkeypatch.setattr("capsa.api.backup.stages.upkeep.compact_if_due", read_the_pack)
 
 
-@pytest.mark.parametrize("by_hand", [True, full(False)])
+@pytest.mark.full
+@pytest.mark.parametrize("by_hand", [True, False])
 def test_a_backup_repairs_the_loss_that_is_found_after_its_snapshot_was_made(among, monkeypatch, by_hand):
     @among()
     async def story(net):

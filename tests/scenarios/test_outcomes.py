@@ -128,7 +128,7 @@ def outcome_of(folder, request, trouble, step, offer_seconds=0.0):
 @pytest.mark.parametrize(
     ("request_", "trouble"),
     [
-        pytest.param(request, trouble, marks=() if place == 0 and number < 2 else pytest.mark.full)
+        pytest.param(request, trouble, marks=() if place == 0 and number == 0 else pytest.mark.full)
         for place, request in enumerate(REQUESTS)
         for number, trouble in enumerate(TROUBLES[:2] if place else TROUBLES)
     ],

@@ -85,6 +85,7 @@ def test_the_first_update_of_a_target_that_is_added_again_succeeds(tmp_path):
     simulate(main, 0)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("locked", [False, True])
 def test_the_target_needs_the_claim_again_when_the_catalog_returns(tmp_path, locked):
     async def main(world):

@@ -184,6 +184,7 @@ async def test_two_computers_that_take_files_out_at_once_lose_no_other(tmp_path,
             assert await read_gone(house, new, snapshot, tmp_path / "back") == LARGE
 
 
+@pytest.mark.full
 async def test_a_forgotten_snapshot_does_not_come_back_with_a_late_change_by_its_maker(tmp_path):
     async with household(tmp_path) as house:
         ann = await house.connect("ann")

@@ -163,6 +163,7 @@ async def test_a_damaged_photo_is_tried_once(house, ann, originals, writable):
     assert await ann.thumbnail("Rome/a.jpg")
 
 
+@pytest.mark.full
 async def test_a_photo_that_was_out_of_reach_is_tried_again(ann, monkeypatch):
     await ann.update_thumbnails()
     stored = await ann.write("far.jpg", photo("lime"))
@@ -183,6 +184,7 @@ async def test_no_photo_is_fetched_for_a_browser_that_has_scrolled_on(ann, origi
     assert not originals
 
 
+@pytest.mark.full
 async def test_an_update_whose_time_is_up_leaves_the_rest_to_the_next(house, ann):
     connection = await house.connect("ann")
     assert await update_thumbnails(connection, seconds=0) == 0
@@ -190,6 +192,7 @@ async def test_an_update_whose_time_is_up_leaves_the_rest_to_the_next(house, ann
     assert await update_thumbnails(connection) == 1
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("error", [NoSpaceError("The disk is full."), asyncio.CancelledError()])
 async def test_what_an_interrupted_update_stored_is_freed(house, ann, monkeypatch, error):
     async def fail(self, work):
@@ -206,6 +209,7 @@ async def test_what_an_interrupted_update_stored_is_freed(house, ann, monkeypatc
     assert await count_claims(await house.connect("ann")) == 3
 
 
+@pytest.mark.full
 async def test_an_index_that_is_lost_is_made_anew(house, ann, monkeypatch):
     await ann.update_thumbnails()
     connection = await house.connect("ann")
@@ -262,6 +266,7 @@ async def assert_not_decoded(client, path, **which):
         assert "other members" in caught.value.hint
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("streamed", [False, True])
 async def test_no_photo_of_another_member_is_decoded_nor_any_copy_of_it(house, ann, originals, monkeypatch, streamed):
     if streamed:
@@ -283,6 +288,7 @@ async def test_no_photo_of_another_member_is_decoded_nor_any_copy_of_it(house, a
     assert (await ann.browse()).folders == ("Rome/", "private/", "saved/")
 
 
+@pytest.mark.full
 async def test_a_saved_photo_keeps_the_members_thumbnail_after_the_album_and_the_computer_are_gone(house, originals):
     bob = await house.client("bob")
     await bob.write("Oslo/a.jpg", photo("lime"))
@@ -305,6 +311,7 @@ async def test_a_saved_photo_keeps_the_members_thumbnail_after_the_album_and_the
     assert originals == ["Oslo/a.jpg"]
 
 
+@pytest.mark.full
 async def test_heic_photos_get_their_thumbnails_once_the_extra_is_installed(ann, originals, monkeypatch):
     await ann.write("phone.heic", HEIC)
     with monkeypatch.context() as patch:

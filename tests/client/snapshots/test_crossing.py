@@ -245,7 +245,7 @@ async def test_a_snapshot_stays_if_its_unfinished_replacement_was_removed_meanwh
         assert await home.read(made, "one") == noise(30_000, "one")
 
 
-@pytest.mark.gate
+@pytest.mark.full
 async def test_the_snapshots_before_one_that_cannot_be_rewritten_stay_rewritten(tmp_path, monkeypatch):
     async with archive(tmp_path) as (_, home):
         await home.put("one", "one")

@@ -64,7 +64,7 @@ async def test_the_same_computer_does_so_after_its_bin_was_emptied(world):
     assert await ann.lasts("ann") == BEFORE
 
 
-@pytest.mark.gate
+@pytest.mark.full
 @story
 async def test_garbage_that_is_still_there_stays_below_and_emptied_snapshots_go(world):
     ann = await Story(world).begin()

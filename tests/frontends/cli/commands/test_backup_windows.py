@@ -153,6 +153,7 @@ def test_freeing_the_space_of_a_whole_folder_is_no_mass_change(ann, cloud):
     assert "cloud" not in status(ann)
 
 
+@pytest.mark.full
 def test_a_placeholder_that_is_deleted_leaves_the_next_snapshot(ann, cloud):
     ann.backup()
     cloud.evict("a", "sub/c")
@@ -195,6 +196,7 @@ def test_a_first_backup_of_placeholders_alone_says_that_nothing_is_backed_up(ann
     assert not cloud.downloaded
 
 
+@pytest.mark.full
 def test_a_renamed_placeholder_keeps_its_content_under_the_old_name(ann, cloud):
     ann.backup()
     cloud.evict("sub/c")
@@ -208,6 +210,7 @@ def test_a_renamed_placeholder_keeps_its_content_under_the_old_name(ann, cloud):
     assert "docs/sub/c" in ann.keys("docs")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("placeholder", "old", "new"), [("a", "a", "A"), ("sub/c", "sub", "Sub"), ("sub", "sub", "Sub")]
 )
@@ -329,6 +332,7 @@ def test_compaction_moves_the_stored_versions_of_placeholders(ann, cloud):
     assert (restored(ann), cloud.downloaded) == (ALL | kept, set())
 
 
+@pytest.mark.full
 def test_another_computer_of_the_owner_says_that_files_are_not_backed_up(ann, cloud, tmp_path):
     (disk := tmp_path / "disk").mkdir()
     ann("kit", "-o", tmp_path / "kit")

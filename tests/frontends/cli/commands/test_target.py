@@ -82,6 +82,7 @@ def test_a_recovered_computer_with_a_passphrase_saves_a_file_again_that_only_an_
     assert (ann.folder / "saved").read_text() == film("film")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("size", few([5_000, 400_000]))
 @pytest.mark.parametrize("change", few(["renamed", "touched", "appended to"]))
 def test_a_recovered_computer_backs_up_without_the_disk_that_has_a_related_file(ann, change, size):
