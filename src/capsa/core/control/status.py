@@ -166,7 +166,7 @@ class StatusReply(Message, frozen=True, array_like=True):
     refusing: NamedNodes = ()
     """The nodes that accept no more data from this computer's owner."""
     holders: NamedNodes = msgspec.field(default=(), name="keepers")
-    """The nodes whose copies of this computer's files count. Support bundles call this field `keepers`."""
+    """The nodes that store valid copies of this computer's files. Support bundles call this field `keepers`."""
     announced: Count = 0
     """How many of the unresponsive nodes had announced their absence."""
     joining: bool = False

@@ -278,7 +278,11 @@ class GradeHandlers(Component):
     async def _read_own_records(
         self, claims: Sequence[bytes]
     ) -> tuple[list[CopyStatus | None], list[int], set[ClaimId]]:
-        """Return each claim's copy status and number of tracked blocks, and the untracked claims that are released."""
+        """Read what this node has recorded about the given claims (pins on blocks).
+
+        The first list has each claim's copy counts, or None if this node does not track its copies. The second has the
+        number of blocks that this node tracks for each claim. The set has the untracked claims that were released.
+        """
         own, _ = await self._damage.count(claims, self._liveness.holders())
         counted = await self._on_disk(self._copies.block_counts, claims)
         uncounted = [ClaimId(claim) for claim, status in zip(claims, own, strict=True) if status is None]
