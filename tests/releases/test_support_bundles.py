@@ -9,7 +9,7 @@ import pytest
 
 from tests.releases.capsas import TODAY, released
 
-pytestmark = pytest.mark.gate
+pytestmark = pytest.mark.steady
 
 
 def fields_of(value, path):
