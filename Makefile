@@ -29,7 +29,7 @@ DEPTH = 2
 COMPILE = .venv/bin/python -m compileall -q src/capsa
 export PYTHONDONTWRITEBYTECODE =
 
-.PHONY: demo test gate steady test-all test-changed test-costs new-journals check big big-machines big-torture big-frontends long \
+.PHONY: demo test gate safety steady test-all test-changed test-costs new-journals check big big-machines big-torture big-frontends long \
 	torture mutants bench curves bench-real bench-store deb single-file program windows test-windows reference docs clean
 
 demo: .venv/.installed
@@ -40,17 +40,21 @@ test: .venv/.installed-dev
 
 # What `.ci/run` tries besides `make test`.
 gate: .venv/.installed-dev
-	@.venv/bin/pytest -m "(gate or steady) and not full and not big and not long" $(PARALLEL) $(FLAGS)
+	@.venv/bin/pytest -m "safety or ((gate or steady) and not full and not big and not long)" $(PARALLEL) $(FLAGS)
+
+# The part of `make gate` that guards stored and local data.
+safety: .venv/.installed-dev
+	@.venv/bin/pytest -m safety $(PARALLEL) $(FLAGS)
 
 steady: .venv/.installed-dev
 	@.venv/bin/python -m tests.running.steady $(FLAGS)
 
 test-all: .venv/.installed-dev
 	@$(FORGET) $(JOURNAL)
-	@.venv/bin/pytest --journal=$(JOURNAL) -m "not big and not long" $(PARALLEL) $(FLAGS)
+	@.venv/bin/pytest --journal=$(JOURNAL) -m "safety or (not big and not long)" $(PARALLEL) $(FLAGS)
 
 test-changed: .venv/.installed-dev
-	@.venv/bin/python -m tests.running.changed --since '$(SINCE)' --depth $(DEPTH) -m "not big and not long" $(PARALLEL) $(FLAGS)
+	@.venv/bin/python -m tests.running.changed --since '$(SINCE)' --depth $(DEPTH) -m "safety or (not big and not long)" $(PARALLEL) $(FLAGS)
 
 test-costs: .venv/.installed-dev
 	@.venv/bin/python -m tests.running.costs $(JOURNALS)

@@ -26,7 +26,7 @@ from tests.running.progress import Progress
 from tests.variants import leave_out, some
 
 _NAMES_OF_THIS_MACHINE = (None, "", "localhost")
-_BEYOND_MAKE_TEST = ("gate", "steady", "full", "big", "long")
+_BEYOND_MAKE_TEST = ("gate", "steady", "full", "big", "long", "safety")
 
 # These tests are not collected on the other kind of system, rather than skipped, because a skipped test fails CI.
 collect_ignore = ["platform/posix" if sys.platform == "win32" else "windows"]
@@ -46,7 +46,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 @pytest.hookimpl(trylast=True)  # once the reporter is there
 def pytest_configure(config: pytest.Config) -> None:
     """Settle how much is tried, and draw a seed where none was given: one for the workers of xdist, too."""
-    leave_out(config.option.markexpr)
+    # `make safety` is a part of `make gate`, so its searches have the same sizes.
+    leave_out("not full and not long" if config.option.markexpr == "safety" else config.option.markexpr)
     # No node of a test may pause because the computer that runs the tests is on a low battery or a metered connection.
     os.environ.update(SYSFS_PATH="/nonexistent", DBUS_SYSTEM_BUS_ADDRESS="unix:path=/nonexistent")
     # The same examples in every run, so that a red test is red for everybody; and no deadline, since machines differ.

@@ -17,7 +17,7 @@ jobs:
   linux:
     runs-on: ubuntu-latest
     container: debian:12
-    timeout-minutes: 45
+    timeout-minutes: 60
     steps:
       - run: apt-get update -q && apt-get install -q -y --no-install-recommends ca-certificates git
       - uses: actions/checkout@v5
