@@ -146,6 +146,7 @@ class AsyncClient(OpenHome):
         """Store bytes, an open binary file or an asynchronous stream of bytes under the path `key`.
 
         The options are the same as for `put`. `modified` is the file's modification time, by default the current time.
+        A stream may reuse one buffer for all of its pieces.
 
         `expected` makes the write conditional. When the file is added to the catalog, this function is called with the
         id of the path's current version, or with None if there is no version. If it returns false, nothing is stored

@@ -35,6 +35,7 @@ from capsa.client.scan.walk import only_in_cloud
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
 from capsa.core.files.names import check_new_path
+from capsa.core.ids import Buffer
 from capsa.core.members.statements import COPIES_MAX
 from capsa.core.snapshots.moments import parse_retention
 from capsa.errors import CapsaError, SurpriseError, UsageError
@@ -252,7 +253,9 @@ async def write_several(
     return results
 
 
-def _job_of_bytes(stored_path: str, data: bytes, mtime_ns: int | None) -> Job:
+def _job_of_bytes(stored_path: str, buffer: Buffer, mtime_ns: int | None) -> Job:
+    # The job reads its data later, when the caller may have reused the buffer for the next file.
+    data = buffer if isinstance(buffer, bytes) else memoryview(buffer).tobytes()
     return Job(stored_path, lambda: StreamSource(io.BytesIO(data), size=len(data), mtime_ns=mtime_ns), len(data))
 
 

@@ -10,6 +10,7 @@ from threading import Condition
 from typing import Final
 
 from capsa.api.runtime import ThreadWorkers
+from capsa.core.ids import Buffer
 from capsa.errors import ChangedError
 
 AHEAD_MAX: Final = 4 * 1024 * 1024
@@ -59,10 +60,20 @@ class StreamBridge:
         self._ended = False
         self._error: Exception | None = None
 
-    async def add(self, piece: bytes) -> None:
-        """Append bytes to the buffer, and wait if it is full."""
-        if not piece:
+    async def add(self, piece: Buffer) -> None:
+        """Append bytes, and wait while the reader is too far behind. The caller may reuse its buffer on return."""
+        view = memoryview(piece)
+        if not view.nbytes:
             return
+        if isinstance(piece, bytes):
+            await self._append(piece)
+            return
+        flat = view.cast("B") if view.c_contiguous else memoryview(view.tobytes())
+        # A buffer is copied in parts, because it may be a memory map of a file that is larger than the memory.
+        for start in range(0, len(flat), AHEAD_MAX):
+            await self._append(flat[start : start + AHEAD_MAX].tobytes())
+
+    async def _append(self, piece: bytes) -> None:
         with self._changed:
             self._pieces.append(memoryview(piece))
             self._size += len(piece)
