@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import sys
 from asyncio.subprocess import Process
 from contextlib import suppress
 from subprocess import PIPE
@@ -11,19 +10,19 @@ from typing import Final
 
 from capsa.errors import from_os_error
 from capsa.platform.processes import kill_group, start_group
+from capsa.platform.programs import python_command
 
 _END_S: Final = 2.0
 
 
-async def start_python(order: bytes, *arguments: str, stderr: int | None = None) -> Process:
-    """Start a Python worker process, and send it `order` as one line on stdin.
+async def start_python(order: bytes, module: str, *arguments: str, stderr: int | None = None) -> Process:
+    """Run a module in a worker process, and send it `order` as one line on stdin.
 
     The pipe stays open until this process exits; the worker must exit when it closes. Raises `CapsaError` if no process
     can be started, for example for lack of memory. A later attempt may succeed.
     """
-    # With -P, Python cannot import a module from the node's working directory in place of a real module.
     try:
-        process = await start_group(sys.executable, "-P", *arguments, stdin=PIPE, stdout=PIPE, stderr=stderr)
+        process = await start_group(*python_command(module, *arguments), stdin=PIPE, stdout=PIPE, stderr=stderr)
     except OSError as error:
         raise from_os_error(error, "A process cannot be started") from None
     assert process.stdin is not None

@@ -11,6 +11,8 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any, Final
 
+from capsa.platform.programs import python_command
+
 _MARKUP_ESCAPES: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", "\\": "\\\\"})
 """Escapes for a notification's text, in which desktops interpret markup and `notify-send` interprets backslashes."""
 _NOTIFY_SCRIPT: Final = "on run argv\ndisplay notification (item 2 of argv) with title (item 1 of argv)\nend run"
@@ -48,7 +50,7 @@ def notification_command(program: str, title: str, text: str, urgency: Urgency) 
     if Path(program).name == "osascript":
         return [program, "-e", _ALERT_SCRIPT if urgency is Urgency.CRITICAL else _NOTIFY_SCRIPT, title, text]
     if sys.platform == "win32":
-        return [program, "-P", "-m", "capsa.platform.windows.desktop", urgency.value, title, text]
+        return python_command("capsa.platform.windows.desktop", urgency.value, title, text, python=program)
     else:
         options = ["--app-name=capsa", "--icon=capsa", f"--urgency={urgency}"]
         return [program, *options, "--", title, text.translate(_MARKUP_ESCAPES)]

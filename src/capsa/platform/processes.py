@@ -6,7 +6,6 @@ import asyncio
 import os
 import re
 import shlex
-import shutil
 import signal
 import subprocess
 import sys
@@ -14,7 +13,6 @@ import time
 from asyncio.subprocess import Process
 from collections.abc import Sequence
 from contextlib import suppress
-from itertools import chain
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
@@ -29,11 +27,6 @@ if sys.platform == "win32":
 _CMD_LITERALS: Final = re.compile(r'\^.|"[^"]*"?|\|\|')
 """The parts of a command in which cmd.exe does not take `|` for a pipe."""
 _CMD_SPECIAL: Final = re.compile(r'[&|<>^%()"]')
-_USUAL_FOLDERS: Final = (
-    *("~/.local/bin", "~/bin", "~/go/bin", "~/.nix-profile/bin"),
-    *("/usr/local/bin", "/opt/homebrew/bin", "/home/linuxbrew/.linuxbrew/bin", "/snap/bin"),
-)
-"""Folders that a login shell often has in its `PATH`, while a service or a cron job does not."""
 
 
 def start_detached(words: Sequence[str], **options: Any) -> subprocess.Popen[bytes]:
@@ -99,26 +92,6 @@ def enlarge_pipes(process: Process, size: int) -> None:
         for pipe in filter(None, map(transport.get_pipe_transport, (0, 1))):
             with suppress(OSError, ValueError):  # The user's limit is reached, or the pipe is closed already.
                 fcntl.fcntl(pipe.get_extra_info("pipe"), fcntl.F_SETPIPE_SZ, size)
-
-
-def find_program(name: str) -> str | None:
-    """Return the path of a program in the absolute folders of `PATH`, or else in `_USUAL_FOLDERS`; None if missing.
-
-    Windows itself would also search the current folder, and run batch files, whose arguments cmd.exe interprets.
-    """
-    if sys.platform == "win32":
-        name = f"{name.removesuffix('.exe')}.exe"
-    usual_folders = filter(_is_trusted, map(os.path.expanduser, _USUAL_FOLDERS))
-    paths = (Path(folder, name) for folder in chain(os.get_exec_path(), usual_folders))
-    return next((str(path) for path in paths if path.is_absolute() and shutil.which(str(path))), None)
-
-
-def _is_trusted(folder: str) -> bool:
-    """Whether a folder belongs to this user or to root. Another user's programs must not be run."""
-    if sys.platform != "win32":
-        with suppress(OSError):
-            return Path(folder).stat().st_uid in (0, os.geteuid())
-    return False
 
 
 async def start_shell(command: str, **options: Any) -> Process:

@@ -141,7 +141,6 @@ class Cluster:
         self.kill(name)
         _configure(self.folder / name, peers)
         environment = {variable: "" for variable in os.environ if variable.startswith(_USERS_VARIABLES)}
-        environment["PYTHONSAFEPATH"] = "1"  # a file such as random.py in the current folder must not be imported
         try:
             self._processes[name] = NodeProcess(self.folder / name, environment=environment)
         except OSError as error:

@@ -15,6 +15,7 @@ from typing import Any, Final, Self
 from capsa.errors import CapsaError, DeadlineError
 from capsa.platform.pipes import InterruptibleReader
 from capsa.platform.processes import start_detached
+from capsa.platform.programs import python_command
 from capsa.platform.signals import ask_to_stop
 
 READY_SECONDS: Final = 120.0
@@ -26,9 +27,11 @@ _LINE_MAX: Final = 64 * 1024
 def command(home: Path, *arguments: str, module: str = "capsa") -> list[str]:
     """Return the command line that runs this installation of capsa on a data directory, with JSON output.
 
-    `module` names another Python module to run instead, which must accept the same arguments.
+    `module` names another Python module to run instead, which must accept the same arguments. It is a test's or
+    a benchmark's, and is therefore also looked for in the current folder.
     """
-    return [sys.executable, "-m", module, "--home", str(home), "--json", *arguments]
+    program = python_command("capsa") if module == "capsa" else [sys.executable, "-m", module]
+    return [*program, "--home", str(home), "--json", *arguments]
 
 
 def log_of(home: Path) -> Path:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shutil
-import sys
 import tempfile
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
@@ -17,6 +16,7 @@ from capsa.api.cluster.processes import child_environment
 from capsa.api.home.create import run_in_thread
 from capsa.errors import CapsaError, RefusedError, UsageError
 from capsa.platform.processes import start_detached
+from capsa.platform.programs import python_command
 
 
 class LocalCluster:
@@ -111,7 +111,7 @@ def temporary_cluster(prefix: str, *, keep: bool = False) -> Iterator[Cluster]:
     If `keep` is set, they are removed only after an error.
     """
     cluster = Cluster(Path(tempfile.mkdtemp(prefix=prefix)).absolute())
-    words = [sys.executable, "-P", "-m", "capsa.api.cluster.reaper", str(cluster.folder)]
+    words = python_command("capsa.api.cluster.reaper", str(cluster.folder))
     with start_detached(words, stdin=PIPE, stdout=DEVNULL, stderr=DEVNULL, env=child_environment()) as reaper:
         kept = False
         try:

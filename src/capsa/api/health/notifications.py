@@ -70,7 +70,7 @@ async def check_in_subprocess(root: Path, to: str | Destinations, passed_s: floa
     notification program, or the alert URLs. `passed_s` is the time since the last check.
     """
     order = msgspec.json.encode((os.fsencode(root), to, passed_s))
-    process = await start_python(order, "-m", "capsa.api.health.alarms")
+    process = await start_python(order, "capsa.api.health.alarms")
     try:
         await read_result(process, LOOK_S)
     finally:

@@ -11,6 +11,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.platform.programs import find_program
 from capsa.platform.terminal import without_window
 from capsa.version import __version__
 
@@ -68,12 +69,14 @@ def _git_describe(clone: Path) -> str:
     """Return the output of `git describe`; an empty string if git fails or the folder is not a clone."""
     if not (clone / ".git").exists():
         return ""
+    if (git := find_program("git")) is None:
+        return ""
     # Inside a git hook, the GIT_ variables refer to another repository. Optional locks are turned off so that
     # concurrent git commands are not disturbed.
     ours = {name: value for name, value in os.environ.items() if not name.startswith("GIT_")}
     try:
         done: subprocess.CompletedProcess[bytes] = subprocess.run(
-            ["git", "-C", str(clone), *_DESCRIBE],
+            [git, "-C", str(clone), *_DESCRIBE],
             stdin=subprocess.DEVNULL,
             **without_window(),
             capture_output=True,

@@ -79,7 +79,7 @@ async def _reports(order: bytes, count: int) -> AsyncGenerator[tuple[int, str, s
     and any reason why changes may go unnoticed. Raises `TimeoutError` if the process hangs.
     """
     loop = asyncio.get_running_loop()
-    process = await start_python(order, "-m", "capsa.api.schedule.watcher", stderr=DEVNULL)
+    process = await start_python(order, "capsa.api.schedule.watcher", stderr=DEVNULL)
     assert process.stdout is not None
     heard = dict.fromkeys(range(count), loop.time())
     try:

@@ -281,7 +281,7 @@ async def store_settings_in_child(root: Path) -> Run:
 
 async def _run_process(order: RunOrder | str, started: Callable[[Process], None]) -> Run:
     try:
-        process = await start_python(msgspec.json.encode(order), "-m", "capsa.api.schedule.run")
+        process = await start_python(msgspec.json.encode(order), "capsa.api.schedule.run")
     except CapsaError as error:
         return Run(problem=error.message.rstrip("."))
     started(process)

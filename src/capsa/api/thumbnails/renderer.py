@@ -83,7 +83,7 @@ class Renderer:
         process = self.process
         if process is None or process.returncode is not None or (process.stdin and process.stdin.is_closing()):
             await self.close()
-            process = self.process = await start_python(b"", "-m", "capsa.api.thumbnails.decoder", stderr=DEVNULL)
+            process = self.process = await start_python(b"", "capsa.api.thumbnails.decoder", stderr=DEVNULL)
         return process
 
     async def close(self) -> None:

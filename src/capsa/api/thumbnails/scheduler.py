@@ -39,7 +39,7 @@ async def keep_thumbnails_updated(root: Path, due: asyncio.Event) -> None:
 
 
 async def _update(root: Path) -> Run:
-    process = await start_python(msgspec.json.encode(str(root)), "-m", "capsa.api.schedule.run", "thumbnails")
+    process = await start_python(msgspec.json.encode(str(root)), "capsa.api.schedule.run", "thumbnails")
     try:
         return msgspec.json.decode(await read_result(process, _SILENCE_SECONDS), type=Run)
     finally:

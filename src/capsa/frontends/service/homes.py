@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 import os
-import sys
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -13,6 +12,7 @@ from typing import Final
 from capsa.api.home.folder import DataDirectory, default_home
 from capsa.api.home.running_node import stop_node, wait_for_node
 from capsa.errors import CapsaError, HomeInUseError
+from capsa.platform.programs import python_command
 from capsa.platform.services.managers import Manager, manager_of, service_user
 from capsa.platform.services.unit_files import Service
 
@@ -27,7 +27,7 @@ It is long because after an installation, Python compiles every module, and a vi
 def service_of(root: Path, options: Sequence[str] = (), *, system: bool = False) -> Service:
     """Return the definition of a service that runs `capsa up` with these options. The data directory need not exist."""
     # With -P, Python does not import modules from the folder in which the service happens to start.
-    command = (sys.executable, "-P", "-m", "capsa", "--home", str(root), "up", *options)
+    command = tuple(python_command("capsa", "--home", str(root), "up", *options))
     name = "capsa" if not system and _is_default_home(root) else f"capsa-{_digest(root)}"
     return Service(name, root, command, service_user(root) if system else "")
 

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import sys
 
+from capsa.platform.programs import python_command
+
 assert sys.platform == "win32"
 
 import ctypes
@@ -143,7 +145,7 @@ def _event_name(name: str) -> str:
 
 
 def _command(name: str) -> list[str]:
-    return [_python(sys.executable, "pythonw.exe"), "-P", "-m", _MODULE, name]
+    return python_command(_MODULE, name, python=_python(sys.executable, "pythonw.exe"))
 
 
 def _python(program: str, variant: str) -> str:

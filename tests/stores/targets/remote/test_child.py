@@ -59,7 +59,7 @@ async def test_a_child_that_does_not_exit_is_killed_although_its_pipes_are_full(
 async def test_a_program_in_the_current_folder_is_not_run(monkeypatch):
     monkeypatch.chdir(Path(sys.executable).parent)
     monkeypatch.setenv("PATH", ".")
-    monkeypatch.setattr("capsa.platform.processes._USUAL_FOLDERS", ())
+    monkeypatch.setattr("capsa.platform.programs._USUAL_FOLDERS", ())
     with pytest.raises(FileNotFoundError):
         await Child.start([Path(sys.executable).name])
 

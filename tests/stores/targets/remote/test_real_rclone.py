@@ -147,7 +147,7 @@ async def test_an_unusable_configuration_is_named(dav, bucket, config, words):
 
 async def test_a_missing_rclone_is_named(bucket, monkeypatch, tmp_path):
     monkeypatch.setenv("PATH", str(tmp_path))
-    monkeypatch.setattr("capsa.platform.processes._USUAL_FOLDERS", ())
+    monkeypatch.setattr("capsa.platform.programs._USUAL_FOLDERS", ())
     with pytest.raises(BucketRefusedError, match="needs the program rclone"):
         await read(bucket)
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import random
 import stat
-import sys
 from pathlib import Path
 from subprocess import DEVNULL, PIPE
 from typing import Final
@@ -14,6 +13,7 @@ from capsa.api.processes import end_process
 from capsa.platform.extended import get_extended, set_extended
 from capsa.platform.folders import set_mode
 from capsa.platform.processes import start_group
+from capsa.platform.programs import python_command
 from capsa.platform.status import read_status
 
 _TAG: Final = b"user.tags"
@@ -52,7 +52,7 @@ def _describe(folder: Path) -> dict[str, object]:
 
 async def _capsa(place: Path, *words: str) -> None:
     environment = {name: value for name, value in os.environ.items() if not name.startswith("CAPSA_")}
-    command = (sys.executable, "-P", "-m", "capsa", "--home", str(place / "data"), *words)
+    command = python_command("capsa", "--home", str(place / "data"), *words)
     process = await start_group(*command, env=environment, stdin=DEVNULL, stdout=DEVNULL, stderr=PIPE)
     try:
         said = (await process.communicate())[1].decode(errors="replace").strip()

@@ -7,9 +7,10 @@ import subprocess
 import sys
 from typing import Final
 
+from capsa.platform.programs import python_command
 from capsa.platform.signals import on_stop
 
-COMMAND: Final = (sys.executable, "-P", "-m", "capsa.api.health.self_test.child")
+COMMAND: Final = python_command("capsa.api.health.self_test.child")
 _LIFE_SECONDS: Final = 300
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import subprocess
-import sys
 from datetime import datetime
 from pathlib import Path
 from typing import Final
@@ -26,6 +25,7 @@ from capsa.frontends.http.phones import check_time
 from capsa.frontends.kit_page import draw_kit, text_code
 from capsa.frontends.service.homes import can_be_installed, installed_service, service_of
 from capsa.platform.processes import start_detached
+from capsa.platform.programs import python_command
 from capsa.platform.services.managers import manager_of
 
 _CODE_TEXT_MAX: Final = 4000
@@ -209,7 +209,7 @@ def _install(root: Path) -> None:
     read_settings(root)
     manager_of(service_of(root)).install()
     start_detached(
-        [sys.executable, "-P", "-m", "capsa", "--home", str(root), "service", "install"],
+        python_command("capsa", "--home", str(root), "service", "install"),
         stdin=subprocess.DEVNULL,
         stdout=subprocess.DEVNULL,
         stderr=subprocess.DEVNULL,

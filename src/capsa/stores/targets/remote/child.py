@@ -10,7 +10,8 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
-from capsa.platform.processes import close_pipes, enlarge_pipes, find_program, kill_group, start_group
+from capsa.platform.processes import close_pipes, enlarge_pipes, kill_group, start_group
+from capsa.platform.programs import find_program
 from capsa.runtime import shielded
 
 STDERR_SIZE_MAX: Final = 8192
