@@ -9,8 +9,11 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.core.catalog.entries import Dot, RemovalEntry, VersionEntry, encode_entry, read_entry
+from capsa.core.catalog.removals import (
+    VersionVector,
+)
 from capsa.core.catalog.view import PathView
-from capsa.core.conflicts import as_tracked, conflicting_versions, note_for_acknowledgement, note_for_write
+from capsa.core.conflicts import as_tracked, conflicting_versions, vector_for_acknowledgement, vector_for_write
 from capsa.core.files.pages import Kind
 
 
@@ -26,10 +29,11 @@ def play(story):
         view, dot, named = PathView.of("k", entries), Dot(device, sequence, 0), []
         old = next((one for one in (*view.versions, *view.removed) if one.digest == what), None)
         new = VersionEntry("k", dot, view.lamport + 1, Kind.FILE, 1, "a/b", 0, what, what, what[:16], what, 1, 1, 0)
+        seen = {}
         match step[1]:
             case "=":
                 entries.append(replace(new, dot=as_tracked(dot)))
-                named = note_for_write(view, device)
+                seen = vector_for_write(view, device)
             case "~":
                 entries.append(new)
             case "<":
@@ -40,7 +44,9 @@ def play(story):
                 entries.append(replace(old, dot=dot, claim=bytes([sequence]) * 16))
                 named = [old.dot] if old in view.versions else []
             case "!":
-                named = note_for_acknowledgement(view)
+                seen = vector_for_acknowledgement(view)
+        if seen:
+            entries.append(VersionVector("k", Dot(device, sequence, 1), new.lamport, tuple(seen.items())).as_entry())
         if named:
             entries.append(RemovalEntry("k", Dot(device, sequence, 1), new.lamport, tuple(named)))
     return list(dict.fromkeys(entry for entries in known.values() for entry in entries))

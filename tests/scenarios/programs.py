@@ -11,7 +11,7 @@ from capsa.api.view.uploads import Uploads
 from capsa.client.encode.intake import IntakeBuffers
 from capsa.core.access import AccessKey, Right
 from capsa.core.catalog.labels import Labels
-from capsa.core.catalog.markers import Marker
+from capsa.core.catalog.removals import Marker
 from capsa.core.files.pages import DEFAULT_SHAPE
 from capsa.testing.world import homes
 from capsa.testing.world.members import Grid

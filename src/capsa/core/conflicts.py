@@ -12,13 +12,15 @@ of an earlier release, about which a missing note says nothing.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from struct import Struct as Layout
 from typing import Final, TypeAlias
 
 from msgspec.structs import replace
 
 from capsa.core.catalog.branches import writer_of
 from capsa.core.catalog.entries import Dot, VersionEntry
+from capsa.core.catalog.removals import (
+    WRITER_SIZE,
+)
 from capsa.core.catalog.view import PathView
 from capsa.core.ids import NodeId
 
@@ -27,13 +29,6 @@ _TRACKED: Final = 2**30
 
 Its writer has recorded which other versions of the file it had seen. The bit is in the id's `index`.
 """
-_MARK: Final = 0xFE
-"""The tag byte that identifies a version vector, used for conflict detection, among a path's metadata in the catalog.
-
-Such metadata is encoded as entry ids, each of which begins with a tag. Attributes have 0, and delete markers 0xFF.
-"""
-_WRITER_SIZE: Final = 23
-_FIELDS: Final = Layout(f">B{_WRITER_SIZE}sQ")
 
 Vector: TypeAlias = Mapping[bytes, int]
 """A version vector: the highest Lamport time seen from each device, by a prefix of the device's id."""
@@ -42,7 +37,7 @@ Vector: TypeAlias = Mapping[bytes, int]
 def as_tracked(dot: Dot) -> Dot:
     """Return a catalog entry's id with the flag that makes the write take part in conflict detection.
 
-    The same commit must record the versions that the writer has seen (`note_for_write`).
+    The same commit must record the versions that the writer has seen (`vector_for_write`).
     """
     return replace(dot, index=dot.index | _TRACKED)
 
@@ -72,37 +67,34 @@ def conflicting_versions(view: PathView) -> list[VersionEntry]:
     return found
 
 
-def note_for_write(view: PathView, device: NodeId) -> list[Dot]:
-    """Encode the version vector that a device records when it writes a path; empty if it has seen nothing new.
+def vector_for_write(view: PathView, device: NodeId) -> Vector:
+    """Return the version vector that a device records when it writes a path; empty if it has seen nothing new.
 
     Removed versions are covered too, since they may be restored from the bin.
     """
     versions = (*view.versions, *view.removed)
-    return _note(view, (one for one in versions if _writer(view, one) != device[:_WRITER_SIZE]))
+    return _uncovered(view, (one for one in versions if _writer(view, one) != device[:WRITER_SIZE]))
 
 
-def note_for_acknowledgement(view: PathView) -> list[Dot]:
-    """Encode the version vector that resolves a path's conflict by marking the losing versions as seen.
+def vector_for_acknowledgement(view: PathView) -> Vector:
+    """Return the version vector that resolves a path's conflict by marking the losing versions as seen.
 
     It leaves out the current version, which may still lose against a version that arrives later.
     """
     originals = _originals(view)
-    return _note(view, (originals[one] for one in conflicting_versions(view)))
+    return _uncovered(view, (originals[one] for one in conflicting_versions(view)))
 
 
-def _note(view: PathView, versions: Iterable[VersionEntry]) -> list[Dot]:
+def _uncovered(view: PathView, versions: Iterable[VersionEntry]) -> Vector:
+    """Return a version vector for those of the given versions that the path's vectors do not cover yet."""
     vector = _highest((_writer(view, one), one.lamport) for one in versions)
     seen = _seen(view) if vector else {}
-    news = ((writer, lamport) for writer, lamport in vector.items() if lamport > seen.get(writer, -1))
-    return [Dot(NodeId(_FIELDS.pack(_MARK, writer, lamport)), 0, 0) for writer, lamport in sorted(news)]
+    return {writer: lamport for writer, lamport in vector.items() if lamport > seen.get(writer, -1)}
 
 
 def _seen(view: PathView) -> Vector:
-    """Return the merged version vector of a path: up to which Lamport time each device's writes are recorded as
-    seen.
-    """
-    vectors = (note.removes for note in view.notes if note.removes[0].device[0] == _MARK)
-    return _highest(_FIELDS.unpack(dot.device)[1:] for dots in vectors for dot in dots)
+    """Merge a path's version vectors, which tell up to which Lamport time each device's writes have been seen."""
+    return _highest(pair for vector in view.vectors for pair in vector.seen)
 
 
 def _highest(times: Iterable[tuple[bytes, int]]) -> Vector:
@@ -112,7 +104,7 @@ def _highest(times: Iterable[tuple[bytes, int]]) -> Vector:
 def _writer(view: PathView, version: VersionEntry) -> bytes:
     # Only merging a fork creates removals with the Lamport time 0, and these sort last.
     has_forked = bool(view.removals) and not view.removals[-1].lamport
-    return (writer_of(version, view.removals) if has_forked else version.dot.device)[:_WRITER_SIZE]
+    return (writer_of(version, view.removals) if has_forked else version.dot.device)[:WRITER_SIZE]
 
 
 def _originals(view: PathView) -> dict[VersionEntry, VersionEntry]:

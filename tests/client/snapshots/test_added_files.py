@@ -14,7 +14,7 @@ from capsa.client.snapshots.added_files import find_added, remove_added
 from capsa.client.snapshots.rewind import read_past, rewind
 from capsa.core.catalog.gaps import Gap
 from capsa.core.catalog.histories import Edit
-from capsa.core.catalog.markers import Marker
+from capsa.core.catalog.removals import Marker
 from capsa.errors import IncompleteError
 from capsa.runtime import loop_time
 from capsa.testing.world.sources import START

@@ -5,7 +5,10 @@ from __future__ import annotations
 import pytest
 
 from capsa.core.catalog.branches import separate
-from capsa.core.catalog.entries import MOVED, Dot, PackedVersion, Packing, RemovalEntry
+from capsa.core.catalog.entries import Dot, PackedVersion, Packing, RemovalEntry
+from capsa.core.catalog.removals import (
+    Tombstone,
+)
 from capsa.core.catalog.view import PathView
 from capsa.core.files.pages import Kind
 
@@ -21,7 +24,7 @@ def version(name, dot, lamport, first=b""):
 
 def compacted(old, name, sequence, device=DESKTOP):
     new = version(name, Dot(device, sequence, 0), old.lamport, old.id)
-    return new, RemovalEntry("a", Dot(device, sequence, 1), sequence, (MOVED, old.dot))
+    return new, Tombstone("a", Dot(device, sequence, 1), sequence, (old.dot,), moved=True).as_entry()
 
 
 def removal(old):

@@ -9,8 +9,8 @@ import pytest
 
 from capsa.core.catalog.entries import Dot
 from capsa.core.catalog.live import LiveCursor
-from capsa.core.catalog.markers import Marker
 from capsa.core.catalog.name_order import NameCursor
+from capsa.core.catalog.removals import Marker
 from capsa.core.catalog.scan import PathRange
 from capsa.core.files.exact_names import name_of_path, path_of_name
 from capsa.core.files.pages import Kind

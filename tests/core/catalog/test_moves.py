@@ -8,9 +8,13 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from capsa.core.catalog.entries import Dot, RemovalEntry, VersionEntry, encode_entry, read_entry
+from capsa.core.catalog.entries import Dot, VersionEntry, encode_entry, read_entry
 from capsa.core.catalog.lookup import PathStatus
-from capsa.core.catalog.moves import RENAMES_MAX, Route, Step, former_roots, note_of, plan_step, removals_of
+from capsa.core.catalog.moves import RENAMES_MAX, Route, former_roots, plan_step
+from capsa.core.catalog.removals import (
+    CapRoot,
+    Tombstone,
+)
 from capsa.core.catalog.view import PathView
 from capsa.core.files.pages import Kind
 from capsa.errors import RefusedError
@@ -23,14 +27,15 @@ VERSION = VersionEntry(
 )
 
 
-def removal(dots):
-    return RemovalEntry("a", Dot(DEVICE, 2, 0), 2, dots)
+def renamed_from(blocks):
+    roots = tuple(CapRoot.of(block, current_root=VERSION.root) for block in blocks)
+    return Tombstone("a", Dot(DEVICE, 2, 0), 2, cap_roots=roots).as_entry()
 
 
 def test_these_bytes_are_written():
-    [moved] = removals_of(Step("a", "b", (VERSION,), (VERSION,)))
-    note = note_of(VERSION.root, [b"2" * 32, b"1" * 32])
-    assert [encode_entry(removal(dots)).hex() for dots in (moved, note)] == [
+    moved = Tombstone("a", Dot(DEVICE, 2, 0), 2, (VERSION.dot,), moved=True).as_entry()
+    renamed = renamed_from([b"2" * 32, b"1" * 32])
+    assert [encode_entry(entry).hex() for entry in (moved, renamed)] == [
         one["entry"] for one in VECTORS["removals"][:2]
     ]
 
@@ -44,7 +49,7 @@ def test_these_bytes_are_read(vector):
 
 def test_a_version_is_renamed_only_as_often_as_its_caps_can_be_kept():
     def plan(renames, target):
-        note = removal(note_of(VERSION.root, [number.to_bytes(32, "big") for number in range(1, renames + 1)]))
+        note = renamed_from(number.to_bytes(32, "big") for number in range(1, renames + 1))
         return plan_step(
             Route("a", target, move=True), PathView.of("a", [VERSION, note]), PathStatus(PathView.of("b", ())), 0
         )

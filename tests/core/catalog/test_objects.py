@@ -12,8 +12,13 @@ from msgspec.structs import replace
 from capsa.core.catalog.entries import Dot, RemovalEntry, read_entry
 from capsa.core.catalog.histories import Edit, VersionPolicy, delete, history_of, overwrite
 from capsa.core.catalog.labels import NO_LABELS, Labels, Versioning, labels_of, stable_version_id, with_labels
-from capsa.core.catalog.markers import Marker, marker_in
 from capsa.core.catalog.notes import as_entries, attributes_of, describe
+from capsa.core.catalog.removals import (
+    Marker,
+    Note,
+    Tombstone,
+    decode_removal,
+)
 from capsa.core.catalog.view import PathView
 from capsa.core.encoding import encode
 from capsa.core.files.uploads import PartRecord, UploadRecord, open_record, seal_record
@@ -62,9 +67,9 @@ def test_labels_that_no_note_holds_are_refused():
 
 def test_a_marker_is_frozen_and_neither_a_removal_nor_a_note_is_one():
     assert encode(marker(3).as_entry()).hex() == VECTORS["marker"]
-    assert marker_in(read_entry(bytes.fromhex(VECTORS["marker"]))) == marker(3)
-    assert marker_in(removal(version("k", device=b"\xff" * 32))) is None
-    assert marker_in(as_entries(stored(1))[1]) is None
+    assert decode_removal(read_entry(bytes.fromhex(VECTORS["marker"]))) == marker(3)
+    assert isinstance(decode_removal(removal(version("k", device=b"\xff" * 32))), Tombstone)
+    assert isinstance(decode_removal(as_entries(stored(1))[1]), Note)
 
 
 @pytest.mark.parametrize(("name", "kind"), [("upload", UploadRecord), ("part", PartRecord)])

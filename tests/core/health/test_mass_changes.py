@@ -6,9 +6,12 @@ import msgspec
 import pytest
 
 from capsa.api.backup import mass_changes
-from capsa.core.catalog.entries import MOVED, Dot, RemovalEntry, VersionEntry
+from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.catalog.labels import Labels, with_labels
 from capsa.core.catalog.notes import as_entries
+from capsa.core.catalog.removals import (
+    Tombstone,
+)
 from capsa.core.catalog.view import PathView
 from capsa.core.files.pages import Kind
 from capsa.core.health.mass_changes import ChangeTally, ChangeWatch, FolderChange
@@ -26,7 +29,7 @@ def view(path, history):
     for lamport, what in enumerate(history, start=1):
         dot, digest = Dot(b"d" * 32, lamport, 0), what.encode() * 32
         if what in "->":
-            entries.append(RemovalEntry(path, dot, lamport, (*[MOVED] * (what == ">"), *dots)))
+            entries.append(Tombstone(path, dot, lamport, tuple(dots), moved=what == ">").as_entry())
         elif what != ".":
             fields = (Kind.FILE, 1, "text/plain", 0, digest, digest, bytes(16), digest, 1, 1, 0)
             entries.append(VersionEntry(path, dot, lamport, *fields))

@@ -6,6 +6,9 @@ import pytest
 
 from capsa.core.catalog.branches import separate
 from capsa.core.catalog.entries import Dot, RemovalEntry
+from capsa.core.catalog.removals import (
+    tombstones_in,
+)
 from capsa.core.snapshots.record import was_forgotten
 
 MAKER, OTHER = b"m" * 32, b"o" * 32
@@ -30,11 +33,11 @@ FINISHED, RECOUNTED = removal(MAKER, 2, BEGUN), removal(MAKER, 3, WHOLE)
     ids=["begun", "written anew", "forgotten meanwhile", "finished while another took it for abandoned"],
 )
 def test_only_the_removal_of_a_finished_snapshot_by_another_device_forgets_it(removals, forgotten):
-    assert was_forgotten(MAKER, removals, {MAKER, OTHER}) is forgotten
+    assert was_forgotten(MAKER, tombstones_in(removals), {MAKER, OTHER}) is forgotten
 
 
 def test_joining_a_fork_forgets_nothing():
     ours, theirs = RemovalEntry("file", WHOLE, 2, (BEGUN,)), RemovalEntry("file", WHOLE, 3, (BEGUN,))
     made_up = separate([ours], [theirs])
     assert any(WHOLE in one.removes for one in made_up)
-    assert not was_forgotten(MAKER, [ours, *made_up], {MAKER, OTHER})
+    assert not was_forgotten(MAKER, tombstones_in([ours, *made_up]), {MAKER, OTHER})

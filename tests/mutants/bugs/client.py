@@ -96,10 +96,10 @@ CLIENT: Final[tuple[Mutant, ...]] = (
         Edit(
             "core/catalog/view.py",
             """
-        ended = {dot for removal in removals for dot in removal.removes}
+        ended = removed_by(tombstones)
 """,
             """
-        ended = {removal.removes[0] for removal in removals}
+        ended = {dot for tombstone in tombstones for dot in tombstone.removed[:1]}
 """,
         ),
         needs=a_removal_of_two_versions,

@@ -10,7 +10,7 @@ from capsa.api.home.connection import CommandContext
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
 from capsa.core.catalog.view import PathView
-from capsa.core.conflicts import conflicting_versions, note_for_acknowledgement
+from capsa.core.conflicts import conflicting_versions, vector_for_acknowledgement
 from capsa.core.files.names import Spellings
 from capsa.core.files.restore_paths import Selection
 from capsa.core.messages import LIST_MAX
@@ -38,5 +38,5 @@ async def acknowledge_conflicts(connection: CommandContext, path: str = "") -> i
 
 async def _record(views: Sequence[PathView], transaction: CatalogTransaction) -> None:
     for view in views:
-        transaction.add_removal(view.path, note_for_acknowledgement(view))
+        transaction.add_version_vector(view.path, vector_for_acknowledgement(view))
     await transaction.publish()

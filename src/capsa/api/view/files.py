@@ -26,7 +26,7 @@ from capsa.client.commit.changes import UNPLACED, Change
 from capsa.core.access import DeniedError, Right
 from capsa.core.catalog.histories import Edit
 from capsa.core.catalog.labels import labels_of
-from capsa.core.catalog.markers import Marker
+from capsa.core.catalog.removals import Marker
 from capsa.core.catalog.view import PathView
 from capsa.core.files.names import check_new_path, nothing_under, prefix_spellings, spellings
 from capsa.core.files.restore_paths import Selection

@@ -34,10 +34,10 @@ from capsa.core.catalog.labels import (
     stable_version_id,
     with_labels,
 )
-from capsa.core.catalog.markers import Marker
 from capsa.core.catalog.moves import former_roots
 from capsa.core.catalog.name_order import NameCursor
 from capsa.core.catalog.notes import attributes_of
+from capsa.core.catalog.removals import Marker
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView, UnionCursor
 from capsa.core.files.exact_names import path_of_name, stored_form

@@ -141,7 +141,7 @@ def _removal_time(version: VersionEntry, view: PathView, contents: CurrentConten
     times = []
     for removal in view.removals:
         head = contents.newest.get(removal.dot.device)
-        if version.dot in removal.removes and head is not None and head.sequence == removal.dot.sequence:
+        if version.dot in removal.removed and head is not None and head.sequence == removal.dot.sequence:
             times.append(head.created)
     return min(times, default=None)
 

@@ -22,15 +22,20 @@ from capsa.client.link import ControlClient
 from capsa.client.members import ask_allowed_formats
 from capsa.core.batches import batched
 from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain, closing_heads, new_chain
-from capsa.core.catalog.entries import MOVED, REMOVES_MAX, Dot, Entry, RemovalEntry, VersionEntry
+from capsa.core.catalog.entries import REMOVES_MAX, Dot, Entry, VersionEntry
 from capsa.core.catalog.folds import MERGES_MAX, MergeProgress, seen_by
 from capsa.core.catalog.heads import Head, make_head
 from capsa.core.catalog.histories import HistoryItem
-from capsa.core.catalog.notes import is_note
 from capsa.core.catalog.pages import NewPage
+from capsa.core.catalog.removals import (
+    CapRoot,
+    Tombstone,
+    VersionVector,
+    tombstones_in,
+)
 from capsa.core.catalog.update import Update, insert
 from capsa.core.claims import RELEASE_CLAIMS_MAX, make_release, page_claim
-from capsa.core.conflicts import as_tracked, is_tracked, note_for_write
+from capsa.core.conflicts import Vector, as_tracked, is_tracked, vector_for_write
 from capsa.core.control.commands import (
     RELEASES_MAX,
     CancelRelease,
@@ -45,7 +50,7 @@ from capsa.core.control.commands import (
 )
 from capsa.core.control.packs import AllowedFormats
 from capsa.core.copies.redundancy import Redundancy
-from capsa.core.ids import CLAIM_ID_SIZE, ClaimId, NodeId
+from capsa.core.ids import CLAIM_ID_SIZE, BlockId, ClaimId, NodeId
 from capsa.core.keys import ENTROPY_SIZE
 from capsa.errors import (
     CapsaError,
@@ -326,14 +331,19 @@ class CatalogTransaction:
         self.entries.append(entry)
         return entry
 
-    def add_removal(self, path: str, dots: Iterable[Dot], *, unlisted: bool = False) -> None:
-        """Add tombstones for the entries of a path that have the given dots (unique ids).
+    def add_cap_roots(self, version: VersionEntry, blocks: Iterable[BlockId]) -> None:
+        """Record the root blocks to which caps of a version point, so that every device keeps these caps valid.
 
-        With `unlisted`, the entries are marked as moved, so that the bin does not show them.
+        After a rename, these are the version's former roots. Its current root marks the version as shared.
         """
-        mark = (MOVED,) if unlisted else ()
-        for some in batched(dots, REMOVES_MAX - len(mark)):
-            self.entries.append(RemovalEntry(path, self.next_dot, self.lamport, (*mark, *some)))
+        roots = [CapRoot.of(block, current_root=version.root) for block in sorted(blocks)]
+        for some in batched(roots, REMOVES_MAX):
+            self.entries.append(Tombstone(version.key, self.next_dot, self.lamport, cap_roots=tuple(some)).as_entry())
+
+    def add_version_vector(self, path: str, vector: Vector) -> None:
+        """Record which versions of a path this device has seen. An empty vector adds no entry."""
+        for some in batched(sorted(vector.items()), REMOVES_MAX):
+            self.entries.append(VersionVector(path, self.next_dot, self.lamport, tuple(some)).as_entry())
 
     def remove(
         self, path: str, layers: Collection[HistoryItem], *, unlisted: bool = False, release: bool = True
@@ -342,7 +352,8 @@ class CatalogTransaction:
 
         The versions' data is unpinned unless `release` is false. With `unlisted`, the bin does not show the versions.
         """
-        self.add_removal(path, sorted({one.dot for one in layers}), unlisted=unlisted)
+        for some in batched(sorted({one.dot for one in layers}), Tombstone.capacity(moved=unlisted)):
+            self.entries.append(Tombstone(path, self.next_dot, self.lamport, tuple(some), moved=unlisted).as_entry())
         self.ended += [one.claim for one in layers if release and isinstance(one, VersionEntry)]
 
     def replace_claim(self, old: ClaimId, new: ClaimId, *, at_once: bool = True) -> None:
@@ -379,8 +390,7 @@ class CatalogTransaction:
         """
         if not self.entries:
             return None
-        removes = any(isinstance(entry, RemovalEntry) and not is_note(entry) for entry in self.entries)
-        if not renewing and (self.ended or self._superseded or removes):
+        if not renewing and (self.ended or self._superseded or tombstones_in(self.entries)):
             self.before.check_whole("Nothing can be removed now")
         await self._note_seen_versions()
         waiting = await find_irreplaceable(
@@ -404,7 +414,7 @@ class CatalogTransaction:
         """
         paths = [one.key for one in self.entries if isinstance(one, VersionEntry) and is_tracked(one)]
         for path, view in (await self.before.look_up_all(paths)).items():
-            self.add_removal(path, note_for_write(view, self._recorder.owner.device))
+            self.add_version_vector(path, vector_for_write(view, self._recorder.owner.device))
 
     async def join_branches(self, ended: Sequence[bytes]) -> bool:
         """Take one step in resolving a forked catalog: merge and commit the next entries of a side branch.

@@ -24,7 +24,7 @@ from capsa.core.batches import batched
 from capsa.core.catalog import histories
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.histories import Edit
-from capsa.core.catalog.moves import is_shared, note_of
+from capsa.core.catalog.moves import is_shared
 from capsa.core.catalog.notes import note_on
 from capsa.core.catalog.view import PathView
 from capsa.core.control.catalog import FindReleased, ReleasedFound
@@ -210,7 +210,7 @@ class Catalog:
             view = await transaction.before.look_up(version.key)
             now = next((one for one in view.versions if one.id == version.id), version)
             if not is_shared(view, now):
-                transaction.add_removal(version.key, note_of(now.root, [now.root]))
+                transaction.add_cap_roots(now, [now.root])
                 await transaction.publish(renewing=True)
             return now
 

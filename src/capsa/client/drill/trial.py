@@ -29,6 +29,9 @@ from capsa.client.needs.walk import NeededData
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.heads import Head, Relation, compare, newest
+from capsa.core.catalog.removals import (
+    removed_by,
+)
 from capsa.core.catalog.scan import PathRange
 from capsa.core.control.catalog import DescribeDevice, DeviceReport, FetchRemoteHeads, FetchTargetHeads
 from capsa.core.control.status import Holders, Unfinished, UnfinishedReply
@@ -319,7 +322,7 @@ class DrillAttempt:
         # Lookups run one at a time, so that only the first reads the catalog pages, and the others find them cached.
         async with self._looking:
             view = await (await read_contents(self._home, self._owner, self._home_pages)).look_up(entry.key)
-        return not any(entry.dot in removal.removes for removal in view.removals)
+        return entry.dot not in removed_by(view.removals)
 
     async def _is_written_off(self, record: VersionEntry) -> bool:
         """Whether a missing schedule record is ignored, because its computer is revoked and it is lost locally too.

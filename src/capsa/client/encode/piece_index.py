@@ -21,8 +21,12 @@ from capsa.client.catalog.current import Owner
 from capsa.client.files.blocks import entries_of, unless_unreadable
 from capsa.client.link import ControlClient
 from capsa.core.batches import batched
-from capsa.core.catalog.entries import RemovalEntry, VersionEntry
+from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import Inner, Leaf, PageRef, fetch_root
+from capsa.core.catalog.removals import (
+    removed_by,
+    tombstones_in,
+)
 from capsa.core.control.commands import Done
 from capsa.core.control.packs import PIECE_NAME_SIZE, FindPieces, NotePieces, PiecesFound
 from capsa.core.files.caps import Cap
@@ -187,7 +191,7 @@ class PieceIndex:
                 self._learnt.clear()
 
     async def _learn_leaf(self, leaf: Leaf) -> None:
-        ended = {dot for one in leaf.items if isinstance(one, RemovalEntry) for dot in one.removes}
+        ended = removed_by(tombstones_in(leaf.items))
         for version in (one for one in leaf.items if isinstance(one, VersionEntry) and one.dot not in ended):
             self._learnt += self.rows_of(version)
             if version.packing and version.size > self._shape.inline_max and version.dot.device == self._device:

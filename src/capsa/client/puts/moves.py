@@ -40,9 +40,7 @@ from capsa.core.catalog.moves import (
     copied_version,
     former_roots,
     is_shared,
-    note_of,
     plan_step,
-    removals_of,
 )
 from capsa.core.catalog.notes import copy_version, with_packing
 from capsa.core.catalog.scan import PathRange
@@ -506,11 +504,10 @@ class Mover:
     ) -> None:
         for one in carried:
             formers = one.roots.keys() - (set() if one.shared else {one.new.root})
-            transaction.add_removal(one.new.key, note_of(one.new.root, formers))
+            transaction.add_cap_roots(one.new, formers)
         successors = {one.old.claim: one.claim for one in carried}
         for step in steps:
-            for dots in removals_of(step):
-                transaction.add_removal(step.source, dots)
+            transaction.remove(step.source, step.ended, unlisted=True, release=False)
             for version in step.ended:
                 if (new := successors.get(version.claim)) is None:
                     transaction.ended.append(version.claim)

@@ -15,8 +15,10 @@ from pathlib import Path
 from typing import Final, TypeAlias
 
 from capsa.client.catalog.contents import CatalogView
-from capsa.core.catalog.entries import RemovalEntry, StoredEntry
-from capsa.core.catalog.notes import is_note
+from capsa.core.catalog.entries import StoredEntry
+from capsa.core.catalog.removals import (
+    tombstones_in,
+)
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView, UnionCursor
 from capsa.core.encryption import BLOCK_SIZE_MAX
@@ -59,8 +61,9 @@ async def read_names(contents: CatalogView, paths: PathRange) -> AsyncIterator[N
     types, lines = _Types(()), Lines()
     cursor = UnionCursor(contents.roots.values(), paths)
     while (view := await contents.drive(cursor.next_path())) is not None:
+        removals = (removal.as_entry() for removal in view.removals)
         markers = (marker.as_entry() for marker in view.markers)
-        lines.merge(view.path, (*view.versions, *view.removed, *view.removals, *markers), types.place_of)
+        lines.merge(view.path, (*view.versions, *view.removed, *removals, *markers), types.place_of)
         if len(lines.paths) == PART_PATHS:
             yield lines.cut(PART_PATHS), types.names
     while lines.paths:
@@ -145,10 +148,12 @@ class NameIndex:
         needs all entries of the path, which are looked up unless `is_whole` says that `change` has them.
         """
         path, entries = change
-        if not any(isinstance(one, RemovalEntry) and not is_note(one) for one in entries):
+        if not tombstones_in(entries):
             return change
         view = PathView.of(path, entries) if is_whole else await self._contents.look_up(path)
-        return (path, [*entries, *view.removals]) if view.implicitly_removed else change
+        if not view.implicitly_removed:
+            return change
+        return path, [*entries, *(removal.as_entry() for removal in view.removals)]
 
     # --- the disk; all of this runs in a thread
 

@@ -15,6 +15,9 @@ from capsa.client.catalog.contents import CatalogView
 from capsa.client.commit.recorder import CatalogTransaction, Recorder
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import make_note
+from capsa.core.catalog.removals import (
+    removed_by,
+)
 from capsa.core.catalog.view import PathView
 from capsa.core.ids import NodeId
 
@@ -49,7 +52,8 @@ async def write_checkpoint(recorder: Recorder, folder: str) -> None:
 def current_at(view: PathView, device: NodeId, checkpoint: int) -> list[VersionEntry]:
     """Return a path's version and folder metadata that were current at a device's checkpoint, a Lamport time."""
     later = (one for one in view.removals if one.lamport > checkpoint and one.dot.device == device)
-    removed_since, found = {dot for removal in later for dot in removal.removes}, list[VersionEntry]()
+    removed_since = removed_by(later)
+    found: list[VersionEntry] = []
     for live, removed in (
         (view.versions if view.current else (), view.removed),
         (view.metadata, view.removed_metadata),

@@ -17,7 +17,6 @@ from capsa.core.catalog.entries import (
     Dot,
     Entry,
     NewerEntry,
-    RemovalEntry,
     StoredEntry,
     VersionEntry,
     encode_entry,
@@ -25,6 +24,11 @@ from capsa.core.catalog.entries import (
 )
 from capsa.core.catalog.notes import describe
 from capsa.core.catalog.pages import Inner, Page, PageRef, Place, Steps, fetch_at, fetch_root, places_in
+from capsa.core.catalog.removals import (
+    Tombstone,
+    removed_by,
+    tombstones_in,
+)
 from capsa.core.catalog.scan import Cursor, PathRange
 from capsa.core.ids import NodeId
 from capsa.errors import IntegrityError
@@ -118,35 +122,36 @@ def separate(ours: Iterable[StoredEntry], theirs: Iterable[StoredEntry]) -> list
     sides = [{entry.dot: entry for entry in side} for side in (ours, theirs)]
     shared = sorted(dot for dot in sides[0].keys() & sides[1].keys() if sides[0][dot] != sides[1][dot])
     added: dict[Dot, StoredEntry] = {dot: entry for dot, entry in sides[1].items() if dot not in sides[0]}
+    removed_on_sides = [removed_by(tombstones_in(side.values())) for side in sides]
     for dot in shared:
         hiding = _removal_of_clashing_dot(sides[0][dot].key, dot)
         added[hiding.dot] = hiding
-        for side in sides:
+        for side, removed in zip(sides, removed_on_sides, strict=True):
             moved = _moved(side[dot])
             added[moved.dot] = moved
             # This branch was merged before. Its own removals were converted then, and it now has the other's too.
             if hiding.dot in side:
                 continue
-            if any(isinstance(one, RemovalEntry) and dot in one.removes for one in side.values()):
-                ended = _under_new_dot(RemovalEntry(moved.key, dot, moved.lamport, (moved.dot,)))
+            if dot in removed:
+                ended = _under_new_dot(Tombstone(moved.key, dot, moved.lamport, (moved.dot,)).as_entry())
                 added[ended.dot] = ended
     return [entry for dot, entry in added.items() if dot not in sides[0]]
 
 
-def writer_of(version: VersionEntry, removals: Sequence[RemovalEntry]) -> NodeId:
+def writer_of(version: VersionEntry, removals: Sequence[Tombstone]) -> NodeId:
     """Return the device that originally stored a version, even if merging a fork has changed the version's dot.
 
-    `removals` are the removal entries of the version's path.
+    `removals` are the tombstones of the version's path.
     """
-    for hiding in (one for one in removals if not one.lamport):
-        original = replace(describe(version, b""), dot=hiding.removes[0])
+    for clashing in sorted(removed_by(one for one in removals if not one.lamport)):
+        original = replace(describe(version, b""), dot=clashing)
         if _under_new_dot(original).dot == version.dot:
             return writer_of(original, removals)
     return version.dot.device
 
 
 def _removal_of_clashing_dot(path: str, dot: Dot) -> Entry:
-    return _under_new_dot(RemovalEntry(path, dot, 0, (dot,)))
+    return _under_new_dot(Tombstone(path, dot, 0, (dot,)).as_entry())
 
 
 def _moved(entry: StoredEntry) -> Entry:

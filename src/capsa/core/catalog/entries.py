@@ -49,10 +49,6 @@ class Dot(msgspec.Struct, frozen=True, array_like=True, order=True, gc=False):
     index: Annotated[int, Meta(ge=0, le=2**32 - 1)]
 
 
-MOVED: Final = Dot(NodeId(bytes(ID_SIZE)), 0, 0)
-"""A sentinel entry id. A removal that lists it first says that its versions were moved to another path."""
-
-
 class Packing(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The location of a packed file version's root page within its pack, and facts that compaction needs."""
 
@@ -144,13 +140,13 @@ def as_plain_if_unpacked(version: PackedVersion) -> VersionEntry:
 
 
 class RemovalEntry(msgspec.Struct, frozen=True, array_like=True, tag=2, gc=False):
-    """A tombstone: a catalog entry that removes specific versions of one path."""
+    """The stored form of tombstones, notes and delete markers. Read it with `capsa.core.catalog.removals`."""
 
     key: str
     dot: Dot
     lamport: Count
     removes: Annotated[tuple[Dot, ...], Meta(min_length=1, max_length=REMOVES_MAX)]
-    """The ids of the removed entries, in ascending order."""
+    """The ids of removed entries, or data that is encoded as such ids, in ascending order."""
 
 
 Entry: TypeAlias = VersionEntry | RemovalEntry

@@ -11,7 +11,7 @@ from msgspec import Struct
 from capsa.advice import at_terminal
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.labels import Versioning, labels_of
-from capsa.core.catalog.markers import Marker
+from capsa.core.catalog.removals import Marker
 from capsa.core.catalog.view import PathView
 from capsa.core.files.pages import Kind
 from capsa.core.ids import ClaimId

@@ -12,7 +12,10 @@ from collections.abc import Collection, Iterable
 
 from msgspec.structs import replace
 
-from capsa.core.catalog.entries import Dot, RemovalEntry, VersionEntry
+from capsa.core.catalog.entries import Dot, VersionEntry
+from capsa.core.catalog.removals import (
+    Tombstone,
+)
 
 
 class Lineage:
@@ -21,7 +24,7 @@ class Lineage:
     An entry replaces another if one commit removed the old entry and added the new entry with the same content.
     """
 
-    def __init__(self, versions: Collection[VersionEntry], removals: Collection[RemovalEntry]) -> None:
+    def __init__(self, versions: Collection[VersionEntry], removals: Collection[Tombstone]) -> None:
         self._successors: defaultdict[Dot, list[VersionEntry]] = defaultdict(list)
         self._ended: defaultdict[Dot, list[Dot]] = defaultdict(list)
         """The ids of the entries that each removal removed without a replacement, by the id of the removal."""
@@ -32,7 +35,7 @@ class Lineage:
         for one in by_dot.values():
             added[one.dot.device, one.dot.sequence, one.digest].append(one)
         for removal in removals:
-            for old in (by_dot[dot] for dot in removal.removes if dot in by_dot):
+            for old in (by_dot[dot] for dot in removal.removed if dot in by_dot):
                 if replacements := added.get((removal.dot.device, removal.dot.sequence, old.digest)):
                     self._successors[old.dot] += [new for new in replacements if _is_successor(new, old, removal)]
                 else:
@@ -55,13 +58,13 @@ class Lineage:
         """Return the ids of the entries that were removed or moved to another path, rather than replaced."""
         return {dot for dots in self._ended.values() for dot in dots}
 
-    def extend(self, removal: RemovalEntry) -> RemovalEntry:
+    def extend(self, removal: Tombstone) -> Tombstone:
         """Return the removal, extended to all later replacements of the entries that it removes."""
         successors = self.successors(self._ended.get(removal.dot, ()))
-        return replace(removal, removes=tuple(sorted({*removal.removes, *successors}))) if successors else removal
+        return replace(removal, removed=tuple(sorted({*removal.removed, *successors}))) if successors else removal
 
 
-def _is_successor(new: VersionEntry, old: VersionEntry, removal: RemovalEntry) -> bool:
+def _is_successor(new: VersionEntry, old: VersionEntry, removal: Tombstone) -> bool:
     """Whether a new catalog entry only records an old entry's file version again, as after repacking.
 
     If so, removing the old entry removes both. `removal` is the tombstone that was written when the old entry was
@@ -71,7 +74,7 @@ def _is_successor(new: VersionEntry, old: VersionEntry, removal: RemovalEntry) -
     return (new.id == old.id or has_more_copies) and new.retain_until <= old.retain_until
 
 
-def _has_forked(versions: Collection[VersionEntry], removals: Collection[RemovalEntry]) -> bool:
+def _has_forked(versions: Collection[VersionEntry], removals: Collection[Tombstone]) -> bool:
     """Whether a path's entries show that two branches of a forked catalog gave one entry id (dot) to different entries.
 
     The ids then no longer tell which commit added an entry. Merging the branches removes such an id at the Lamport time

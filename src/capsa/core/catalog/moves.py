@@ -1,22 +1,23 @@
-"""Plan the copy or move of stored files path by path, and record renames in the catalog."""
+"""Plan the copy or move of stored files path by path, and find the renames and shares in a path's history."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import Final, TypeAlias
 
 from msgspec import Struct
 
 from capsa.advice import at_terminal
-from capsa.core.batches import batched
-from capsa.core.catalog.entries import MOVED, REMOVES_MAX, Dot, VersionEntry
+from capsa.core.catalog.entries import REMOVES_MAX, Dot, VersionEntry
 from capsa.core.catalog.lineage import Lineage
 from capsa.core.catalog.lookup import PathStatus
-from capsa.core.catalog.notes import shared_roots
+from capsa.core.catalog.removals import (
+    shared_roots,
+)
 from capsa.core.catalog.view import PathView
 from capsa.core.files.names import SEPARATOR, last_part
 from capsa.core.files.pages import Kind
-from capsa.core.ids import BlockId, NodeId
+from capsa.core.ids import BlockId
 from capsa.core.text.times import show_deadline
 from capsa.errors import RefusedError, UsageError
 
@@ -148,30 +149,10 @@ def _is_folder(current: VersionEntry | None) -> bool:
     return current is None or current.kind is Kind.FOLDER
 
 
-def removals_of(step: Step) -> list[tuple[Dot, ...]]:
-    """Return the tombstones that remove a moved file's versions from its old path, each as a tuple of entry ids.
-
-    Each tuple begins with a marker which says that the versions were moved rather than deleted.
-    """
-    return [(MOVED, *dots) for dots in batched(sorted({one.dot for one in step.ended}), REMOVES_MAX - 1)]
-
-
-def note_of(root: BlockId, formers: Iterable[BlockId]) -> tuple[Dot, ...]:
-    """Encode a renamed file version's former root blocks for the catalog, so that its old share tokens stay valid.
-
-    `root` is the current root block. A device that moves the version again finds the former blocks, and pins them too.
-
-    They are encoded as fake entry ids (dots) for a tombstone, because capsa 0.1.0 rejects new kinds of entries and new
-    fields.
-    """
-    return tuple(sorted(Dot(NodeId(former), 0, _tag(root)) for former in formers))
-
-
 def former_roots(view: PathView, version: VersionEntry) -> list[BlockId]:
     """Return the ids of the root blocks that a file version had before it was renamed, which its old caps refer to."""
-    mark = 0, _tag(version.root)
-    dots = (dot for removal in view.removals for dot in removal.removes if dot != MOVED)
-    return sorted({BlockId(dot.device) for dot in dots if (dot.sequence, dot.index) == mark})
+    roots = (root for removal in view.removals for root in removal.cap_roots)
+    return sorted({root.block for root in roots if root.belongs_to(version.root)})
 
 
 def is_shared(view: PathView, version: VersionEntry) -> bool:
@@ -213,7 +194,3 @@ def identity_of(version: VersionEntry) -> Identity:
     The dot alone is not enough, because after a fork two versions may have the same dot.
     """
     return version.key, version.dot, version.root, version.root_key
-
-
-def _tag(root: BlockId) -> int:
-    return int.from_bytes(root[:4], "big")

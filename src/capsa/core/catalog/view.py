@@ -12,11 +12,19 @@ from collections.abc import Callable, Iterable
 
 from msgspec import Struct
 
-from capsa.core.catalog.entries import MOVED, Dot, Entry, NewerEntry, RemovalEntry, StoredEntry, VersionEntry
+from capsa.core.catalog.entries import Dot, Entry, NewerEntry, RemovalEntry, StoredEntry, VersionEntry
 from capsa.core.catalog.lineage import Lineage
-from capsa.core.catalog.markers import Marker, marker_in
-from capsa.core.catalog.notes import is_note, pin_if_shared, shared_roots, with_note, with_notes
+from capsa.core.catalog.notes import pin_if_shared, with_note, with_notes
 from capsa.core.catalog.pages import Inner, PageRef, Place, Steps, fetch_at
+from capsa.core.catalog.removals import (
+    Marker,
+    Note,
+    Tombstone,
+    VersionVector,
+    decode_removal,
+    removed_by,
+    shared_roots,
+)
 from capsa.core.catalog.scan import Cursor, PathRange
 from capsa.core.encoding import encode
 
@@ -33,8 +41,7 @@ class PathView(Struct, frozen=True):
     removed: tuple[VersionEntry, ...]
     lamport: int
     """The highest Lamport time of any entry of this path."""
-    removals: tuple[RemovalEntry, ...] = ()
-    """The path's removal entries (tombstones), except those that encode notes or delete markers."""
+    removals: tuple[Tombstone, ...] = ()
     metadata: tuple[VersionEntry, ...] = ()
     """The entries with the time and permissions of the folder at this path. They do not count as versions."""
     removed_metadata: tuple[VersionEntry, ...] = ()
@@ -47,11 +54,8 @@ class PathView(Struct, frozen=True):
     No stored removal lists them yet, although `removals` does. Their claims are not released.
     """
     removed_snapshots: tuple[VersionEntry, ...] = ()
-    notes: tuple[RemovalEntry, ...] = ()
-    """The catalog entries that attach attributes, such as a file's owner, to this path's versions.
-
-    They are encoded as removals. The tuple is empty if the path has just one version and its attributes.
-    """
+    vectors: tuple[VersionVector, ...] = ()
+    """The records of which versions the writers of this path had seen."""
 
     @classmethod
     def of(cls, path: str, entries: Iterable[StoredEntry]) -> PathView:
@@ -77,15 +81,16 @@ class PathView(Struct, frozen=True):
                 removals.add(known)
             else:
                 versions.add(known)
-        if notes := sorted(filter(is_note, removals), key=_age, reverse=True):
-            removals.difference_update(notes)
+        decoded = [decode_removal(removal) for removal in sorted(removals, key=_age, reverse=True)]
+        tombstones = [one for one in decoded if isinstance(one, Tombstone)]
+        if notes := [one for one in decoded if isinstance(one, Note)]:
             versions = set(with_notes(versions, notes))
-        if removals and (shared := shared_roots(removals)):
+        if shared := shared_roots(tombstones):
             versions = {pin_if_shared(version, shared) for version in versions}
-        named = {dot for removal in removals for dot in removal.removes}
-        if removals and len(versions) > 1:
-            removals = set(map(Lineage(versions, removals).extend, removals))
-        ended = {dot for removal in removals for dot in removal.removes}
+        named = removed_by(tombstones)
+        if tombstones and len(versions) > 1:
+            tombstones = list(map(Lineage(versions, tombstones).extend, tombstones))
+        ended = removed_by(tombstones)
         # After a fork, two versions may have the same dot. Their encodings then break the tie, so that all computers
         # get the same order.
         newest_first = sorted(versions, key=_age, reverse=True)
@@ -96,14 +101,14 @@ class PathView(Struct, frozen=True):
             versions=tuple(entry for entry in files if entry.dot not in ended),
             removed=tuple(entry for entry in files if entry.dot in ended),
             lamport=lamport,
-            removals=tuple(sorted(removals, key=_age, reverse=True)),
+            removals=tuple(tombstones),
             metadata=tuple(entry for entry in folders if entry.dot not in ended),
             removed_metadata=tuple(entry for entry in folders if entry.dot in ended),
             snapshots=tuple(entry for entry in newest_first if entry.is_snapshot and entry.dot not in ended),
-            markers=tuple(one for one in map(marker_in, notes) if one is not None and one.dot not in ended),
+            markers=tuple(one for one in decoded if isinstance(one, Marker) and one.dot not in ended),
             implicitly_removed=tuple(entry for entry in newest_first if entry.dot in ended and entry.dot not in named),
             removed_snapshots=tuple(entry for entry in newest_first if entry.is_snapshot and entry.dot in ended),
-            notes=tuple(notes),
+            vectors=tuple(one for one in decoded if isinstance(one, VersionVector)),
         )
 
     @property
@@ -126,7 +131,7 @@ class PathView(Struct, frozen=True):
 
     def has_moved(self, version: VersionEntry) -> bool:
         """Whether a removed version was moved to another path, and so is not in the bin."""
-        return any(one.removes[0] == MOVED and version.dot in one.removes for one in self.removals)
+        return any(one.moved and version.dot in one.removed for one in self.removals)
 
 
 def _only_version(entries: tuple[StoredEntry, ...]) -> VersionEntry | None:
@@ -135,8 +140,8 @@ def _only_version(entries: tuple[StoredEntry, ...]) -> VersionEntry | None:
         return None
     if len(entries) == 1:
         return first
-    note = entries[1]
-    if isinstance(note, RemovalEntry) and note.lamport == first.lamport and is_note(note):
+    note = decode_removal(entries[1])
+    if isinstance(note, Note) and note.lamport == first.lamport:
         return with_note(first, note)
     return None
 

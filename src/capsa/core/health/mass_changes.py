@@ -13,6 +13,9 @@ from msgspec.structs import replace
 from capsa.advice import advise
 from capsa.core.catalog.entries import Count, VersionEntry
 from capsa.core.catalog.labels import NO_LABELS, labels_of
+from capsa.core.catalog.removals import (
+    removed_by,
+)
 from capsa.core.catalog.view import PathView
 from capsa.core.files.names import SEPARATOR
 from capsa.core.health.diagnosis.findings import Finding, Level
@@ -110,7 +113,7 @@ class ChangeTally:
             at for path, at in self._watch.acknowledged.items() if (view.path + SEPARATOR).startswith(path + SEPARATOR)
         )
         since = max((self._watch.since, *acknowledged))
-        ended = {dot for removal in view.removals if removal.lamport <= since for dot in removal.removes}
+        ended = removed_by(removal for removal in view.removals if removal.lamport <= since)
         removed = [one for one in view.removed if one.dot not in ended and not view.has_moved(one)]
         if not (known := sorted((*view.versions, *removed), key=lambda one: one.lamport)):
             return

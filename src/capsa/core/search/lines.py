@@ -17,9 +17,12 @@ from typing import Final, NamedTuple, TypeAlias, cast
 
 import msgspec
 
-from capsa.core.catalog.entries import Dot, NewerEntry, RemovalEntry, StoredEntry, VersionEntry
-from capsa.core.catalog.markers import marker_in
-from capsa.core.catalog.notes import is_note
+from capsa.core.catalog.entries import Dot, NewerEntry, StoredEntry, VersionEntry
+from capsa.core.catalog.removals import (
+    Marker,
+    Tombstone,
+    decode_removal,
+)
 from capsa.core.search.patterns import plain
 
 REMOVED: Final = 1
@@ -143,25 +146,24 @@ def merge_rows(known: bytes, entries: Iterable[StoredEntry], type_of: Callable[[
 
     Returns the new encoded records. `type_of` gives the index's number for a media type.
     """
-    entries = [one for one in entries if not (isinstance(one, RemovalEntry) and is_note(one) and not marker_in(one))]
+    changes = list(_indexed_among(entries))
     # Nearly all paths have a single version, so that case has a fast path.
-    if len(entries) == 1 and isinstance(entries[0], VersionEntry):
-        if not _is_file(entries[0]):
+    if len(changes) == 1 and isinstance(changes[0], VersionEntry):
+        if not _is_file(changes[0]):
             return known
-        row = _pack(entries[0], type_of)
+        row = _pack(changes[0], type_of)
         if known in (b"", row):
             return row
     rows = {Row._make(row) for row in _ROW.iter_unpack(known)}
     ended = {_dot_of(row) for row in rows if row.state in (REMOVED, UNKNOWN)}
     versions = {row._replace(state=0) for row in rows if not row.state & UNKNOWN}
     markers = {row for row in rows if row.state & MARKER}
-    for entry in entries:
-        found = entry.known if isinstance(entry, NewerEntry) else entry
-        if isinstance(found, RemovalEntry) and marker_in(found):
+    for found in changes:
+        if isinstance(found, Marker):
             markers.add(Row(UNKNOWN | MARKER, 0, 0, 0, 0, 0, _CONTENT_NONE, found.lamport, *_short(found.dot)))
-        elif isinstance(found, RemovalEntry):
-            ended.update(map(_short, found.removes))
-        elif found is not None and _is_file(found):
+        elif isinstance(found, Tombstone):
+            ended.update(map(_short, found.removed))
+        elif _is_file(found):
             versions.add(Row._make(_ROW.unpack(_pack(found, type_of))))
     present = [row for row in versions if _dot_of(row) not in ended]
     hiding = [row for row in markers if _dot_of(row) not in ended]
@@ -172,6 +174,16 @@ def merge_rows(known: bytes, entries: Iterable[StoredEntry], type_of: Callable[[
     unknown = [Row(UNKNOWN, 0, 0, 0, 0, 0, _CONTENT_NONE, 0, *dot) for dot in ended - named]
     ordered = [row for some in (present, removed, hiding, unknown) for row in sorted(some, key=_age, reverse=True)]
     return b"".join([_ROW.pack(*row) for row in ordered])
+
+
+def _indexed_among(entries: Iterable[StoredEntry]) -> Iterator[VersionEntry | Tombstone | Marker]:
+    """Decode the catalog entries that can change the search index."""
+    for entry in entries:
+        known = entry.known if isinstance(entry, NewerEntry) else entry
+        if isinstance(known, VersionEntry):
+            yield known
+        elif known is not None and isinstance(decoded := decode_removal(known), Tombstone | Marker):
+            yield decoded
 
 
 def _short(dot: Dot) -> tuple[bytes, int, int]:

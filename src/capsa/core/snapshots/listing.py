@@ -11,7 +11,7 @@ import zlib
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
-from capsa.core.catalog.entries import Entry, RemovalEntry, VersionEntry, order_of
+from capsa.core.catalog.entries import Entry, VersionEntry, order_of
 from capsa.core.catalog.notes import as_entries, with_notes
 from capsa.core.catalog.pages import (
     PAGE_SIZE_MAX,
@@ -28,6 +28,10 @@ from capsa.core.catalog.pages import (
     page_size,
     places_in,
     seal_page,
+)
+from capsa.core.catalog.removals import (
+    Note,
+    notes_in,
 )
 from capsa.core.catalog.scan import PathRange
 from capsa.core.compression import Compressor
@@ -236,9 +240,9 @@ def versions_on(leaf: Place) -> Steps[list[VersionEntry]]:
     """Fetch one leaf page of a snapshot's file tree, and return its file versions with their attributes."""
     page = yield from fetch(leaf)
     assert isinstance(page, Leaf)
-    notes: dict[str, list[RemovalEntry]] = {}
-    for note in (entry for entry in page.items if isinstance(entry, RemovalEntry)):
-        notes.setdefault(note.key, []).append(note)
+    notes: dict[str, list[Note]] = {}
+    for note in notes_in(page.items):
+        notes.setdefault(note.path, []).append(note)
     versions = (entry for entry in page.items if isinstance(entry, VersionEntry))
     return [one for entry in versions for one in with_notes((entry,), notes.get(entry.key, ()))]
 

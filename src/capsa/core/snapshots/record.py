@@ -9,8 +9,11 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta
 
-from capsa.core.catalog.entries import Count, Device, RemovalEntry
+from capsa.core.catalog.entries import Count, Device
 from capsa.core.catalog.pages import PageRef
+from capsa.core.catalog.removals import (
+    Tombstone,
+)
 from capsa.core.encoding import decode, encode, without_added
 from capsa.core.files.names import PATH_SIZE_MAX
 from capsa.core.files.pages import INLINE_SIZE_MAX
@@ -112,7 +115,7 @@ class RepackedRecord(InheritedRecord, frozen=True, array_like=True, kw_only=True
     """The snapshot's original claim prefix (`batch`), which remains its id."""
 
 
-def was_forgotten(maker: bytes, removals: Sequence[RemovalEntry], devices: Container[bytes]) -> bool:
+def was_forgotten(maker: bytes, removals: Sequence[Tombstone], devices: Container[bytes]) -> bool:
     """Whether another of the owner's devices has deleted a snapshot, judged by the removals of its record.
 
     A disconnected maker may have rewritten the record meanwhile, and that version survives the others' removals.
@@ -124,5 +127,5 @@ def was_forgotten(maker: bytes, removals: Sequence[RemovalEntry], devices: Conta
         dot.device == maker and dot.sequence in rewrites
         for one in removals
         if one.dot.device != maker and one.dot.device in devices
-        for dot in one.removes
+        for dot in one.removed
     )

@@ -10,8 +10,10 @@ from collections.abc import Iterable, Sequence
 
 from capsa.core.catalog.entries import Dot, RemovalEntry, StoredEntry
 from capsa.core.catalog.entry_copy import is_mergeable_entry
-from capsa.core.catalog.notes import is_note
 from capsa.core.catalog.pages import PageRef, Steps
+from capsa.core.catalog.removals import (
+    tombstones_in,
+)
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView, UnionCursor
 
@@ -23,7 +25,7 @@ def find_removals(own: Iterable[PageRef | None], others: Iterable[PageRef | None
     here = yield from ours.next_entries()
     while here is not None and (there := (yield from theirs.next_entries())) is not None:
         path, entries = there
-        removals = [one for one in entries if isinstance(one, RemovalEntry) and not is_note(one)]
+        removals = [tombstone.as_entry() for tombstone in tombstones_in(entries)]
         if removals and here[0] < path:
             ours.skip_to(path)
             here = yield from ours.next_entries()

@@ -10,7 +10,7 @@ from urllib.parse import quote
 
 from capsa.api.view.objects import ListingEntry, id_of
 from capsa.core.catalog.histories import HistoryItem
-from capsa.core.catalog.markers import Marker
+from capsa.core.catalog.removals import Marker
 from capsa.frontends.s3.buckets import OWNER
 from capsa.frontends.s3.documents import element, escape, fields, read_name, show_time
 from capsa.frontends.s3.errors import S3Error

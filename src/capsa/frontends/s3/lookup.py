@@ -6,7 +6,7 @@ from urllib.parse import parse_qs, unquote
 
 from capsa.api.view.objects import id_of
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.markers import Marker
+from capsa.core.catalog.removals import Marker
 from capsa.frontends.s3.conditions import check_source
 from capsa.frontends.s3.documents import read_name
 from capsa.frontends.s3.errors import S3Error

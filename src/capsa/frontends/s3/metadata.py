@@ -10,7 +10,7 @@ from capsa.api.view.objects import id_of
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.histories import HistoryItem
 from capsa.core.catalog.labels import FolderRules, Labels, Versioning, labels_of
-from capsa.core.catalog.markers import Marker
+from capsa.core.catalog.removals import Marker
 from capsa.frontends.s3 import checksums
 from capsa.frontends.s3.documents import fields, show_time
 from capsa.frontends.s3.errors import S3Error

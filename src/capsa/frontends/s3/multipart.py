@@ -14,7 +14,7 @@ from capsa.api.view.uploads import NoUploadError, Upload
 from capsa.core.access import Right
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.labels import Checksum, Labels, labels_of
-from capsa.core.catalog.markers import Marker
+from capsa.core.catalog.removals import Marker
 from capsa.core.files.uploads import PartRecord
 from capsa.core.xml_reader import Element
 from capsa.frontends.s3 import checksums, metadata

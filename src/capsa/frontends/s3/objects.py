@@ -13,7 +13,7 @@ from capsa.api.view.top_folders import keeping_top_folder
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.histories import Edit, HistoryItem
 from capsa.core.catalog.labels import Checksum, Labels, labels_of
-from capsa.core.catalog.markers import Marker
+from capsa.core.catalog.removals import Marker
 from capsa.core.files.exact_names import stored_form
 from capsa.core.ids import Buffer
 from capsa.core.xml_reader import Element
