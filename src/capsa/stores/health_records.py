@@ -1,4 +1,4 @@
-"""Store the records from which the health status takes its warnings: small files in the data directory.
+"""Store the records of warnings and of the owner's decisions: small files in the data directory.
 
 A missing record means that there is nothing to report, so a record that cannot be read must never look like a missing
 one. Every `Reading` therefore lists the unreadable records, and no writer replaces one:
@@ -104,6 +104,8 @@ class RecordKind(Struct, Generic[T], frozen=True):
     """
     is_cache: bool = False
     """Whether each write computes the whole record from the catalog. Replacing a damaged one then loses nothing."""
+    holds_warnings: bool = True
+    """Whether the records hold warnings, rather than decisions of the owner."""
 
     def parse(self, data: bytes) -> T | None:
         """Return the record in the content of a file; None if the content is damaged."""
@@ -129,7 +131,9 @@ class RecordKind(Struct, Generic[T], frozen=True):
         except OSError as error:
             reasons[(root / self.file).parent] = reason_of(error)
         unreadable = (
-            UnreadableRecord(self.subject, path.relative_to(root).as_posix(), reason, self.precaution)
+            UnreadableRecord(
+                self.subject, path.relative_to(root).as_posix(), reason, self.precaution, self.holds_warnings
+            )
             for path, reason in reasons.items()
         )
         return Reading(records, tuple(unreadable))

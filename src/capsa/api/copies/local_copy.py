@@ -11,7 +11,6 @@ from capsa.advice import at_terminal
 from capsa.api.files.sources import PutSources
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_status
-from capsa.api.snapshots.notes import StateFiles
 from capsa.api.targets.listing import ask_targets
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import CatalogView
@@ -23,7 +22,9 @@ from capsa.core.copies.offload import TINY_SIZE_MAX
 from capsa.core.files.restore_paths import Selection
 from capsa.core.health.targets import protecting
 from capsa.core.text.quantities import show_size
-from capsa.errors import NoSpaceError
+from capsa.errors import CapsaError, NoSpaceError
+from capsa.stores.health_records import Codec, RecordKind
+from capsa.suppression import suppress_and_log
 
 _SAMPLE: Final = 64
 """The number of files that are sampled to see whether a folder has a local copy. A backup treats all alike."""
@@ -41,6 +42,19 @@ _FETCH_PENDING: Final = b"fetch"
 """The owner wants the local copy back, and not all of it has been fetched yet."""
 
 
+def _decode(data: bytes) -> bytes | None:
+    return data if data in (_KEEPS, _DROPS, _DECLINED, _FETCH_PENDING) else None
+
+
+LOCAL_COPIES: Final = RecordKind(
+    "whether a folder keeps a local copy",
+    "snapshots/local-copy-*",
+    Codec[bytes](bytes, _decode),
+    "If you had made that choice yourself, make it again.",
+    holds_warnings=False,
+)
+
+
 async def wants_local_copy(
     connection: CommandContext, sources: PutSources, choice: str, size: int | None = None
 ) -> bool:
@@ -51,7 +65,7 @@ async def wants_local_copy(
     the files, if known.
     """
     root = connection.home.root
-    earlier = {StateFiles(root).read(_state_file_name(path)) for path in sources.stored_paths}
+    earlier = {_read_state(root, path) for path in sources.stored_paths}
     if choice == "auto" and _DECLINED in earlier:
         return False
     wants = await _choose(connection, sources, size, earlier) if choice == "auto" else choice == "yes"
@@ -65,22 +79,19 @@ async def wants_local_copy(
 
 def note_choice(root: Path, path: str, choice: str) -> None:
     """Remember that the owner has chosen auto, yes or no for the local copy of a folder."""
-    earlier = StateFiles(root).read(_state_file_name(path))
+    earlier = _read_state(root, path)
     if choice == "no":
         _write_state(root, path, _DECLINED)
     elif choice == "yes":
-        _write_state(root, path, _FETCH_PENDING if earlier in (_DROPS, _DECLINED, _FETCH_PENDING) else _KEEPS)
+        may_be_dropped = earlier != _KEEPS if earlier else bool(LOCAL_COPIES.read(root).unreadable)
+        _write_state(root, path, _FETCH_PENDING if may_be_dropped else _KEEPS)
     elif earlier == _DECLINED:
         _write_state(root, path, _DROPS)
 
 
 def keeps_local_copy(root: Path, path: str, choice: str) -> bool:
     """Whether a folder's backups keep a local copy under the given setting. For `auto`, the last backup decides."""
-    return (
-        StateFiles(root).read(_state_file_name(path)) not in (_DROPS, _DECLINED)
-        if choice == "auto"
-        else choice == "yes"
-    )
+    return _read_state(root, path) not in (_DROPS, _DECLINED) if choice == "auto" else choice == "yes"
 
 
 async def find_other_places(connection: CommandContext) -> tuple[str, ...]:
@@ -102,7 +113,7 @@ async def fetch_local_copy(connection: CommandContext, path: str, progress: Prog
     The next call then tries again.
     """
     link, home = connection.link, connection.home
-    if StateFiles(home.root).read(_state_file_name(path)) != _FETCH_PENDING:
+    if _read_state(home.root, path) != _FETCH_PENDING:
         return False
     contents = await connection.contents()
     preview = FileOffloader(link, contents, home=home.node, undo=True, dry_run=True)
@@ -119,14 +130,18 @@ async def fetch_local_copy(connection: CommandContext, path: str, progress: Prog
     return True
 
 
+def _read_state(root: Path, path: str) -> bytes:
+    """Return the recorded decision on a folder's local copy; empty if it is missing or unreadable."""
+    return LOCAL_COPIES.get(root, _record_name(path)) or b""
+
+
 def _write_state(root: Path, path: str, value: bytes) -> None:
-    if (notes := StateFiles(root)).read(_state_file_name(path)) != value:
-        notes.write(_state_file_name(path), value)
+    with suppress_and_log(CapsaError, reason="A full disk must not keep the owner from dropping the local copy."):
+        LOCAL_COPIES.put(root, value, _record_name(path))
 
 
-def _state_file_name(path: str) -> str:
-    """Return the name of the state file that records whether a folder's last backup kept a local copy."""
-    return f"local-copy-{blake3(path.encode()).hexdigest()[:16]}"
+def _record_name(path: str) -> str:
+    return blake3(path.encode()).hexdigest(8)
 
 
 async def _choose(connection: CommandContext, sources: PutSources, size: int | None, earlier: set[bytes]) -> bool:

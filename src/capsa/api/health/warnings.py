@@ -18,12 +18,14 @@ from capsa.api.backup.jobs.listing import find_backups
 from capsa.api.backup.jobs.status import OTHER_BACKUPS, RUNS
 from capsa.api.backup.mass_changes import FOLDER_CHANGES, WATCH, accept_changes, check_changes, look_for_changes
 from capsa.api.catalog.conflicts import acknowledge_conflicts, find_conflicts
+from capsa.api.copies.local_copy import LOCAL_COPIES
 from capsa.api.drill.record import DRILLS, read_drills
 from capsa.api.health.alerts import ALERT_FAILURES, check_alerts
 from capsa.api.home.connection import CommandContext
 from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs, find_lost_catalogs
 from capsa.api.snapshots.create import find_own_pins, unpin
 from capsa.api.snapshots.file_warnings import FILE_WARNINGS, FileWarnings
+from capsa.api.snapshots.given_up import GIVEN_UP
 from capsa.api.snapshots.late import LINEAGE, acknowledge_late_backups, check_late_backups, find_late_backups
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.restores import RESTORES, check_restores
@@ -281,5 +283,8 @@ KINDS: Final[tuple[WarningKind, ...]] = (
     _Conflicts(),
     _LostCatalogs(),
     _BadSectors(),
+    # These records hold the owner's decisions, so only damage to them is reported.
+    WarningKind(LOCAL_COPIES),
+    WarningKind(GIVEN_UP),
 )
 """All kinds of warnings, in the order in which they are reported and acknowledged."""

@@ -15,10 +15,11 @@ from blake3 import blake3
 from capsa.api.home.folder import access_error
 from capsa.api.home.running_node import RETRY_SECONDS
 from capsa.core.copies.reconciliation import WEEK_SECONDS
-from capsa.errors import DiskError, RefusedError, from_os_error, reason_of
+from capsa.errors import DiskError, RefusedError, reason_of
 from capsa.platform.durable_files import remove_file, replace_file
 from capsa.platform.locks import is_locked, lock_file
-from capsa.stores.ownership import make_folder, open_or_create, write_file, write_unsynced
+from capsa.stores.checksums import fails_checksum, remove_checksum, write_checksum
+from capsa.stores.ownership import make_folder, open_or_create, write_unsynced
 
 T = TypeVar("T")
 
@@ -30,14 +31,21 @@ _PACKS_LOCK: Final = "packs"
 
 
 class StateFiles:
-    """Small named files in the data directory that keep state between commands. A missing file reads as empty."""
+    """Small named files in the data directory that cache state between commands.
+
+    A missing or damaged file reads as empty. State whose loss the owner must learn of belongs in a `RecordKind`.
+    """
 
     def __init__(self, root: Path) -> None:
+        self._root = root
         self._folder = root / _FOLDER
 
     def read(self, name: str) -> bytes:
+        path = self._folder / name
         try:
-            return (self._folder / name).read_bytes()
+            with path.open("rb") as file:
+                data = file.read()
+                return b"" if fails_checksum(self._root, path, os.fstat(file.fileno()), data) else data
         except OSError:
             return b""
 
@@ -50,24 +58,18 @@ class StateFiles:
         return found
 
     def remove(self, name: str) -> None:
+        remove_checksum(self._root, self._folder / name)
         with suppress(OSError):
             remove_file(self._folder / name)
 
-    def write_durably(self, name: str, data: bytes) -> None:
-        """Write a state file so that it survives power loss, as needed when it protects data. Raises `CapsaError`."""
-        try:
-            make_folder(self._folder)
-            write_file(self._folder / name, data)
-        except OSError as error:
-            raise from_os_error(error, f"{self._folder / name} cannot be written") from None
-
     def write(self, name: str, data: bytes) -> None:
-        """Write a state file that is only a cache, without syncing it and ignoring disk errors."""
+        """Write a state file without syncing it and ignoring disk errors."""
         new = self._folder / f"{name}.new"
         with suppress(OSError):
             make_folder(self._folder, parents=False)
             write_unsynced(new, data)
             replace_file(new, self._folder / name)
+            write_checksum(self._root, self._folder / name, data)
 
 
 def last_reconciled(root: Path) -> int | None:

@@ -29,11 +29,14 @@ class UnreadableRecord(Struct, frozen=True):
     """Why the file cannot be read, without a full stop."""
     precaution: str = ""
     """A sentence that tells the owner what capsa suspends until the unreadable file is discarded; empty if nothing."""
+    holds_warnings: bool = True
+    """Whether the file holds warnings, rather than a decision of the owner."""
 
     def finding(self) -> Finding:
         """Return an error finding for the unreadable file, since it may have contained a serious warning."""
+        consequence = "a warning may be missing" if self.holds_warnings else "it is ignored"
         message = (
-            f"This computer's record of {self.subject} cannot be read, so a warning may be missing "
+            f"This computer's record of {self.subject} cannot be read, so {consequence} "
             f"({self.file} in the data directory: {self.reason}). {self.precaution}"
         )
         return Finding(UNREADABLE_RECORD, Level.ERROR, message.rstrip(), DISCARD_ADVICE)

@@ -1,0 +1,82 @@
+"""Silent damage to a stored decision is noticed, and never makes capsa delete more."""
+
+from __future__ import annotations
+
+import os
+
+import pytest
+
+from capsa.api.snapshots.notes import StateFiles
+from capsa.frontends.cli.exits import Exit
+from tests.frontends.cli.commands.backing import read, write
+from tests.frontends.cli.commands.target_owner import ann, film
+from tests.releases.capsas import released
+
+__all__ = ["ann"]
+
+
+def flip_first_bit(path):
+    """Damage a file as a disk would, without changing its inode number or its modification time."""
+    before = path.stat()
+    content = bytearray(path.read_bytes())
+    content[0] ^= 1
+    path.write_bytes(content)
+    os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
+
+
+@pytest.mark.safety
+def test_a_damaged_record_of_forgotten_files_costs_no_other_file_its_snapshot(ann):
+    ann("forget", ann.backup("--to", ann.usb).last["snapshot"]["id"])
+    [record] = ann.home.glob("snapshots/given up *")
+    flip_first_bit(record)
+    write(ann.docs, {"draft": "only stored"})
+    ann("put", "-r", ann.docs, code=Exit.FEWER_COPIES)
+    (ann.docs / "draft").unlink()
+
+    last = ann.backup().last["snapshot"]["id"]
+
+    extra = {one["id"] for one in ann("snapshots").documents} - {last}
+    assert [ann.restored("--at", snapshot)["draft"] for snapshot in extra] == ["only stored"]
+    assert record.name in ann("status").last["files"]["sentence"]
+
+
+@pytest.mark.gate
+def test_a_damaged_choice_of_the_local_copy_is_reported_and_can_be_made_again(ann):
+    write(ann.docs, {"old": film("old")})
+    files = read(ann.docs)
+    first = ann.backup("--to", ann.usb, "--local-copy", "no").last["snapshot"]["id"]
+    [record] = ann.home.glob("snapshots/local-copy-*")
+    flip_first_bit(record)
+    assert "whether a folder keeps a local copy" in ann("status").last["files"]["sentence"]
+
+    write(ann.docs, {"old": "replaced"})
+    ann.backup("--local-copy", "yes")
+    ann("acknowledge", "--unreadable-records")
+
+    assert ann("status").last["files"]["safety"] == "safe"
+    ann.unplug(ann.usb)
+    assert ann.restored("--at", first) == files
+
+
+def test_a_damaged_cache_reads_as_empty(tmp_path):
+    files = StateFiles(tmp_path)
+    files.write("cache", b"content")
+    assert files.read("cache") == b"content"
+    flip_first_bit(tmp_path / "snapshots" / "cache")
+    assert files.read("cache") == b""
+
+
+@pytest.mark.full
+def test_the_last_release_follows_and_changes_the_decisions_of_this_version(ann):
+    old = released("0.5.0")
+    ann("forget", ann.backup("--to", ann.usb, "--local-copy", "no").last["snapshot"]["id"])
+    [record] = ann.home.glob("snapshots/local-copy-*")
+    (ann.docs / "note").unlink()
+
+    old.run(ann.home, "backup", ann.docs)
+    assert len(ann("snapshots").documents) == 1
+    assert record.read_bytes() == b"never"
+
+    old.run(ann.home, "backup", ann.docs, "--local-copy", "yes")
+    assert record.read_bytes() == b"yes"
+    assert "cannot be read" not in " ".join(ann("status").last["reasons"])
