@@ -12,16 +12,17 @@ from __future__ import annotations
 
 import errno
 import logging
+import os
 import traceback
-from contextlib import AbstractContextManager
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, contextmanager
 from types import TracebackType
 from typing import Final, LiteralString
 
 _CAUSES_MAX: Final = 4
 """How many errors of a chain of causes are described. A chain can also be a cycle."""
 
-log: Final = logging.getLogger(__name__)
-"""The log of suppressed errors, which commands show if `CAPSA_DEBUG` is set."""
+_log = logging.getLogger(__name__)
 
 
 def log_suppressed(error: BaseException, *, reason: LiteralString) -> None:
@@ -29,9 +30,9 @@ def log_suppressed(error: BaseException, *, reason: LiteralString) -> None:
 
     `reason` is a constant sentence that says why the work can continue, such as "The next audit asks again."
     """
-    if log.isEnabledFor(logging.DEBUG):
+    if _log.isEnabledFor(logging.DEBUG):
         caught_at = _lines_in_capsa(error)[:1] or ["an unknown place"]
-        log.debug("suppressed in %s: %s. %s", caught_at[0], _describe_with_causes(error), reason)
+        _log.debug("suppressed in %s: %s. %s", caught_at[0], _describe_with_causes(error), reason)
 
 
 def suppress_and_log(*kinds: type[Exception], reason: LiteralString) -> AbstractContextManager[None, bool]:
@@ -40,6 +41,23 @@ def suppress_and_log(*kinds: type[Exception], reason: LiteralString) -> Abstract
     An exception group is suppressed only if all of its errors are of these classes.
     """
     return _Suppression(kinds, reason)
+
+
+@contextmanager
+def printing_suppressed() -> Iterator[None]:
+    """Print the errors that are suppressed within the block on stderr, if `CAPSA_DEBUG` is set."""
+    if not os.environ.get("CAPSA_DEBUG"):
+        yield
+        return
+    handler = logging.StreamHandler()
+    handler.setFormatter(logging.Formatter("capsa: debug: %(message)s"))
+    _log.addHandler(handler)
+    _log.setLevel(logging.DEBUG)
+    try:
+        yield
+    finally:
+        _log.setLevel(logging.NOTSET)
+        _log.removeHandler(handler)
 
 
 class _Suppression(AbstractContextManager[None, bool]):

@@ -41,6 +41,7 @@ from capsa.errors import (
 from capsa.platform.limits import lower_priority
 from capsa.platform.pipes import has_parent_ended
 from capsa.runtime import loop_time
+from capsa.suppression import printing_suppressed
 
 _log = logging.getLogger(__name__)
 _NICENESS: Final = 10
@@ -135,7 +136,8 @@ def main() -> None:
     order = msgspec.json.decode(sys.stdin.buffer.readline(), type=RunOrder | str)
     threading.Thread(target=_end_with_node, daemon=True).start()
     lower_priority(_NICENESS)
-    done = asyncio.run(run_once(order, thumbnails="thumbnails" in sys.argv[1:]))
+    with printing_suppressed():
+        done = asyncio.run(run_once(order, thumbnails="thumbnails" in sys.argv[1:]))
     sys.stdout.buffer.write(msgspec.json.encode(done))
 
 

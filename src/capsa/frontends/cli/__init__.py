@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import sys
+from argparse import Namespace
 from collections.abc import Coroutine, Sequence
 
 from capsa.frontends.cli.exits import Exit, as_capsa_error, exit_of
@@ -54,6 +55,14 @@ def _run(words: Sequence[str], screen: Screen) -> int:
         # argparse raises `SystemExit` after it has printed the help.
         return Exit.DONE if ended.code in (0, None) else Exit.USAGE
     screen.json, screen.quiet = options.json, options.quiet
+    # Imported lazily, because help needs no logging.
+    from capsa.suppression import printing_suppressed
+
+    with printing_suppressed():
+        return _run_command(options, screen)
+
+
+def _run_command(options: Namespace, screen: Screen) -> int:
     check_stdin(options)
     read_stored_paths_as_utf8(options)
     read_local_paths_as_stored(options)

@@ -16,7 +16,7 @@ ENVIRONMENT: Final = (
     ("CAPSA_HOME", "The data directory to use if --home is not given."),
     ("CAPSA_PASSPHRASE", "The passphrase of the owner's keys. An empty value means that they have no passphrase."),
     ("CAPSA_LOG", "The node's log level: debug, info, warning or error."),
-    ("CAPSA_DEBUG", "If set, a failed command prints a traceback."),
+    ("CAPSA_DEBUG", "If set, a command prints the errors that it suppresses, and a traceback if it fails."),
     ("HTTPS_PROXY", "The proxy for wss:// and https:// addresses; NO_PROXY names hosts that need none."),
     ("NO_COLOR", "If set, output is not coloured."),
 )
