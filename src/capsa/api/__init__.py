@@ -107,7 +107,8 @@ if TYPE_CHECKING:
     from capsa.api.snapshots.point_in_time import Change, FileThen
     from capsa.api.targets.addresses import BucketArguments
     from capsa.api.targets.listing import Target
-    from capsa.api.targets.tasks import AddedTarget, ImportedTarget, TargetUpdate
+    from capsa.api.targets.outcomes import TargetUpdate
+    from capsa.api.targets.tasks import AddedTarget, ImportedTarget
     from capsa.core.drill import Drill, Miss
     from capsa.core.health.files import Safety
     from capsa.core.keystore.kit import Kit

@@ -74,7 +74,8 @@ from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.api.snapshots.point_in_time import Change, When
 from capsa.api.targets.addresses import BucketArguments
 from capsa.api.targets.listing import Target, list_targets
-from capsa.api.targets.tasks import AddedTarget, ImportedTarget, TargetUpdate, import_target
+from capsa.api.targets.outcomes import TargetUpdate
+from capsa.api.targets.tasks import AddedTarget, ImportedTarget, import_target
 from capsa.api.thumbnails.update import update_thumbnails
 from capsa.api.thumbnails.viewer import Abandoned, Viewer
 from capsa.client.catalog.versions import Expected

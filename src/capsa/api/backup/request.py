@@ -11,7 +11,7 @@ from msgspec import Struct, field
 from capsa.api.files.put_run import PutResult
 from capsa.api.results import Copies
 from capsa.api.snapshots.listing import Snapshot
-from capsa.api.targets.tasks import TargetUpdate
+from capsa.api.targets.outcomes import TargetUpdate
 from capsa.client.scan.exclude_files import ExcludeFiles
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.backup.settings import BackupSettings

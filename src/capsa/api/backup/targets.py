@@ -16,7 +16,8 @@ from capsa.api.snapshots.late import refresh_late_backups
 from capsa.api.snapshots.listing import Snapshot, find_recorded_snapshots
 from capsa.api.snapshots.notes import named_lock
 from capsa.api.targets.listing import ask_targets
-from capsa.api.targets.tasks import TargetUpdate, update_targets
+from capsa.api.targets.outcomes import TargetUpdate
+from capsa.api.targets.tasks import update_targets
 from capsa.client.catalog.current import Branch
 from capsa.client.commit.recorder import CatalogTransaction
 from capsa.client.copies.replication import cached_summary

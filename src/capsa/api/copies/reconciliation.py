@@ -1,7 +1,7 @@
 """Make the claims (requests to keep blocks) match the data that files and snapshots need.
 
 Missing claims are renewed, and unneeded claims are released. This happens in `repair`, once a week, and when a backup
-suspects a loss.
+suspects a loss. `capsa.core.copies.repair_plan` decides on the steps, and this module carries them out.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Sequence
 from contextlib import nullcontext, suppress
-from typing import Final, Unpack
+from typing import Final, Unpack, assert_never
 
 from msgspec.structs import replace
 
@@ -22,7 +22,8 @@ from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import find_recorded_snapshots
 from capsa.api.snapshots.notes import StateFiles, is_reconciliation_due, last_reconciled, note_reconciled
 from capsa.api.targets.listing import ask_coverage, ask_targets
-from capsa.api.targets.tasks import TargetUpdate, update_targets
+from capsa.api.targets.outcomes import TargetUpdate
+from capsa.api.targets.tasks import update_targets
 from capsa.client.compaction.conflicts import resolve_conflicts
 from capsa.client.copies.counts import wait_for_inheritance
 from capsa.client.copies.replication import cached_summary, do_all_answer
@@ -36,9 +37,18 @@ from capsa.core.control.claims import RepeatReleases
 from capsa.core.control.commands import Done
 from capsa.core.copies.grades import TargetCoverage
 from capsa.core.copies.reconciliation import WEEK_SECONDS
+from capsa.core.copies.repair_plan import (
+    Losses,
+    Places,
+    RepairRequest,
+    Step,
+    plan_follow_up,
+    plan_inspection,
+    plan_weekly_pass,
+)
 from capsa.core.files.names import as_stored_path
 from capsa.core.health.targets import advise_other_disk
-from capsa.errors import IncompleteError, UsageError
+from capsa.errors import IncompleteError
 
 INVALID_CAP: Final = "The shared cap of %s is invalid: another computer compacted the file. Share it again."
 _RETRY_SECONDS: Final = 29 * 3600
@@ -56,21 +66,117 @@ async def verify_and_count(
     lost. Needed data whose claim was released is then claimed again, which is necessary after a recovery from a full
     target.
     """
-    targets = await update_targets(connection, check=deep, progress=observers.get("progress", ignore_progress))
-    repair = (await ask_coverage(connection)).replace_members
-    report = await verify_copies(connection, stored_path, deep=deep, repair=repair, **observers)
-    may_renew = repair and report.missing and not as_stored_path(stored_path)
-    if may_renew and (await cached_summary(connection.link)).suspects_loss:
-        report.renewed = await renew_claims(connection)
-    if report.renewed:
-        targets = [one.after(targets) for one in await update_targets(connection)]
-        report.update(await verify_copies(connection, repair=True))
-    if not as_stored_path(stored_path):
-        report.lost_catalogs = await find_lost_catalogs(connection)
-    has_found_fault = report.missing or report.damaged_snapshots or report.lost_catalogs
-    if has_found_fault or (await cached_summary(connection.link)).suspects_loss:
-        await count_needed(connection)
-    return await _add_targets(connection, report, targets)
+    request = RepairRequest(everything=not as_stored_path(stored_path), deep=deep)
+    return await _inspect_and_follow_up(connection, stored_path, request, observers)
+
+
+async def repair_copies(
+    connection: CommandContext, stored_path: str = "", *, release_unneeded: bool = False, **observers: Unpack[Observers]
+) -> CopyReport:
+    """Create the missing copies of a file, a folder or all data. For all data, also reconcile the claims.
+
+    Connected targets are read completely first, and their damaged blocks are rewritten. `release_unneeded` releases
+    apparently unneeded claims without the usual delay of a week. Raises the errors of `verify_copies` and
+    `release_claims`.
+    """
+    request = RepairRequest(repair=True, everything=not as_stored_path(stored_path), release_unneeded=release_unneeded)
+    return await _inspect_and_follow_up(connection, stored_path, request, observers)
+
+
+async def reconcile_if_due(connection: CommandContext) -> None:
+    """Renew missing claims and release unneeded ones, if that was last done a week ago."""
+    root = connection.home.root
+    now = connection.clock.now()
+    if not is_reconciliation_due(root, now):
+        return
+    is_new_home = last_reconciled(root) is None and len(await find_recorded_snapshots(connection)) <= 1
+    if steps := plan_weekly_pass(is_new_home=is_new_home):
+        # Backdate the record, so that a failed attempt is retried after `_RETRY_SECONDS` instead of a week.
+        note_reconciled(root, now - WEEK_SECONDS + _RETRY_SECONDS)
+        run = _Run(connection)
+        await run.carry_out(steps)
+        is_left = run.swept.unexplained or await _suspects_loss(connection)
+        if run.swept.hindered or (is_left and not await do_all_answer(connection.link)):
+            return
+    note_reconciled(root, now)
+
+
+async def _inspect_and_follow_up(
+    connection: CommandContext, stored_path: str, request: RepairRequest, observers: Observers
+) -> CopyReport:
+    run = _Run(connection)
+    progress = observers.get("progress", ignore_progress)
+    run.targets = await update_targets(connection, check=request.reads_targets, progress=progress)
+    places = Places(has_targets=bool(run.targets), only_targets=(await ask_coverage(connection)).replace_members)
+
+    plan = plan_inspection(request, places)
+    await run.carry_out(plan.preparation)
+    run.report = await verify_copies(connection, stored_path, deep=plan.deep, repair=plan.repair, **observers)
+    losses = Losses(
+        missing_copies=bool(run.report.missing),
+        damaged_snapshots=bool(run.report.damaged_snapshots),
+        suspected=await _suspects_loss(connection),
+    )
+
+    await run.carry_out(plan_follow_up(request, places, losses))
+    report = replace(run.report, renewed=run.renewed, released=run.swept.released, unexplained=run.swept.unexplained)
+    return await _add_targets(connection, report, run.targets)
+
+
+class _Run:
+    """Carries out the steps of plans, and collects their results."""
+
+    def __init__(self, connection: CommandContext) -> None:
+        self._connection = connection
+        self.report = CopyReport()
+        self.targets: list[TargetUpdate] = []
+        self.renewed = 0
+        """The number of claims that were renewed."""
+        self.swept = SweepResult()
+
+    async def carry_out(self, steps: Sequence[Step]) -> None:
+        for step in steps:
+            await self._take(step)
+
+    async def _take(self, step: Step) -> None:
+        connection = self._connection
+        match step:
+            case Step.AWAIT_INHERITANCE:
+                await wait_for_inheritance(connection.link)
+            case Step.RENEW:
+                self.renewed += await renew_claims(connection)
+            case Step.RENEW_FOR_TARGETS:
+                self.renewed += await renew_for_targets(connection)
+            case Step.HEAL:
+                await self._heal()
+            case Step.RELEASE_DUE:
+                self.swept = await release_claims(connection)
+            case Step.RELEASE_AT_ONCE:
+                self.swept = await release_claims(connection, at_once=True)
+            case Step.UPDATE_TARGETS:
+                await self._update_targets()
+            case Step.FIND_LOST_CATALOGS:
+                self.report.lost_catalogs = await find_lost_catalogs(connection)
+            case Step.COUNT:
+                await count_needed(connection)
+            case Step.COUNT_IF_LOSS_SUSPECTED:
+                if self.report.lost_catalogs or await _suspects_loss(connection):
+                    await count_needed(connection)
+            case _:
+                assert_never(step)
+
+    async def _heal(self) -> None:
+        if renewed := await renew_claims(self._connection):
+            self.renewed += renewed
+            await self._update_targets()
+            self.report.update(await verify_copies(self._connection, repair=True))
+
+    async def _update_targets(self) -> None:
+        self.targets = [update.after(self.targets) for update in await update_targets(self._connection)]
+
+
+async def _suspects_loss(connection: CommandContext) -> bool:
+    return (await cached_summary(connection.link)).suspects_loss
 
 
 async def _add_targets(connection: CommandContext, report: CopyReport, targets: Sequence[TargetUpdate]) -> CopyReport:
@@ -107,58 +213,6 @@ async def _are_targets_enough(connection: CommandContext, coverage: TargetCovera
         if any(replication.has_enough_targets is False for _, replication in graded):
             return False
     return True
-
-
-async def repair_copies(
-    connection: CommandContext, stored_path: str = "", *, release_unneeded: bool = False, **observers: Unpack[Observers]
-) -> CopyReport:
-    """Create the missing copies of a file, a folder or all data. For all data, also reconcile the claims.
-
-    Connected targets are read completely first, and their damaged blocks are rewritten. `release_unneeded` releases
-    apparently unneeded claims without the usual delay of a week. Raises the errors of `verify_copies` and
-    `release_claims`.
-    """
-    if as_stored_path(stored_path) and release_unneeded:
-        raise UsageError("Unneeded data belongs to no file or folder.", "Leave out the name.")
-    targets = await update_targets(connection, check=True, progress=observers.get("progress", ignore_progress))
-    # Without other members, no holder's proof can reveal local damage, so all local blocks are read.
-    deep = (await ask_coverage(connection)).replace_members
-    if as_stored_path(stored_path):
-        report = await verify_copies(connection, stored_path, deep=deep, repair=True, **observers)
-        return await _add_targets(connection, report, targets)
-    await wait_for_inheritance(connection.link)
-    renewed = await renew_claims(connection) + (await renew_for_targets(connection) if targets else 0)
-    report = await verify_copies(connection, deep=deep, repair=True, **observers)
-    # The verification may have found damage that the first renewal did not know of, so renew again.
-    if report.damaged_snapshots and (healed := await renew_claims(connection)):
-        renewed += healed
-        report.update(await verify_copies(connection, repair=True))
-    swept = await release_claims(connection, at_once=release_unneeded)
-    report.renewed, report.released, report.unexplained = renewed, swept.released, swept.unexplained
-    # Update the targets again, because renewing claims changes the catalog.
-    if targets:
-        targets = [one.after(targets) for one in await update_targets(connection)]
-    report.lost_catalogs = await find_lost_catalogs(connection)
-    await count_needed(connection)
-    return await _add_targets(connection, report, targets)
-
-
-async def reconcile_if_due(connection: CommandContext) -> None:
-    """Renew missing claims and release unneeded ones, if that was last done a week ago."""
-    root, now = connection.home.root, connection.clock.now()
-    if not is_reconciliation_due(root, now):
-        return
-    is_new_home = last_reconciled(root) is None and len(await find_recorded_snapshots(connection)) <= 1
-    if not is_new_home:
-        # Backdate the record, so that a failed attempt is retried after `_RETRY_SECONDS` instead of a week.
-        note_reconciled(root, now - WEEK_SECONDS + _RETRY_SECONDS)
-        await renew_claims(connection)
-        swept = await release_claims(connection)
-        await count_needed(connection)
-        is_left = swept.unexplained or (await cached_summary(connection.link)).suspects_loss
-        if swept.hindered or (is_left and not await do_all_answer(connection.link)):
-            return
-    note_reconciled(root, now)
 
 
 async def renew_claims(connection: CommandContext) -> int:

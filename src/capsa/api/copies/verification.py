@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from capsa.api.catalog.lookup import refuse_caps
 from capsa.api.results import Verification
 from capsa.api.snapshots.listing import Snapshot
-from capsa.api.targets.tasks import TargetUpdate
+from capsa.api.targets.outcomes import TargetUpdate
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.copies import verification

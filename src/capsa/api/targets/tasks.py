@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import os
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import suppress
-from functools import partial
 from pathlib import Path
 from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.advice import Advice, advise, at_terminal
+from capsa.advice import advise, at_terminal
 from capsa.api.home.connection import CommandContext
 from capsa.api.targets.addresses import (
     BucketArguments,
@@ -24,13 +22,13 @@ from capsa.api.targets.addresses import (
 from capsa.api.targets.disks import check_parity_choice, warn_of_file_system
 from capsa.api.targets.inheritance import count_catalogs_from_targets, count_inherited
 from capsa.api.targets.listing import Target, ask_targets, check_node_knows, describe_targets, find_target, named_target
+from capsa.api.targets.outcomes import TargetUpdate, advise_on_empty_server, describe_error, describe_work
 from capsa.api.targets.sole_copies import describe_sole_copies
 from capsa.api.targets.space import choose_collection, offer_releases
 from capsa.client.copies.targets import finish_task
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.targets import (
     AddTarget,
-    Condition,
     TargetAdded,
     TargetAddress,
     TargetLine,
@@ -38,29 +36,25 @@ from capsa.core.control.targets import (
     Task,
     WorkOnTarget,
 )
-from capsa.core.health.parity import advise_on_missing_parity, warn_of_corrections
 from capsa.core.ids import CLAIM_ID_SIZE
 from capsa.core.target_kinds import TargetKind
 from capsa.core.targets.layout import NAME_SIZE_MAX
 from capsa.core.targets.skipped import describe_skipped
 from capsa.core.targets.state import state_key
+from capsa.core.targets.update_plan import Deletion, combine_attempts, needs_recount, plan_deletion, plan_second_round
 from capsa.core.text.quantities import count_of
 from capsa.errors import (
     CapsaError,
     IntegrityError,
-    NoSpaceError,
     NotFoundError,
     RefusedError,
     UnreachableError,
     UsageError,
 )
-from capsa.stores.targets.directory import is_absence, is_missing_folder
+from capsa.stores.targets.directory import is_missing_folder
+from capsa.suppression import log_suppressed, suppress_and_log
 
 _BIN_DAYS_MAX: Final = 3650
-_IF_DAMAGED: Final = (
-    "That data is damaged, or is only in a place that is not connected. "
-    "Another backup replaces the damaged data that is still in your folders."
-)
 
 MayDelete = Callable[[], Awaitable[bool]]
 """A callback that says whether data may be deleted from a target now. It is called at most once a day per target."""
@@ -76,60 +70,6 @@ class AddedTarget(Struct, frozen=True):
     """The bytes that this computer has stored so far, all of which must be copied to a new target."""
     warnings: tuple[str, ...] = ()
     """What the owner should know before the target is filled, such as the limit of a FAT32 disk."""
-
-
-class TargetUpdate(Struct, frozen=True):
-    """The result of copying this computer's new data to one target."""
-
-    id: str
-    name: str
-    state: str
-    """The outcome: `current` if the target has everything now, `absent` if it is not connected, or `failed`."""
-    copied: int = 0
-    """The number of bytes copied to the target."""
-    repaired: int = 0
-    """The number of blocks that were missing or damaged on the target, and were written again."""
-    freed: int = 0
-    """The number of bytes freed on the target."""
-    failure: str = ""
-    """Why the target was not updated; empty if the update succeeded."""
-    advice: str = ""
-    """What to do about the failure; empty if there is no advice."""
-    same_disk: bool = False
-    """Whether the target is on the same disk as the files that it protects."""
-    is_disk: bool = True
-    """Whether the target is a folder on a disk or a mounted share."""
-    elsewhere: int = 0
-    """The number of blocks that could not be copied because only disconnected targets have them.
-
-    If the state is `current`, only earlier snapshots need these blocks.
-    """
-    may_lack_inherited: bool = False
-    """Whether revoked computers may have stored files that are unknown here."""
-    lacks_other_computers: bool = False
-    """Whether another of the owner's computers has files that the target lacks."""
-    warnings: tuple[str, ...] = ()
-    """The problems that the update found on the target, including those that it repaired."""
-    full_advice: Advice = Advice()
-    """The advice on a failure in structured form, including the suggested commands."""
-    corrected_sectors: int = 0
-    """How many bad sectors this update was the first to find, and has corrected with parity."""
-    parity_advice: str = ""
-    """How to add the parity data that the target lacks; empty if none is missing."""
-
-    def with_failure(self, failure: str, advice: Advice) -> TargetUpdate:
-        """Return this outcome, with why the update failed and what to do about it."""
-        return replace(self, failure=failure, advice=advice.text, full_advice=advice)
-
-    def after(self, earlier: Sequence[TargetUpdate]) -> TargetUpdate:
-        """Return this outcome, with the work of the `earlier` updates of the same target added."""
-        same = [self, *(one for one in earlier if one.id == self.id)]
-        copied, repaired = sum(one.copied for one in same), sum(one.repaired for one in same)
-        warnings = tuple(dict.fromkeys(warning for one in reversed(same) for warning in one.warnings))
-        freed, sectors = sum(one.freed for one in same), sum(one.corrected_sectors for one in same)
-        return replace(
-            self, copied=copied, repaired=repaired, freed=freed, warnings=warnings, corrected_sectors=sectors
-        )
 
 
 class ImportedTarget(Struct, frozen=True):
@@ -230,15 +170,6 @@ def _refuse_empty_place(place: str, kind: TargetKind, name: str) -> RefusedError
     )
 
 
-def advise_on_empty_server(name: str) -> Advice:
-    """Say what to do if a server answers, but no longer has the target with this name or id."""
-    return "Check that its folder was not moved or unmounted." + advise(
-        "If it is permanently gone, run `capsa target remove {name}`, and add the location again.",
-        web="If it is permanently gone, remove it under Backups, and add the location again.",
-        name=name,
-    )
-
-
 async def update_targets(
     connection: CommandContext,
     names: Sequence[str] = (),
@@ -258,174 +189,138 @@ async def update_targets(
     chosen = {line.id: line for line in [named_target(lines, name) for name in names] or lines}
     task = Task.CHECK if check else Task.UPDATE
     has_inherited = bool(chosen) and await count_inherited(connection)
-    updates = [
-        await _update(connection, line, task, may_delete, progress, drop_removed=drop_removed)
-        for line in chosen.values()
-    ]
+    updates = {}
+    for line in chosen.values():
+        updates[line.id] = await _update(connection, line, task, may_delete, progress, drop_removed=drop_removed)
     if chosen:
         await count_catalogs_from_targets(connection)
-    if not has_inherited and len(chosen) < 2:
-        return updates
-    # A target may have supplied files that this computer did not know. So count again, and repeat the update of the
-    # targets that now lack files.
-    await count_inherited(connection)
-    behind = {line.id: line for line in await ask_targets(connection) if not (line.is_current or line.failure)}
-    for place, first in enumerate(updates):
-        if first.id in behind and first.state != "absent":
-            again = await _update(connection, behind[first.id], Task.UPDATE, None, progress, drop_removed=False)
-            updates[place] = again.after([first])
-    return updates
+    if has_inherited or len(chosen) > 1:
+        # A target may have supplied files that this computer did not know.
+        await count_inherited(connection)
+        reached = {update.id for update in updates.values() if update.state != "absent"}
+        for line in plan_second_round(await ask_targets(connection), reached):
+            again = await _update(connection, line, Task.UPDATE, None, progress, drop_removed=False)
+            updates[line.id] = again.after([updates[line.id]])
+    return list(updates.values())
 
 
 async def _update(
     connection: CommandContext,
-    line: TargetLine,
+    before: TargetLine,
     task: Task,
     may_delete: MayDelete | None,
     progress: Progress,
     *,
     drop_removed: bool,
 ) -> TargetUpdate:
-    outcome = partial(
-        TargetUpdate, line.id, line.name, same_disk=line.shares_disk, is_disk=line.address.kind.is_removable
-    )
+    """Copy new data to one target, plan what to delete there, and carry that out. Errors become the outcome."""
+    result = await _result_of(_copy(connection, task, before.id, progress))
+    line = await _record_after(connection, before, result)
+    deletion = plan_deletion(result, line)
+    warnings: tuple[str, ...] = ()
+    if may_delete is not None and deletion is not Deletion.NOTHING:
+        if deletion is Deletion.FOR_SPACE:
+            assert isinstance(result, CapsaError)
+            freeing = _free_space(connection, line.id, result, may_delete, progress, drop_removed=drop_removed)
+            result = await _result_of(freeing)
+        elif await may_delete():
+            assert isinstance(result, TargetWork)
+            freed, warnings = await _delete_expired(connection, line)
+            result = replace(result, freed=freed)
+        line = await _record_after(connection, line, result)
+    if isinstance(result, CapsaError):
+        return describe_error(line, result)
+    # Only the advice on missing blocks depends on the membership.
+    has_revoked = bool(result.lacking and (await connection.roster()).revoked_devices(connection.home.owner))
+    outcome = describe_work(result, before=before, after=line, has_revoked=has_revoked)
+    return replace(outcome, warnings=outcome.warnings + warnings)
+
+
+async def _result_of(work: Awaitable[TargetWork]) -> TargetWork | CapsaError:
     try:
-        try:
-            done, freed = await _run_update(connection, task, line.id, progress), 0
-        except NoSpaceError as full:
-            if may_delete is None:
-                raise
-            if not await may_delete():
-                full.advice += advise(
-                    "Nothing is deleted while `capsa status` reports a mass change or an incomplete catalog.",
-                    web="Nothing is deleted while a mass change or an incomplete catalog is reported.",
-                )
-                raise
-            # Even if this fails, the data that is already in the target's bin can be deleted.
-            with suppress(NotFoundError, IntegrityError, UnreachableError):
-                await offer_releases(connection, line.id, drop_removed=drop_removed)
-            collection = await choose_collection(connection, line.id, drop_removed=drop_removed)
-            done = await run_task(connection, collection, line.id, progress=progress)
-            freed = done.freed
+        return await work
     except CapsaError as error:
-        state = "absent" if is_absence(error) else "failed"
-        if isinstance(error, NoSpaceError):
-            outcome = partial(outcome, parity_advice=await _ask_parity_advice(connection, line.id))
-        return outcome(state).with_failure(error.message, _advise_on_failure(line, error))
-    corrected_before = line.parity.corrected
-    [line] = [one for one in await ask_targets(connection) if one.id == line.id] or [line]
-    outcome = partial(
-        outcome,
-        warnings=_warn_of_findings(line.name, done) + warn_of_corrections([line]),
-        corrected_sectors=max(0, line.parity.corrected - corrected_before),
-        parity_advice=advise_on_missing_parity(line).text,
-    )
-    if done.lacks_claims:
-        failure = f"{line.name} may lack files of your revoked computers, because this computer does not have them."
-        advice = advise(
-            "Connect their targets, switch on the other computers, and run `capsa repair`. If data stays lost, "
-            "give it up with `capsa rm PATH --version N` or `capsa forget ID`.",
-            web="Connect their targets, switch on the other computers, and run 'capsa repair'.",
-        )
-        return outcome("failed", done.copied, done.repaired, elsewhere=done.elsewhere).with_failure(failure, advice)
-    if done.lacking:
-        advice = _IF_DAMAGED + advise(
-            "For the rest, connect your other targets, or switch on the other computers, and run `capsa target sync`.",
-            web="For the rest, connect your other targets, or switch on the other computers, and choose Update now "
-            "under Backups.",
-        )
-        if done.lacking == done.elsewhere:
-            advice = advise(
-                "Connect your other targets, and run `capsa target sync`. If they are gone, back up each folder.",
-                web="Connect your other targets, and choose Update now under Backups. If they are gone, back up "
-                "each folder.",
-            )
-        elif (await connection.roster()).revoked_devices(connection.home.owner):
-            # An incomplete update passes on no releases, so a recovery may have brought claims that nothing needs.
-            advice += at_terminal("If `capsa verify` finds nothing missing, run `capsa repair --release-unneeded`.")
-        return outcome("failed", done.copied, done.repaired, elsewhere=done.elsewhere).with_failure(
-            line.failure, advice
-        )
-    if line.fault is Condition.DAMAGED:
-        failure = f"{line.name} has lost data during its update."
-        advice = advise("Run `capsa target sync --check`.", web="Update it again.")
-        return outcome("failed", done.copied, done.repaired).with_failure(failure, advice)
-    if done.is_collection_due and may_delete is not None and await may_delete():
-        with suppress(CapsaError):  # the next update tries again
-            freed = (await run_task(connection, Task.COLLECT, line.id)).freed
-    outcome = partial(outcome, elsewhere=done.elsewhere, may_lack_inherited=done.may_lack_inherited)
-    return outcome("current", done.copied, done.repaired, freed, lacks_other_computers=line.lacks_other_computers)
+        return error
 
 
-async def _ask_parity_advice(connection: CommandContext, target: str) -> str:
-    """Return the advice on a target's missing parity. This never raises, so it cannot hide why an update failed."""
-    with suppress(CapsaError):
-        return advise_on_missing_parity(named_target(await ask_targets(connection), target)).text
-    return ""
+async def _record_after(connection: CommandContext, line: TargetLine, result: TargetWork | CapsaError) -> TargetLine:
+    """Return the node's record of a target after a task; the earlier record if the target was removed meanwhile."""
+    try:
+        lines = await ask_targets(connection)
+    except CapsaError as error:
+        if isinstance(result, TargetWork):
+            raise
+        log_suppressed(error, reason="The error that ended the target's update is reported instead.")
+        return line
+    return next((one for one in lines if one.id == line.id), line)
 
 
-def _advise_on_failure(line: TargetLine, error: CapsaError) -> Advice:
-    if not is_missing_folder(error):
-        return error.advice
-    if not line.address.kind.is_removable:
-        return advise_on_empty_server(line.name)
-    return error.advice + advise(
-        "To use a new disk in its place, run `capsa target add FOLDER`.",
-        web="To use a new disk in its place, add it under Backups.",
-    )
-
-
-def _warn_of_findings(name: str, done: TargetWork) -> tuple[str, ...]:
-    """Say what an update has found to be wrong with a target. A disk or a service that loses data will do so again."""
-    warnings = []
-    if done.found_fault is Condition.EMPTIED:
-        warnings.append(f"{name} had been emptied. If that was not you, check who or which rule deletes its files.")
-    elif done.found_fault is Condition.DAMAGED:
-        warnings.append(f"{name} had lost data, or is an older copy of itself. Its disk may be failing.")
-    elif done.repaired:
-        warnings.append(f"{name} had damaged or missing data, which was written again. Its disk may be failing.")
-    if done.lacks_recovered:
-        warnings.append(
-            f"{name} lacks data of the computer that you recovered from, and this computer cannot find that data. "
-            "'capsa verify' names the files. Back them up again on a computer that still has them."
-        )
-    if done.skipped:
-        files = done.skipped[0] + f" and {done.skipped_count - 1:,} more" * (done.skipped_count > 1)
-        warnings.append(f"{name} has files that are damaged, or that capsa did not write: {files}. They were skipped.")
-    return tuple(warnings)
-
-
-async def _run_update(connection: CommandContext, task: Task, target: str, progress: Progress) -> TargetWork:
-    """Update a target, and retry once after recounting the needed data if the target is still incomplete.
-
-    The target may have supplied claims of revoked computers, which the earlier count did not cover.
-    """
+async def _copy(connection: CommandContext, task: Task, target: str, progress: Progress) -> TargetWork:
+    """Copy to a target what it lacks, without deleting anything."""
     first = await run_task(connection, task, target, progress=progress)
-    if first.lacking <= first.elsewhere or not await count_inherited(connection):
-        return first
-    again = await run_task(connection, Task.UPDATE, target, progress=progress)
-    # Garbage collection may follow only an update that found the target as this computer had left it.
-    return replace(
-        again, copied=first.copied + again.copied, repaired=first.repaired + again.repaired, is_collection_due=False
-    )
+    if needs_recount(first) and await count_inherited(connection):
+        return combine_attempts(first, await run_task(connection, Task.UPDATE, target, progress=progress))
+    return first
+
+
+async def _free_space(
+    connection: CommandContext,
+    target: str,
+    full: CapsaError,
+    may_delete: MayDelete,
+    progress: Progress,
+    *,
+    drop_removed: bool,
+) -> TargetWork:
+    """Delete what a full target may give up, and finish its update. Raises the error `full` if deleting is unsafe."""
+    if not await may_delete():
+        full.advice += advise(
+            "Nothing is deleted while `capsa status` reports a mass change or an incomplete catalog.",
+            web="Nothing is deleted while a mass change or an incomplete catalog is reported.",
+        )
+        raise full
+    unreadable = NotFoundError, IntegrityError, UnreachableError
+    with suppress_and_log(*unreadable, reason="The data that is already in the target's bin can still be deleted."):
+        await offer_releases(connection, target, drop_removed=drop_removed)
+    collection = await choose_collection(connection, target, drop_removed=drop_removed)
+    return await run_task(connection, collection, target, progress=progress)
+
+
+async def _delete_expired(connection: CommandContext, line: TargetLine) -> tuple[int, tuple[str, ...]]:
+    """Delete what has expired from a target's bin. Returns the freed bytes, and a warning if that has failed."""
+    try:
+        return (await run_task(connection, Task.COLLECT, line.id)).freed, ()
+    except CapsaError as error:
+        log_suppressed(error, reason="The target has been updated, and a later update collects its garbage.")
+        return 0, (f"Expired data could not be deleted from {line.name}. {error.message}",)
 
 
 async def note_shared_disks(connection: CommandContext, source: Path) -> list[str]:
     """Note which targets turn out to be on the disk of a folder that is backed up; return their names."""
     names = []
     for line in await ask_targets(connection):
-        with suppress(CapsaError):
-            if not line.shares_disk and (await note_shared_disk(connection, line, source)).shares_disk:
+        with suppress_and_log(CapsaError, reason="The next backup compares the disks again."):
+            if await _is_newly_on_same_disk(line, source):
+                # The owner is warned even if the node cannot record the finding.
                 names.append(line.name)
+                await _record_shared_disk(connection, line)
     return names
 
 
 async def note_shared_disk(connection: CommandContext, line: TargetLine, path: Path) -> TargetLine:
     """Tell the node if a connected target is on the same disk as a local path; return the target's updated record."""
-    if line.is_present and not line.shares_disk and await is_on_same_disk(line.address, path, line.id):
-        request = AddTarget(line.address, state_key(connection.keys), shares_disk=True)
-        return (await connection.link.ask(request, TargetAdded)).line
+    if await _is_newly_on_same_disk(line, path):
+        return await _record_shared_disk(connection, line)
     return line
+
+
+async def _is_newly_on_same_disk(line: TargetLine, path: Path) -> bool:
+    return line.is_present and not line.shares_disk and await is_on_same_disk(line.address, path, line.id)
+
+
+async def _record_shared_disk(connection: CommandContext, line: TargetLine) -> TargetLine:
+    request = AddTarget(line.address, state_key(connection.keys), shares_disk=True)
+    return (await connection.link.ask(request, TargetAdded)).line
 
 
 async def remove_target(

@@ -6,6 +6,7 @@
 - `proofs`, `inventories`: how a node shows what it stores. `held_sizes`: how many bytes that is.
 - `grades`: how well a claim is replicated on nodes. `locations`: what targets add to that.
 - `outlook`: messages that explain what missing copies are waiting for.
+- `repair_plan`: the steps of `verify` and `repair`. `reconciliation`: when an orphaned claim may be released.
 - `offload`, `departure`: the rules and messages for files without a local copy, and for a node that leaves.
 
 May use, of the packages beside it: `files`, `members`, `peers`.

@@ -12,7 +12,8 @@ from capsa.frontends.cli.output import Json, Screen, safe_line
 
 if TYPE_CHECKING:
     from capsa.api.targets.addresses import BucketArguments
-    from capsa.api.targets.tasks import AddedTarget, TargetUpdate
+    from capsa.api.targets.outcomes import TargetUpdate
+    from capsa.api.targets.tasks import AddedTarget
 
 
 def add_bucket_options(parser: ArgumentParser) -> None:

@@ -16,7 +16,8 @@ from capsa.api.home.target_places import SystemPlaces
 from capsa.api.results import OtherTarget
 from capsa.api.targets.addresses import BucketArguments, is_on_same_disk, parse_address
 from capsa.api.targets.listing import Target, ask_targets, find_target, named_target
-from capsa.api.targets.tasks import AddedTarget, add_target, advise_on_empty_server, remove_target
+from capsa.api.targets.outcomes import advise_on_empty_server
+from capsa.api.targets.tasks import AddedTarget, add_target, remove_target
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.targets import TargetLine
 from capsa.core.targets.record import ID_SHOWN

@@ -28,7 +28,8 @@ from capsa.api.restore.run import restore_folder
 from capsa.api.results import RecoveredHome
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
-from capsa.api.targets.tasks import AddedTarget, TargetUpdate
+from capsa.api.targets.outcomes import TargetUpdate
+from capsa.api.targets.tasks import AddedTarget
 from capsa.core.drill import Drill, Outcome
 from capsa.core.ids import format_id
 from capsa.core.snapshots.rules import KeepRules
