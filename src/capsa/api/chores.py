@@ -31,8 +31,8 @@ async def repeat(seconds: float, job: Callable[[], Awaitable[None]], what: str, 
             await job()
         except (CapsaError, OSError) as error:
             _log.log(level, "%s: %r", what, error)
-        except Exception:  # noqa: BLE001 - a bug here must not stop the node, which stores others' files
-            _log.exception("%s", what)
+        except Exception as error:  # noqa: BLE001 - a bug here must not stop the node, which stores others' files
+            _log.error("%s", what, exc_info=error)
 
 
 async def drill_if_due(root: Path, clock: Clock, size: int, share: float, backing_up: Callable[[], bool]) -> None:

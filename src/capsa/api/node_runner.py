@@ -6,7 +6,7 @@ import asyncio
 import logging
 import os
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeAlias
@@ -39,6 +39,7 @@ from capsa.node.app import Node, Ready
 from capsa.node.settings import REPAIR_PERCENT
 from capsa.platform.space import available_space
 from capsa.runtime import Lane, Workers, flat_task_group
+from capsa.suppression import suppress_and_log
 
 if TYPE_CHECKING:
     from capsa.api.async_client import AsyncClient
@@ -245,7 +246,7 @@ async def _lock(
             held.enter_context(home.locked(until_exit=until_exit))
         except HomeInUseError as in_use:
             runs = False
-            with suppress(CapsaError):
+            with suppress_and_log(CapsaError, reason="A process that does not answer as a node is waited for."):
                 runs = await has_node(home)
             if runs:
                 raise HomeInUseError(

@@ -5,7 +5,6 @@ from __future__ import annotations
 import logging
 import os
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final, cast
 
@@ -55,6 +54,7 @@ from capsa.core.backup.records import FolderRecord, describe_schedule
 from capsa.core.backup.settings import BackupSettings
 from capsa.core.snapshots.rules import KEEP_EVERYTHING
 from capsa.errors import CapsaError, UsageError
+from capsa.suppression import suppress_and_log
 
 _SERVICE: Final = ("endpoint", "region", "credentials")
 _log = logging.getLogger(__name__)
@@ -174,7 +174,7 @@ async def backup(
         if any((one.key, one.state) == (stored_path, "paused") for one in known_backups(root).folders):
             # This run may have continued a paused backup. Refresh the cached list of backups, which `capsa status`
             # reads while the keys are locked.
-            with suppress(CapsaError):
+            with suppress_and_log(CapsaError, reason="The backup is shown as paused until the list is refreshed."):
                 await list_backups(connection)
     return done
 
@@ -215,7 +215,7 @@ async def _check_stored_path_is_free(
 
 async def _store_and_copy_settings(connection: CommandContext) -> None:
     """Store changed settings after a backup, and copy them to the targets that the backup has just updated."""
-    with suppress(CapsaError):  # the next backup tries again
+    with suppress_and_log(CapsaError, reason="The next backup stores and copies the settings."):
         current = await find_current_targets(connection)
         await store_settings(connection)
         if behind := set(current).difference(await find_current_targets(connection)):

@@ -22,6 +22,7 @@ from capsa.core.messages import OldHeads
 from capsa.errors import CapsaError, UnknownKindError
 from capsa.runtime import Lane
 from capsa.stores.health_records import RecordKind, as_json, as_msgpack, name_for
+from capsa.suppression import suppress_and_log
 
 _PRECAUTION: Final = "Meanwhile, no space is freed on targets."
 WATCH: Final = RecordKind("mass changes", "changes.json", as_json(ChangeWatch, "since", "hit"), _PRECAUTION)
@@ -50,7 +51,7 @@ def check_changes(root: Path) -> list[Finding]:
 def note_folder_change(root: Path, change: FolderChange) -> None:
     """Remember a mass change that a backup has noticed, if it hit most files and none is noted for the folder yet."""
     if change.is_most:
-        with suppress(CapsaError):  # a full disk must not keep the snapshot from being pinned
+        with suppress_and_log(CapsaError, reason="The last good snapshot must be pinned even if the disk is full."):
             FOLDER_CHANGES.update(root, lambda earlier: earlier or change, name_for(change.key))
 
 
@@ -76,7 +77,7 @@ async def look_for_changes(
     def replace_stored(latest: ChangeWatch | None) -> ChangeWatch | None:
         return watch if latest == stored else latest  # the owner may have acknowledged while the catalog was read
 
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="The caller gets the result, and the next check tries to save it again."):
         await connection.workers.run(Lane.DISK, WATCH.update, root, replace_stored)
         if heads:
             StateFiles(root).write(_COMPARED, heads)

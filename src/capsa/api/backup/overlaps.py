@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable
-from contextlib import suppress
 from dataclasses import replace
 
 from msgspec import Struct
@@ -23,6 +22,7 @@ from capsa.core.access import AccessKey
 from capsa.core.files.names import is_under, overlap
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.errors import CapsaError, LockedError, RefusedError
+from capsa.suppression import suppress_and_log
 
 
 class Overlap(Struct, frozen=True):
@@ -106,8 +106,7 @@ async def check_overlaps(connection: CommandContext, patience: float | None) -> 
         remedy = advise(
             "Remove that key with `capsa access remove NAME`, and give its program a folder outside the backup."
         )
-        # An unreadable catalog is ignored here, because other health checks report it.
-        with suppress(CapsaError, TimeoutError):
+        with suppress_and_log(CapsaError, TimeoutError, reason="Other health checks report an unreadable catalog."):
             async with asyncio.timeout(patience):
                 overlaps = _pair(keys, await find_backed_up(connection))
             return [Finding("access", Level.WARNING, one.message, remedy) for one in overlaps if one.shuts_out]
@@ -120,7 +119,7 @@ async def _may_hide_backups(connection: CommandContext) -> bool:
 
 
 def _writing_keys(connection: CommandContext) -> list[AccessKey]:
-    with suppress(CapsaError):  # a damaged file of keys must not stop backups
+    with suppress_and_log(CapsaError, reason="A damaged file of access keys must not stop backups."):
         return [key for key in read_access_keys(connection.home.root) if key.may_write(connection.clock.now())]
     return []
 

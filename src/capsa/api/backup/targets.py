@@ -38,6 +38,7 @@ from capsa.core.messages import LIST_MAX
 from capsa.core.targets.record import VERSION, MixedRecord, RecordedTarget, TargetsRecord, in_recorded_order
 from capsa.core.targets.removals import find_removals
 from capsa.errors import CapsaError
+from capsa.suppression import log_suppressed, suppress_and_log
 
 _REMOVALS_AT_ONCE: Final = 8192
 _RECORD_LOCK: Final = "targets.lock"
@@ -87,7 +88,7 @@ async def sync_targets(
     """
     may_delete = None
     if connection.opened is not None:
-        with suppress(CapsaError):  # the next update tries again
+        with suppress_and_log(CapsaError, reason="The next update records the targets in the catalog."):
             # The record is written before the update, so that the targets get this change too.
             await store_targets(connection)
     if connection.opened is not None and await ask_targets(connection):
@@ -101,7 +102,7 @@ async def sync_targets(
         await refresh_late_backups(connection)
         is_renewed = await _claim_inherited(connection, done)
         if is_joined := await _join_fork(connection):
-            with suppress(CapsaError):  # the next backup tries again
+            with suppress_and_log(CapsaError, reason="The next backup tries again to renew the claims."):
                 await renew_claims(connection)  # snapshots of one branch may share claims that the other has released
         if is_joined or is_renewed:
             return [one.after(done) for one in await update_targets(connection, names, progress=progress)]
@@ -114,7 +115,9 @@ async def _copy_removals(connection: CommandContext) -> None:
     Until this has succeeded, the node keeps the content of those files on the backup targets.
     """
     link = connection.link
-    with suppress(CapsaError):
+    with suppress_and_log(
+        CapsaError, reason="The targets keep the deleted files until an update records the removals."
+    ):
         contents, chain = await connection.contents(), await link.ask(TellChain(), ChainReply)
         own = {contents.owner.device, chain.device, *chain.ended}
         others = [head for device, head in contents.newest.items() if device not in own]
@@ -134,8 +137,7 @@ async def _claim_inherited(connection: CommandContext, updates: Sequence[TargetU
     was renewed.
     """
     if any(one.state == "failed" or one.may_lack_inherited for one in updates):
-        # An error can be ignored, because the updates' results already say that files may be missing.
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The results of the updates already say that files may be missing."):
             return await renew_for_targets(connection) > 0
     return False
 
@@ -181,6 +183,7 @@ async def is_safe_to_delete(connection: CommandContext) -> bool:
         # The returned result is checked too, because a full disk may have prevented saving it.
         watch = await look_for_changes(connection, contents)
         is_pinned = any(Snapshot.of(one).pinned for one in await find_recorded_snapshots(connection))
-    except CapsaError:
+    except CapsaError as error:
+        log_suppressed(error, reason="Nothing is deleted unless that is known to be safe.")
         return False
     return not (is_pinned or watch is None or watch.hit or may_have_mass_change(connection.home.root))

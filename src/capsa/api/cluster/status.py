@@ -20,6 +20,7 @@ from capsa.api.keystore.unlock import only_unlocked, unlock_with
 from capsa.core.control.catalog import MembersSynced, SyncWithMembers
 from capsa.core.ids import format_id
 from capsa.errors import CapsaError, NotFoundError, RefusedError, UnreachableError
+from capsa.suppression import log_suppressed
 
 _ANSWER_SECONDS: Final = 10.0
 _MEETING_SECONDS: Final = 60.0
@@ -54,7 +55,8 @@ async def inspect_node(root: Path) -> ClusterNode:
             status = await ask_status(connection.link)
     except RefusedError:
         return ClusterNode(root.name, str(root), "stopped", node)
-    except (CapsaError, TimeoutError):
+    except (CapsaError, TimeoutError) as error:
+        log_suppressed(error, reason="The node is shown as unresponsive or stopped.")
         if home.is_held():
             return ClusterNode(root.name, str(root), "unresponsive", node, home.holder)
         return ClusterNode(root.name, str(root), "stopped", node)

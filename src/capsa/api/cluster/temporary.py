@@ -17,6 +17,7 @@ from capsa.api.home.create import run_in_thread
 from capsa.errors import CapsaError, RefusedError, UsageError
 from capsa.platform.processes import start_detached
 from capsa.platform.programs import python_command
+from capsa.suppression import suppress_and_log
 
 
 class LocalCluster:
@@ -125,7 +126,7 @@ def temporary_cluster(prefix: str, *, keep: bool = False) -> Iterator[Cluster]:
 
 def _discard(cluster: Cluster) -> None:
     cluster.kill_all()
-    with suppress(CapsaError):  # the cluster may not have been created yet
+    with suppress_and_log(CapsaError, reason="The cluster may not have been created yet."):
         # Also stop the nodes that other programs have started.
         run_in_thread(cluster.stop())
     with suppress(FileNotFoundError):

@@ -16,6 +16,7 @@ from capsa.api.home.places import local, normalize_typed_path, users_home
 from capsa.errors import UsageError, from_os_error
 from capsa.platform.machine.drives import drive_roots, external_disks
 from capsa.platform.machine.paths import is_full_path, is_hidden
+from capsa.suppression import suppress_and_log
 
 _SHOWN_MAX: Final = 2000
 _SCANNED_MAX: Final = 200_000
@@ -73,7 +74,7 @@ def mounted_disks() -> tuple[str, ...]:
 def usual_folders() -> list[Path]:
     """Return the user's folders for pictures and documents, by their names on this desktop, if they exist."""
     # The desktop's configuration of these folders (`user-dirs.dirs`) may be broken in any way.
-    with suppress(Exception):
+    with suppress_and_log(Exception, reason="Without suggestions, the user can still choose any folder."):
         found = dict.fromkeys((platformdirs.user_pictures_path(), platformdirs.user_documents_path()))
         # If a standard folder was deleted, desktops report the user's home directory instead.
         return [path for path in found if path != users_home() and path.is_dir()]

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
@@ -23,6 +22,7 @@ from capsa.core.control.commands import Done
 from capsa.core.drill import SAMPLE_SIZE, SEED_SIZE, Drill, DrillHistory, Miss, Outcome, with_targets
 from capsa.errors import CapsaError, LostConnectionError, UnreachableError
 from capsa.runtime import Lane
+from capsa.suppression import suppress_and_log
 
 
 async def drill(
@@ -54,8 +54,7 @@ async def try_and_record(connection: CommandContext, order: DrillOptions) -> Dri
     has_lost_files = done.outcome is Outcome.LOST
     if done.outcome in (Outcome.PASSED, Outcome.EMPTY) and (lost := await _find_lost_catalogs(connection)):
         done = msgspec.structs.replace(done, outcome=Outcome.LOST, lost_catalogs=lost)
-        # The drill's result names the lost catalogs even if they cannot be recorded.
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The drill's result names the lost catalogs even without a record."):
             await record_lost_catalogs(connection)
     now = connection.clock.now()
 
@@ -64,7 +63,7 @@ async def try_and_record(connection: CommandContext, order: DrillOptions) -> Dri
         overtaken = latest.problem and latest.failed != history.failed
         return latest if overtaken and not has_lost_files else latest.after(done, suspects, now)
 
-    with suppress(CapsaError):  # a full disk is no reason to withhold the result
+    with suppress_and_log(CapsaError, reason="The drill's result is returned even if it cannot be recorded."):
         await connection.workers.run(Lane.DISK, change_drills, root, record)
     return done
 

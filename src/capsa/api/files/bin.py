@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 from typing import Final, TypeAlias
@@ -43,6 +42,7 @@ from capsa.core.ids import NodeId, format_id
 from capsa.core.snapshots.moments import EXAMPLES, parse_moment
 from capsa.core.text.times import moment
 from capsa.errors import CapsaError, NotFoundError, RefusedError, UnreachableError, UsageError
+from capsa.suppression import suppress_and_log
 
 _PREDICTION_SECONDS: Final = 30.0
 _Found: TypeAlias = VersionEntry | FailedFile | SkippedFile
@@ -122,11 +122,11 @@ async def empty_bin(connection: CommandContext, *, preview: bool = False) -> Emp
     If `preview` is set, only the loss is computed. This never asks for the passphrase.
     """
     loss, members = None, list[str]()
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="The bin can be emptied without naming the members who have files in it."):
         shares = (await connection.link.ask(DescribeBin(), BinShares)).owners
         members = [one.name for one in shares if one.owner != connection.home.owner]
     # Emptying the bin is how users free a full disk, so a failed prediction must not prevent it.
-    with suppress(CapsaError, TimeoutError):
+    with suppress_and_log(CapsaError, TimeoutError, reason="The result says that the loss is unknown."):
         keys = connection.opened or await unlock_with(None)(connection.home, connection.link)
         async with asyncio.timeout(_PREDICTION_SECONDS):
             loss = await predict_bin_loss(replace(connection, opened=keys))

@@ -27,6 +27,7 @@ from capsa.client.scan.walk import Found, Select, folder_id, named_exactly, sele
 from capsa.core.hash_set import HashSet
 from capsa.errors import CapsaError, RefusedError, UsageError
 from capsa.platform.status import read_status
+from capsa.suppression import log_suppressed
 
 
 class InputStream(Readable, Protocol):
@@ -184,7 +185,8 @@ def _check_distinct_paths(paths: Sequence[str]) -> None:
             continue
         try:
             stored_path = stored_path_of(path)
-        except CapsaError:
+        except CapsaError as error:
+            log_suppressed(error, reason="Storing the source reports its invalid name.")
             continue
         _check_same(taken.setdefault(stored_path, path), path, stored_path)
     if (bare := taken.pop("", None)) is not None:

@@ -63,8 +63,8 @@ class Alarms:
                 before = now
             except CapsaError as error:
                 _log.info("the node did not report its status: %s", error.message)
-            except Exception:  # noqa: BLE001 - a bug here must not stop the node, which stores others' files
-                _log.exception("alerts could not be sent")
+            except Exception as error:  # noqa: BLE001 - a bug here must not stop the node, which stores others' files
+                _log.error("alerts could not be sent", exc_info=error)
             await asyncio.sleep(LOOK_S)
 
     async def ask_node(self, passed_s: float) -> None:

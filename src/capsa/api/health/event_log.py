@@ -90,8 +90,8 @@ async def _log_events(look: _Observe, show: _Show | None) -> None:
         await asyncio.sleep(LOOK_SECONDS)
         try:
             seen = await look()
-        except Exception:  # noqa: BLE001 - the cause, such as a failing disk, may be gone at the next poll
-            _log.debug("could not read the node's status", exc_info=True)
+        except Exception as error:  # noqa: BLE001 - the cause, such as a failing disk, may be gone at the next poll
+            _log.debug("could not read the node's status", exc_info=error)
             continue
         for entry in [] if seen is None else events.read(seen, asyncio.get_running_loop().time()):
             _log_entry(entry)

@@ -47,6 +47,7 @@ from capsa.core.text.quantities import count_of
 from capsa.core.text.quantities import join as join_words
 from capsa.core.text.times import show_moment
 from capsa.errors import CapsaError, RefusedError, UnreachableError, UsageError
+from capsa.suppression import suppress_and_log
 
 T = TypeVar("T")
 
@@ -423,7 +424,7 @@ async def _count_once(connection: CommandContext) -> None:
 
     Without a count, the health status cannot be green while the keys are locked.
     """
-    with suppress(CapsaError, TimeoutError):
+    with suppress_and_log(CapsaError, TimeoutError, reason="The health status asks for the count if it is missing."):
         async with asyncio.timeout(_COUNT_SECONDS):
             async for _ in attempts(None, _POLL_SECONDS):
                 if not (summary := await ask_summary(connection.link)).searching:

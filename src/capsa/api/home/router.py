@@ -22,6 +22,7 @@ from capsa.errors import CapsaError, NoSpaceError, UnknownKindError, from_os_err
 from capsa.platform.machine.network import local_network_hint
 from capsa.runtime import Lane
 from capsa.stores.ownership import write_file
+from capsa.suppression import log_suppressed
 
 ROUTER_FILE: Final = "router"
 _SIZE_MAX: Final = 256
@@ -77,7 +78,8 @@ def allowed_router(root: Path) -> str:
             _record(root, _current_router())
         with path.open("rb") as file:
             return file.read(_SIZE_MAX).decode(errors="replace").strip()
-    except (OSError, CapsaError):
+    except (OSError, CapsaError) as error:
+        log_suppressed(error, reason="Without a readable record, no router may forward the port.")
         return ""
 
 

@@ -59,6 +59,7 @@ from capsa.net.tls import TlsFiles
 from capsa.platform.files import open_file
 from capsa.stores.log import SEGMENT_SIZE
 from capsa.stores.ownership import write_file
+from capsa.suppression import log_suppressed
 
 T = TypeVar("T")
 SETTINGS_FILE: Final = "capsa.toml"
@@ -484,7 +485,8 @@ def settings_or_defaults(root: Path) -> HomeSettings:
     """Read the settings, falling back to the defaults if the file is invalid. `up` and `doctor` report such a file."""
     try:
         return read_settings(root)
-    except CapsaError:
+    except CapsaError as error:
+        log_suppressed(error, reason="The defaults apply, and `capsa up` and `capsa doctor` report the file.")
         return HomeSettings()
 
 

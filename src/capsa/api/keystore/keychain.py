@@ -16,6 +16,7 @@ from capsa.core.keystore.key_file import OpenKeystore
 from capsa.errors import CapsaError, RefusedError
 from capsa.installation import how_to_add
 from capsa.platform.desktop import is_keychain_unlocked, open_keychain
+from capsa.suppression import log_suppressed
 
 _SERVICE: Final = "capsa"
 
@@ -67,7 +68,8 @@ def recall_keys(home: DataDirectory, find: FindKeychain = system_keychain) -> by
                 return None
             kept = find().get_password(_SERVICE, format_id(home.node))
             return None if kept is None else OpenKeystore(from_base32(kept)).reveal(home.owner)
-    except CapsaError:
+    except CapsaError as error:
+        log_suppressed(error, reason="The keys stay locked unless another source unlocks them.")
         return None
 
 

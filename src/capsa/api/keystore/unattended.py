@@ -28,6 +28,7 @@ from capsa.platform.privacy import how_to_make_private, is_readable_by_others
 from capsa.runtime import Lane, Workers
 from capsa.shell import platform_wording
 from capsa.stores.ownership import write_file, write_unsynced
+from capsa.suppression import suppress_and_log
 
 CREDENTIAL: Final = "capsa-passphrase"
 """The name of the credential that systemd may give the node (systemd.exec(5), `LoadCredentialEncrypted=`)."""
@@ -129,7 +130,7 @@ def has_passphrase_source(home: DataDirectory) -> bool:
 async def does_file_unlock(home: DataDirectory) -> bool:
     """Whether the owner has chosen a passphrase file, and the passphrase in it is the right one."""
     if file := passphrase_file(home):
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The result says that the file does not unlock the keys."):
             return bool(await _FileUnlocker(file).reveal(home))
     return False
 

@@ -15,6 +15,7 @@ from capsa.core.backup.records import AlertUrls
 from capsa.core.ids import NodeId
 from capsa.errors import CapsaError, UsageError
 from capsa.runtime import Lane
+from capsa.suppression import suppress_and_log
 
 _WHERE: Final = "in capsa.toml or in the web UI's settings"
 
@@ -22,7 +23,7 @@ _WHERE: Final = "in capsa.toml or in the web UI's settings"
 async def restore_alert_urls(connection: CommandContext, lost: NodeId) -> tuple[str, ...]:
     """Set the alert URLs of a lost computer that are not set here; return sentences that tell the owner the outcome."""
     root = connection.home.root
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="The owner is told to set the alert URLs again."):
         records = await read_settings_records(connection.link, await connection.contents(), frozenset({lost}))
         if lost in records:
             here = await connection.workers.run(Lane.DISK, read_settings, root)

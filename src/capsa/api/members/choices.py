@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Container
-from contextlib import suppress
 from functools import partial
 from typing import Final
 
@@ -19,6 +18,7 @@ from capsa.core.members.roster import Roster
 from capsa.core.members.statements import choose_copies, rename_device
 from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError, RefusedError
+from capsa.suppression import suppress_and_log
 
 _SUGGESTED_MAX: Final = 3
 
@@ -87,13 +87,12 @@ async def set_copies(connection: CommandContext, copies: int) -> CopyPolicy:
 async def _find_stored_numbers(connection: CommandContext) -> set[int]:
     """Return the numbers of copies with which the files of the catalog and of the snapshots were stored."""
     numbers, mark = set[int](), connection.link.gaps.mark
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="Files that cannot be listed are assumed to have only one copy."):
         needed = await NeededData.open(connection.link, await connection.contents())
         async for version, _ in needed.versions():
             numbers.add(version.copies)
         if not needed.unreadable and not connection.link.gaps.since(mark):
             return numbers
-    # Files that cannot be listed now may have been stored with only one copy.
     return numbers | {1}
 
 

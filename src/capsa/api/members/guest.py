@@ -18,6 +18,7 @@ from capsa.net.session import Session
 from capsa.net.tls import TlsFiles
 from capsa.net.transports.table import make_transports
 from capsa.node.members.identity import GuestIdentity
+from capsa.suppression import log_suppressed
 
 _TRIED_MAX: Final = 12
 
@@ -48,7 +49,8 @@ async def ask_as_guest(
         try:
             async with asyncio.timeout(seconds):
                 return await race(addresses, ask)
-        except (CapsaError, TimeoutError):
+        except (CapsaError, TimeoutError) as error:
+            log_suppressed(error, reason="The result says that no member has answered.")
             return None
         finally:
             running.cancel()

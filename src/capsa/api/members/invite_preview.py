@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from contextlib import suppress
 from datetime import datetime
 from typing import Final
 
@@ -26,6 +25,7 @@ from capsa.net.dialler import connect, race
 from capsa.net.tls import TlsFiles
 from capsa.net.transports.table import make_transports, parse_url
 from capsa.node.members.identity import GuestIdentity
+from capsa.suppression import suppress_and_log
 
 TRY_SECONDS: Final = 6.0
 """How long an address may take to answer."""
@@ -125,6 +125,6 @@ async def _any_answers(addresses: Sequence[str]) -> bool:
             raise UnreachableError(f"{address} does not answer.") from None
         return True
 
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="The result says that no member can be reached."):
         return bool(addresses) and await race(addresses, attempt)
     return False

@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Collection, Sequence
-from contextlib import suppress
 from typing import Final
 
 from msgspec.structs import replace
@@ -36,6 +35,7 @@ from capsa.core.health.targets import protecting
 from capsa.core.ids import NodeId, format_id
 from capsa.core.messages import LIST_MAX
 from capsa.errors import CapsaError, UnknownKindError
+from capsa.suppression import suppress_and_log
 
 _NAMED_MAX: Final = 8
 
@@ -168,7 +168,7 @@ async def try_predict_loss(
 
     A damaged catalog must not prevent a computer's removal from the network.
     """
-    with suppress(CapsaError, TimeoutError):
+    with suppress_and_log(CapsaError, TimeoutError, reason="The result says that the loss is unknown."):
         async with asyncio.timeout(seconds):
             return await predict_loss(connection, nodes)
     return None

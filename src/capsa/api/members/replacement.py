@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Container, Mapping
-from contextlib import suppress
 from datetime import datetime
 from typing import Final
 
@@ -27,6 +26,7 @@ from capsa.core.members.roster import Roster
 from capsa.core.members.statements import replace_device
 from capsa.core.text.times import show_day
 from capsa.errors import CapsaError, NotFoundError, RefusedError, UnreachableError, UsageError
+from capsa.suppression import suppress_and_log
 
 NO_MEMBER_KNOWN: Final = advise(
     "No other member is known. If a friend has joined, they may hold later backups: send them a new invite. "
@@ -124,15 +124,14 @@ async def replace_computer(connection: CommandContext, name: str) -> Replacement
         roster = await _newest_roster(connection)
     if roster.successor_of(old) != home.node:
         raise _replaced_by_another(old, roster)
-    # This step only saves disk space, so its failure must not fail the replacement.
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="Dropping local copies only saves disk space."):
         await drop_large_local_copies(connection, roster.predecessors(home.node))
     notes = await restore_alert_urls(connection, old)
     if not heard.others:
         notes += (NO_MEMBER_KNOWN,)
     # If the computer had been revoked before, the recovery has already warned of its lost catalog.
     if revocation.changed:
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The health status reports lost catalogs when it counts the files."):
             notes += warn_of_lost_catalogs(await find_lost_catalogs(connection))
     # The prediction comes last, because it may take long.
     loss = await try_predict_loss(connection, {old}) if revocation.changed else None

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import suppress
 from typing import Final, TypedDict
 
 from msgspec import Struct
@@ -29,6 +28,7 @@ from capsa.core.members.secrets import read_change
 from capsa.core.members.statements import CHAIN_NAME
 from capsa.core.text.quantities import join
 from capsa.errors import CapsaError, RefusedError, UsageError
+from capsa.suppression import suppress_and_log
 
 _PREDICTION_SECONDS: Final = 10.0
 """The time limit for finding out which files were lost with a stolen device, after revoking it."""
@@ -174,8 +174,7 @@ async def revoke(
     for start in range(0, len(plan.statements), PUBLISHED_MAX):
         told = await publish(connection.link, plan.statements[start : start + PUBLISHED_MAX])
     secret = await rotate_after(connection, found.subject) if stolen else None
-    # If this fails, the revocation is still in effect, and the next put tries again.
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="The revocation is in effect, and the next put tries the salvage again."):
         await connection.files().recorder.salvage()
         await record_lost_catalogs(connection)
     if not stolen:

@@ -10,6 +10,7 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.home.folder import read_note
 from capsa.api.home.settings import settings_or_defaults
 from capsa.errors import CapsaError
+from capsa.suppression import log_suppressed
 
 _INVITED_FILE: Final = "invited.until"
 _DIGITS_MAX: Final = 20
@@ -38,7 +39,8 @@ async def is_standalone(connection: CommandContext) -> bool:
     try:
         # Unlike the node's count of members, the roster includes computers whose nodes have never run.
         roster = await connection.roster()
-    except CapsaError:
+    except CapsaError as error:
+        log_suppressed(error, reason="Without the roster, the network is assumed to have other computers.")
         return False
     return len(roster.members) == 1 and set(roster.nodes) == {connection.home.node}
 

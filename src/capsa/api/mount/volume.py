@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from math import inf
 from stat import S_IFDIR, S_IFLNK, S_IFREG
 from typing import Final
@@ -36,6 +36,7 @@ from capsa.core.files.pages import INLINE_SIZE_MAX, Kind, Root
 from capsa.core.snapshots.folder_names import LATEST
 from capsa.errors import CapsaError, IncompleteError
 from capsa.runtime import flat_task_group
+from capsa.suppression import suppress_and_log
 
 NOW: Final = "now"
 SNAPSHOTS: Final = "snapshots"
@@ -300,7 +301,9 @@ class Volume:
                     break
                 wanted[name] = version
         roots: dict[bytes, Root] = {}
-        with suppress(TimeoutError, CapsaError):
+        with suppress_and_log(
+            TimeoutError, CapsaError, reason="The attributes that are still missing are fetched again later."
+        ):
             async with asyncio.timeout(_ROOTS_SECONDS):
                 roots = await self._roots.read(versions := [*wanted.values()])
                 roots |= await self._roots.search([one for one in versions if one.claim not in roots])

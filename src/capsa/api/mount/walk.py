@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from stat import S_ISDIR
 from typing import Final
 
@@ -12,6 +11,7 @@ from msgspec import Struct
 
 from capsa.api.mount.stats import Stat
 from capsa.errors import CapsaError
+from capsa.suppression import suppress_and_log
 
 _AHEAD_MAX: Final = 2000
 """The maximum number of directory entries to prefetch."""
@@ -52,8 +52,9 @@ class ListingPrefetcher:
         coming += listing.folders(path)
         listed: dict[str, Listing] = {}
         left = min(_AHEAD_STEP * (self._steps - 1), _AHEAD_MAX)
-        # Errors of prefetching are ignored. A program that really lists the folder gets the error then.
-        with suppress(TimeoutError, CapsaError):
+        with suppress_and_log(
+            TimeoutError, CapsaError, reason="A program that really lists the prefetched folder gets the error then."
+        ):
             async with asyncio.timeout(_AHEAD_SECONDS):
                 while left > 0 and coming and (found := await self._list_folder(coming[-1])) is not None:
                     listed[folder := coming.pop()] = found

@@ -13,6 +13,7 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers, ask_transfers
 from capsa.errors import CapsaError, DeadlineError
 from capsa.runtime import loop_time
+from capsa.suppression import log_suppressed
 
 STALL_SECONDS: Final = 8.0
 """How long a request may wait without any data arriving. This is longer than a restart of the local node."""
@@ -75,7 +76,8 @@ class Watchdog:
         try:
             async with asyncio.timeout(_POLL_SECONDS):
                 lines, peers = await ask_transfers(link), await ask_peers(link)
-        except (TimeoutError, CapsaError):
+        except (TimeoutError, CapsaError) as error:
+            log_suppressed(error, reason="A node that does not answer counts as making no progress.")
             self._has_node = False
             return False
         self._has_node = True

@@ -46,6 +46,7 @@ from capsa.errors import CapsaError, RefusedError
 from capsa.platform.folders import join_device, read_link
 from capsa.platform.status import Status, is_placeholder, is_same_file, read_status
 from capsa.runtime import Lane
+from capsa.suppression import log_suppressed, suppress_and_log
 
 _BATCH_SIZE: Final = 256
 
@@ -187,7 +188,7 @@ class DiskComparison:
 
     def _note_wanted(self, version: VersionEntry) -> None:
         # An invalid name is skipped here, because the restore reports it when it tries to write the file.
-        with suppress(CapsaError):
+        with suppress(RefusedError):
             path = str(self._tree.path_of(self._order.place(version)))
             self._wanted.add((path, version.kind is Kind.FOLDER))
             if path.rpartition(os.sep)[2] in self._tag_names:
@@ -200,7 +201,7 @@ class DiskComparison:
         async for version in self._order.versions(self._contents):
             if version.kind is Kind.FOLDER and self._only_encloses(version):
                 # An invalid name is skipped here, because the restore reports it when it tries to write the file.
-                with suppress(CapsaError):
+                with suppress(RefusedError):
                     path = str(self._tree.path_of(self._order.place(version)))
                     self._enclosing.append(EnclosingFolder(full_path(version), path, read_attributes(version)))
             yield version
@@ -236,7 +237,8 @@ class DiskComparison:
             if is_alike and stat.S_ISLNK(status.st_mode):
                 target = encode_path(read_link(place.name, folder=self._tree.open(place.folders)))
                 is_alike = blake3(escape_link_target(target).encode()).digest() == version.digest
-        except (CapsaError, OSError):  # what cannot be read counts as different
+        except (CapsaError, OSError) as error:
+            log_suppressed(error, reason="A file that cannot be read counts as different.")
             is_alike = False
         return Existence.SAME if is_alike else Existence.OTHER
 
@@ -248,7 +250,8 @@ class DiskComparison:
             # A cloud-only or inaccessible file counts as different, not as blocked.
             return
         path = None
-        with suppress(CapsaError):
+        # An invalid name has no local path.
+        with suppress(RefusedError):
             path = self._tree.path_of(self._order.place(version))
         what = "is not a folder, or is a link to one" if version.kind is Kind.FOLDER else "is a folder"
         error = error or RefusedError(f"{shown(str(path))} {what}.")
@@ -268,7 +271,10 @@ class DiskComparison:
             return
         existence: Existence | None = found.look if isinstance(found.look, Existence) else None
         if isinstance(found.look, ExistingFile):
-            with closing(found.look), suppress(CapsaError):
+            with (
+                closing(found.look),
+                suppress_and_log(CapsaError, reason="A file that cannot be read counts as different."),
+            ):
                 while existence is None:
                     existence = await self._connection.workers.run(Lane.SEAL, found.look.compare)
         if existence is Existence.SAME and not self._is_linked_wrongly(version, status):

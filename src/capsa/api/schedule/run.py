@@ -41,7 +41,7 @@ from capsa.errors import (
 from capsa.platform.limits import lower_priority
 from capsa.platform.pipes import has_parent_ended
 from capsa.runtime import loop_time
-from capsa.suppression import printing_suppressed
+from capsa.suppression import printing_suppressed, suppress_and_log
 
 _log = logging.getLogger(__name__)
 _NICENESS: Final = 10
@@ -88,8 +88,9 @@ async def run_once(order: RunOrder | str, *, thumbnails: bool = False) -> Run:
 async def _back_up_with_thumbnails(connection: CommandContext, order: RunOrder) -> Run:
     began, done = loop_time(), await run_scheduled_backup(connection, order)
     if not is_lock_held(connection.home.root, LOCK):
-        # The backup is complete without thumbnails, and the next run tries again.
-        with suppress(CapsaError):
+        with suppress_and_log(
+            CapsaError, reason="The backup is complete without thumbnails, and the next run adds them."
+        ):
             await _add_thumbnails(connection, max(_THUMBNAILS_S, loop_time() - began))
     return done
 
@@ -107,8 +108,8 @@ async def _add_thumbnails(connection: CommandContext, seconds: float) -> None:
 
 async def run_scheduled_backup(connection: CommandContext, order: RunOrder) -> Run:
     """Back up a scheduled folder once. A failed file does not stop the rest; `CapsaError` if nothing can be stored."""
-    # The settings are stored first, because the computer may be lost during this run. The node retries a failure.
-    with suppress(CapsaError):
+    # The settings are stored first, because the computer may be lost during this run.
+    with suppress_and_log(CapsaError, reason="The node tries again to store the settings."):
         await store_settings(connection)
     history = order.history
     if not history.kept:

@@ -29,6 +29,7 @@ from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import CapsaError
 from capsa.platform.processes import refresh_time_zone
 from capsa.runtime import Clock, Lane, Workers, wait_uncancelled
+from capsa.suppression import log_suppressed
 
 LOOK_S: Final = 30.0
 """The seconds between checks of the schedule.
@@ -129,8 +130,8 @@ class Scheduler:
                     async with self._one_at_a_time():
                         if not self._has_to_wait(stored_path):
                             await self._run_backup(job, history)
-            except Exception:  # noqa: BLE001 - any failure is logged, and the backup is retried
-                _log.exception("%s is not backed up", job.folder)
+            except Exception as error:  # noqa: BLE001 - any failure is logged, and the backup is retried
+                _log.error("%s is not backed up", job.folder, exc_info=error)
                 self._paces[stored_path] = self._paces[stored_path].failed(loop.time())
                 await self._remember(
                     stored_path, Run(problem=_FAILED).after(replace(history, changed=True), self._clock.now())
@@ -238,8 +239,8 @@ class Scheduler:
             try:
                 self._adopt_later_runs()
                 await self._workers.run(Lane.DISK, write_records, self._root, self._records)
-            except Exception:  # noqa: BLE001 - backups must go on even if their results cannot be saved
-                _log.exception("the results of scheduled backups cannot be recorded")
+            except Exception as error:  # noqa: BLE001 - backups must go on even if their results cannot be saved
+                _log.error("the results of scheduled backups cannot be recorded", exc_info=error)
 
     async def _notice(self, jobs: Sequence[BackupSettings]) -> None:
         async with aclosing(notice_changes(jobs, self._root)) as notices:
@@ -268,7 +269,8 @@ async def are_keys_unlocked(root: Path) -> bool:
     link = link_to_node(DataDirectory.open(root))
     try:
         return await ask_unlocked_seconds(link) > 0
-    except CapsaError:
+    except CapsaError as error:
+        log_suppressed(error, reason="The keys count as locked while the node does not answer.")
         return False
     finally:
         link.close()

@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
-from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
@@ -22,6 +21,7 @@ from capsa.core.backup.records import is_outdated
 from capsa.core.schedule import BackupTimers
 from capsa.errors import CapsaError
 from capsa.runtime import Clock, Lane, Workers, flat_task_group
+from capsa.suppression import suppress_and_log
 
 if TYPE_CHECKING:
     from capsa.api.schedule.scheduler import Scheduler
@@ -78,7 +78,7 @@ class Supervisor:
                     await asyncio.sleep(LOOK_S)
                     if self._scheduler is not None:
                         self._scheduler.wake_requested_jobs()
-                    with suppress(CapsaError):
+                    with suppress_and_log(CapsaError, reason="The last valid settings still apply."):
                         self._settings = await self._workers.run(Lane.DISK, read_settings, self._home.root)
                 keeping.cancel()
                 await asyncio.wait([keeping])
@@ -92,7 +92,7 @@ class Supervisor:
         had_copy = {job.key for job in before.scheduled if job.local_copy != "no"}
         for job in self._settings.scheduled:
             if job.local_copy == "no" and job.key in had_copy:
-                with suppress(CapsaError):  # then the next scheduled run frees the space
+                with suppress_and_log(CapsaError, reason="The next scheduled run frees the space."):
                     request_run(self._home.root, job.key)
 
     async def _run_scheduler(self, settings: HomeSettings) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -18,6 +17,7 @@ from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.ids import NodeId
 from capsa.errors import CapsaError
 from capsa.stores.health_records import RecordKind, as_msgpack, name_for
+from capsa.suppression import suppress_and_log
 
 _CHANGING: Final = "changed during the last backup, so the stored content may be inconsistent."
 _FAILED: Final = "could not be stored by the last backup."
@@ -137,8 +137,7 @@ def _read_own(root: Path, path: str) -> FileWarnings:
 
 
 def _update(root: Path, name: str, change: Callable[[FileWarnings | None], FileWarnings | None]) -> None:
-    # If the record cannot be written, the backup's summary and its snapshot still name the files.
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="The backup's summary and its snapshot still name the files."):
         FILE_WARNINGS.update(root, change, name)
 
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Sequence
-from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -39,6 +38,7 @@ from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import join
 from capsa.errors import CapsaError
 from capsa.stores.health_records import Reading, RecordKind, as_msgpack
+from capsa.suppression import suppress_and_log
 
 _NAMED_MAX: Final = 10
 
@@ -136,7 +136,7 @@ async def find_late_backups(
 
 async def refresh_late_backups(connection: CommandContext) -> None:
     """Update the saved list of replaced computers' unrestored backups. This needs unlocked keys, and ignores errors."""
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="The next backup looks for late backups again."):
         if (await connection.roster()).predecessors(connection.home.node):
             await find_late_backups(connection, await find_recorded_snapshots(connection))
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 from typing import Literal, TypeAlias
@@ -31,6 +30,7 @@ from capsa.core.text.advice import DISCONNECTED_HINT
 from capsa.core.text.quantities import join
 from capsa.core.text.times import moment
 from capsa.errors import CapsaError, NotFoundError, UnreachableError, UsageError
+from capsa.suppression import suppress_and_log
 
 When: TypeAlias = str | datetime | Snapshot
 """A snapshot, its name or id, or a day or time as people write them."""
@@ -88,8 +88,7 @@ async def catalog_at(
 async def advise_on_imports(connection: CommandContext, path: str) -> Advice:
     """Say how to read a path from the newest imported snapshot that has it; return empty advice if none does."""
     stored_path = path.removesuffix("/")
-    # This advice is added to another error, which a failure here must not replace.
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="The advice is added to another error, which must not be replaced."):
         imports = [one for one in await find_snapshots(connection) if one.imported]
         for snapshot in sorted(imports, key=lambda one: one.created, reverse=True):
             if stored_path and not overlap(stored_path, snapshot.prefix):

@@ -22,6 +22,7 @@ from capsa.core.files.restore_paths import PART_SUFFIX
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.errors import CapsaError
 from capsa.stores.health_records import RecordKind, as_msgpack, name_for
+from capsa.suppression import suppress_and_log
 
 
 class UnfinishedRestore(Struct, frozen=True, array_like=True):
@@ -101,8 +102,7 @@ def note_begun(root: Path, restore: UnfinishedRestore) -> None:
 
 def note_finished(root: Path, restore: UnfinishedRestore) -> None:
     """Delete the record of a finished restore, and the records of unfinished restores whose files it included."""
-    # The restore has succeeded even if this fails, and the health status reports a leftover record.
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="The restore has succeeded, and the health status reports its record."):
         RESTORES.put(root, None, _name_of(restore))
         for one in () if restore.patterns else read_unfinished(root):
             if is_under(one.key, restore.key) and one.path.is_relative_to(restore.path):

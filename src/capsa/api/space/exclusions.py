@@ -17,6 +17,7 @@ from capsa.core.files.filenames import plain
 from capsa.core.files.names import SEPARATOR, folders_of
 from capsa.core.snapshots.runs import RunRecord, decode_texts
 from capsa.errors import CapsaError, NotFoundError
+from capsa.suppression import log_suppressed
 
 
 class SourceFolder:
@@ -38,7 +39,8 @@ class SourceFolder:
                 if job.key == stored_path:
                     sources = sources_of(root, job, ExcludeFiles())
                     return cls(Path(job.folder), sources.exclusions.of(job.folder), sources.scan_limits)
-        except CapsaError:
+        except CapsaError as error:
+            log_suppressed(error, reason="No file counts as excluded while the exclusions are unknown.")
             return cls(path, None, ScanLimits())
         rules = Rules.of(decode_texts(last_run.exclude))
         if filters is None:
@@ -74,7 +76,8 @@ class SourceFolder:
                 return True if folder and find_tag(path, entries, self._scan_limits.tags) else inner
         except NotFoundError:
             return rules
-        except CapsaError:
+        except CapsaError as error:
+            log_suppressed(error, reason="No file of an unreadable folder counts as excluded.")
             return False
 
     def _is_too_large(self, within: str) -> bool:

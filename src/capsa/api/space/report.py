@@ -24,6 +24,7 @@ from capsa.core.health.space import Place, PlaceKind, Ranking, SpaceUse, Use, is
 from capsa.core.store.free_space import Margin
 from capsa.errors import CapsaError, UnknownKindError
 from capsa.platform.space import available_space
+from capsa.suppression import suppress_and_log
 
 _IN_CATALOG: Final = (Use.CURRENT, Use.OLDER, Use.EXCLUDED)
 """The kinds of file versions that are deleted from this computer when a backup drops its local copy."""
@@ -100,7 +101,7 @@ async def _measure_bins(connection: CommandContext, targets: Sequence[TargetLine
     """Return the size of the bin on each target that can be read now."""
     uses = []
     for line in targets:
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The report omits the bin of a target that cannot be read."):
             found = await connection.link.ask(DescribeTargetBin(line.id), TargetBin)
             uses.append(SpaceUse(Use.TARGET_BIN, found.size, line.name))
     return uses

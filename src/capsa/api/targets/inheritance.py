@@ -12,6 +12,7 @@ from capsa.client.copies.replication import ask_summary, cached_summary
 from capsa.client.needs.count import count_files
 from capsa.client.needs.unneeded import disregard_unnamed
 from capsa.errors import CapsaError
+from capsa.suppression import suppress_and_log
 
 _SEARCH_SECONDS: Final = 60.0
 
@@ -30,8 +31,7 @@ async def count_inherited(connection: CommandContext) -> bool:
     with suppress(TimeoutError):
         async with asyncio.timeout(_SEARCH_SECONDS):
             await wait_for_inheritance(link)
-    # If counting fails, the node uses its last count.
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="The node uses its last count of the files."):
         # This comes before the summary, because reading the catalog can fetch lost pages from a target.
         await disregard_unnamed(link, await connection.contents())
         summary = await ask_summary(link)
@@ -49,8 +49,7 @@ async def count_catalogs_from_targets(connection: CommandContext) -> None:
     """
     link = connection.link
     if connection.opened is not None and connection.facts.members < 2:
-        # If counting fails, the health status tells the user that the files must be counted.
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The health status says that the files must be counted."):
             if (await cached_summary(link)).unchecked:
                 summary = await ask_summary(link)
                 await count_files(link, await connection.contents(), summary, connection.clock.now())

@@ -24,6 +24,7 @@ from capsa.core.target_kinds import FOLDER_KIND, ORIGINAL_KINDS, TargetKind, kin
 from capsa.core.targets.typed_places import looks_remote
 from capsa.core.text.times import moment
 from capsa.errors import CapsaError, NotFoundError, RefusedError, UnknownKindError
+from capsa.suppression import suppress_and_log
 
 if TYPE_CHECKING:
     from capsa.client.listings.snapshots import StoredSnapshot
@@ -152,7 +153,7 @@ async def describe_targets(
         # This import is deferred because most computers have no target.
         from capsa.client.listings.snapshots import read_snapshots
 
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The snapshots that an outdated target lacks are shown as unknown."):
             snapshots = await read_snapshots(connection.link, await connection.contents())
     now, days = moment(connection.clock.now()).astimezone(), overdue_days(connection)
     targets = []
@@ -202,7 +203,7 @@ async def lacking_snapshots(
     # Compaction writes an old snapshot again, with the same id.
     new = {one.entry.key: one.id for one in later if one.created >= line.updated or one.id == one.record.batch.hex()}
     # A snapshot is finished when its first record is replaced. Later records only change its name, pin or copies.
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="All snapshots with a later record count as missing from the target."):
         for path, view in (await (await connection.contents()).look_up_all(new)).items():
             if any(one.dot.device == home and one.dot.sequence <= had for one in view.removals):
                 del new[path]
@@ -221,7 +222,7 @@ async def warn_of_bad_sectors(connection: CommandContext) -> tuple[str, ...]:
 
     Without an answer from the node there are none, so that a command which has done its work does not fail here.
     """
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="The health status also reports corrected sectors."):
         return warn_of_corrections(await ask_targets(connection))
     return ()
 

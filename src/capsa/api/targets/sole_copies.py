@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import Final
 
 from capsa.api.home.connection import CommandContext
@@ -12,6 +11,7 @@ from capsa.core.control.targets import TargetLine
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join
 from capsa.errors import CapsaError
+from capsa.suppression import suppress_and_log
 
 _NAMED_MAX: Final = 3
 
@@ -24,7 +24,7 @@ async def describe_sole_copies(connection: CommandContext, target: TargetLine) -
     if not (claims := await ask_sole_claims(connection.link, target.id)):
         return ""
     if connection.opened is not None:
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The warning is given without the names of the files."):
             if named := await _name_needs(connection, claims):
                 return f"Only {target.name} has {named}."
     return f"Only {target.name} has some of your data."

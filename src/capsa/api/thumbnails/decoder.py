@@ -14,6 +14,7 @@ from typing import Final, cast
 from PIL import ExifTags, Image, ImageCms, ImageFile
 
 from capsa.platform.limits import confine, limit_cpu, lower_priority
+from capsa.suppression import suppress_and_log
 
 _FORMATS: Final = ("JPEG", "PNG", "WEBP", "GIF", "TIFF", "BMP", "AVIF", "HEIF")
 """The image formats that may be decoded. Pillow's other decoders are rarely reviewed, or start external programs."""
@@ -51,8 +52,7 @@ def _render(photo: bytes, *, large: bool) -> bytes:
         # Loading rotates TIFF and HEIF images and removes their orientation tag, so they are not rotated twice.
         source.load()
         picture = _as_srgb(_shrunk(_with_8_bits(source), large=large), source.info.get("icc_profile"))
-        # The image is not rotated if it has no orientation tag, or if its Exif data are damaged.
-        with suppress(Exception):
+        with suppress_and_log(Exception, reason="An image without a readable orientation tag is not rotated."):
             picture = picture.transpose(_EXIF_ORIENTATIONS[source.getexif()[ExifTags.Base.Orientation]])
     for quality in _QUALITIES:
         picture.save(out := io.BytesIO(), "WEBP", quality=quality, method=2)
@@ -123,7 +123,10 @@ def main() -> None:
     for form, size in filter(None, map(bytes.split, requests)):
         photo, picture = requests.read(int(size)), b""
         # Decoders raise errors of all kinds, and `MemoryError` at the limit.
-        with limit_cpu(_CPU_SECONDS_MAX), suppress(Exception):
+        with (
+            limit_cpu(_CPU_SECONDS_MAX),
+            suppress_and_log(Exception, reason="An empty answer says that the photo cannot be decoded."),
+        ):
             picture = _render(photo, large=form == b"large")
         del photo
         answers.write(len(picture).to_bytes(4, "big") + picture)

@@ -12,6 +12,7 @@ import msgspec
 from capsa.api.processes import end_process, read_result, start_python
 from capsa.core.backup.history import Run
 from capsa.errors import CapsaError
+from capsa.suppression import log_suppressed
 
 _DELAY_SECONDS: Final = 3.0
 _PAUSE_SECONDS: Final = 10.0
@@ -28,7 +29,8 @@ async def keep_thumbnails_updated(root: Path, due: asyncio.Event) -> None:
         due.clear()
         try:
             done = await _update(root)
-        except (CapsaError, TimeoutError, msgspec.DecodeError):
+        except (CapsaError, TimeoutError, msgspec.DecodeError) as error:
+            log_suppressed(error, reason="A warning says that the thumbnails are not up to date.")
             done = Run(problem="their process failed")
         # The process reached its time limit, so more photos may be waiting.
         if done.changed:

@@ -41,6 +41,7 @@ from capsa.core.files.names import SEPARATOR, folders_of, last_part
 from capsa.core.files.pages import Kind, nearest_mtime
 from capsa.core.files.safe_saves import SafeSaves, is_draft, is_fresh
 from capsa.errors import CapsaError, ChangedError, RefusedError, SurpriseError, UsageError
+from capsa.suppression import suppress_and_log
 
 LISTED_MAX: Final = 250
 """The number of folder entries that are read in one batch. The node does other work between batches."""
@@ -404,8 +405,7 @@ class DriveView:
         sight, dots = self._view.sight, self._saves.take_deleted(stored_path, self.began)
         if not dots or draft.version is None or draft.kind is not Kind.FILE or not self._is_fresh(draft.version):
             return
-        # Versions that cannot be restored stay in the bin.
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="Versions that cannot be restored stay in the bin."):
             removed = [
                 one.version for one in removed_versions_of(await sight.contents.look_up(stored_path), sight.contents)
             ]
@@ -489,15 +489,15 @@ class DriveView:
         def decide(now: PathView) -> Edit:
             return Edit((placeholder,), unlisted=True) if placeholder in now.versions[1:] else Edit()
 
-        # A leftover empty version does no harm.
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="A leftover empty version does no harm."):
             await self._view.submit(Change(placeholder.key, decide))
 
     async def _preserve_parent(self, stored_path: str) -> None:
         """After an item is moved or deleted, keep its parent folder in existence even if that is empty now."""
         self._saves.note_gone(stored_path)
-        # The requested change has succeeded, so a failure here is not reported.
-        with suppress(CapsaError):
+        with suppress_and_log(
+            CapsaError, reason="The requested change has succeeded; only an empty folder may vanish."
+        ):
             await self._view.refresh()
             if await self.find(folder := stored_path.rpartition(SEPARATOR)[0]) is None:
                 await self._add_folder(folder, None, {})

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 
 from msgspec import Struct
 
@@ -21,6 +21,7 @@ from capsa.core.files.exact_names import name_of_path, path_of_name, stored_form
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import Kind
 from capsa.errors import CapsaError, ChangedError, RefusedError
+from capsa.suppression import suppress_and_log
 
 
 class TopFolder(Struct, frozen=True):
@@ -115,8 +116,7 @@ async def keeping_top_folder(view: ObjectView, name: str) -> AsyncIterator[None]
     is_implied = not view.guard.key.folder and (await view.sight.contents.look_up(path)).current is None
     yield
     if is_implied:
-        # The deletion has succeeded, so a failure here is not reported.
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The deletion has succeeded; only an empty bucket may vanish."):
             await view.refresh()
             if await is_unused(view, name):
                 await _write_rules(view, path, None, FolderRules())

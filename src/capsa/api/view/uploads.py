@@ -37,6 +37,7 @@ from capsa.errors import BusyError, CapsaError, IntegrityError, NotFoundError, f
 from capsa.platform.durable_files import remove_file, sync_folder
 from capsa.runtime import Lane, in_parallel
 from capsa.stores.ownership import make_folder, write_file
+from capsa.suppression import suppress_and_log
 
 FOLDER: Final = "uploads"
 LIFETIME_SECONDS: Final = 6 * 86400
@@ -179,8 +180,7 @@ class Uploads:
         algorithm, checksum = (sums.checksum.algorithm, sums.checksum.value) if sums.checksum else ("", b"")
         part = PartRecord(number, int(view.now), sums.md5, algorithm, checksum, tuple(chunks))
         await self._write(connection, upload.id, str(number), part)
-        # Completing the upload reports any error that persists.
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="Completing the upload reports any error that persists."):
             await self._hash_ahead(view, upload)
         return part
 

@@ -26,6 +26,7 @@ from capsa.errors import CapsaError, RefusedError, UnreachableError, from_os_err
 from capsa.platform.sockets import listen_tcp
 from capsa.runtime import Entropy
 from capsa.stores.ownership import write_file
+from capsa.suppression import suppress_and_log
 
 _TOKEN_FILE: Final = "http.token"
 _LOCAL_FILE: Final = "http.local"
@@ -111,8 +112,7 @@ def read_local_secret(root: Path) -> str:
 
     It is created on first use. The result is empty after a disk error.
     """
-    # The web UI can still be opened without this secret.
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="The web UI can still be opened without this secret."):
         return _read_secret(root / _LOCAL_FILE)
     return ""
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterable, Awaitable, Callable, Iterable, Iterator, Sequence
-from contextlib import suppress
 from typing import TypeAlias
 
 from msgspec import Struct
@@ -34,6 +33,7 @@ from capsa.core.ids import BlockId, ClaimId, NetworkId, NodeId
 from capsa.core.keys import SigningKey
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
 from capsa.errors import CapsaError
+from capsa.suppression import suppress_and_log
 
 SizedBlocks: TypeAlias = Sequence[tuple[BlockId, int]]
 """The ids of blocks, each with its size in bytes."""
@@ -163,7 +163,7 @@ class Signer:
         Claims that the catalog records are kept. If the disk is too full even for a release, or the node has stopped,
         the blocks stay for some days, or until the bin is emptied.
         """
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The abandoned blocks only take disk space until they expire."):
             for some in batched(claims, RELEASE_CLAIMS_MAX):
                 asked = StalePuts(tuple(some))
                 if ended := [ClaimId(claim) for claim in (await self._link.ask(asked, PutsStale)).claims]:

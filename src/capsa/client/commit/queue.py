@@ -108,14 +108,15 @@ class CommitQueue:
         return taken
 
     async def _record(self, taken: list[_Waiting]) -> list[Changed | Exception]:
-        # This is imported late, because every command creates a queue, but most commands only read.
+        # These are imported late, because every command creates a queue, but most commands only read.
         from capsa.client.commit.group import CommitGroup
+        from capsa.suppression import suppress_and_log
 
         catalog = taken[-1].catalog
         try:
             if self._stale_checked_at is None or loop_time() - self._stale_checked_at > _STALE_CHECK_SECONDS:
                 self._stale_checked_at = loop_time()
-                with suppress(CapsaError):
+                with suppress_and_log(CapsaError, reason="A later commit releases the claims of abandoned puts."):
                     await catalog.release_stale()
             group = CommitGroup(catalog, [one.change for one in taken], more_follow=loop_time() < self._busy_until)
             outcomes = await group.record(hopeful=self._hopeful)

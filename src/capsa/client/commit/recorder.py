@@ -63,6 +63,7 @@ from capsa.errors import (
 )
 from capsa.net.session import Session
 from capsa.runtime import Clock, Entropy
+from capsa.suppression import suppress_and_log
 
 RELEASED_MAX: Final = RELEASES_MAX * RELEASE_CLAIMS_MAX
 """The maximum number of claims (pins on stored data) that one catalog commit may release."""
@@ -172,7 +173,7 @@ class Recorder:
 
         This is called from within the failed transaction. If it fails too, the next transaction does it.
         """
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The next transaction supersedes the failed commit."):
             await self._transact_once(lambda _: asyncio.sleep(0))
 
     async def _transact_once(self, work: Callable[[CatalogTransaction], Awaitable[T]]) -> T:

@@ -10,6 +10,7 @@ from capsa.core.control.targets import ListSoleClaims, ListTargets, SoleClaims, 
 from capsa.core.ids import CLAIM_ID_SIZE
 from capsa.errors import CapsaError, UnknownKindError
 from capsa.runtime import Entropy
+from capsa.suppression import suppress_and_log
 
 
 async def finish_task(link: ControlClient, request: WorkOnTarget, progress: Callable[[int], None]) -> TargetWork:
@@ -51,7 +52,9 @@ async def end_borrowing(link: ControlClient, entropy: Entropy, is_borrowing: Cal
         return True
     for line in (await link.ask(ListTargets(), Targets)).lines:
         # Even a failed update may help, because it fetches the borrowed blocks to this computer if they fit.
-        with suppress(CapsaError):
+        with suppress_and_log(
+            CapsaError, reason="The dependency is checked again, whether or not the update succeeded."
+        ):
             await finish_task(link, WorkOnTarget(entropy.take(CLAIM_ID_SIZE), Task.UPDATE, line.id), lambda size: None)
         if not await is_borrowing():
             return True

@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from typing import Final
 
 from capsa.client.claim.journal import Journal
@@ -25,6 +24,7 @@ from capsa.core.ids import BlockId
 from capsa.core.messages import LIST_MAX
 from capsa.errors import CapsaError, FormatError, IntegrityError
 from capsa.runtime import Entropy, Lane, Workers
+from capsa.suppression import suppress_and_log
 
 ROOTS_SIZE: Final = 16 * 1024 * 1024
 """The maximum total size of the root pages that are read together, in bytes. They take twice that in memory."""
@@ -77,7 +77,7 @@ class RootReader:
         roots = await self.read(versions)
 
         async def add(version: VersionEntry) -> None:
-            with suppress(CapsaError):
+            with suppress_and_log(CapsaError, reason="The caller sees which root pages are missing from the result."):
                 roots[version.claim] = await self.fetch(version)
 
         for some in batched([one for one in versions if one.claim not in roots], _SEARCHED_AT_ONCE):

@@ -25,6 +25,7 @@ from capsa.errors import (
     UnknownKindError,
     UnreachableError,
 )
+from capsa.suppression import log_suppressed
 
 
 class BlockInfo(Struct, frozen=True):
@@ -110,5 +111,5 @@ def unless_unreadable() -> Iterator[None]:
         yield
     except LostConnectionError:
         raise
-    except (FormatError, IntegrityError, NotFoundError, UnknownKindError, UnreachableError):
-        return
+    except (FormatError, IntegrityError, NotFoundError, UnknownKindError, UnreachableError) as error:
+        log_suppressed(error, reason="The step that needs the unreadable data is skipped.")

@@ -8,7 +8,7 @@ import stat
 import zlib
 from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 from functools import partial
 from typing import Final
 
@@ -25,6 +25,7 @@ from capsa.core.files.zip_format import Member, ZipLayout, deflate_blocks
 from capsa.core.ids import BlockId
 from capsa.errors import CapsaError, LostConnectionError
 from capsa.runtime import Lane, Workers, concurrently
+from capsa.suppression import suppress_and_log
 
 REPORT_NAME: Final = "NOT IN THIS ARCHIVE.txt"
 _REPORTED_MAX: Final = 10_000
@@ -133,8 +134,7 @@ class Archiver:
     async def _read_all(self, versions: Sequence[VersionEntry], start: int = 0) -> Sequence[_Piece]:
         roots: dict[BlockId, memoryview] = {}
         if len(wanted := [one.cap.root for one in versions if not one.packing]) > 1:
-            # After an error, each file fetches its own root page, and reports its own error.
-            with suppress(CapsaError):
+            with suppress_and_log(CapsaError, reason="Each file fetches its own root page, and reports its own error."):
                 roots.update(await self._blocks.fetch_several(wanted))
         return await concurrently(self._read(one, start, roots.get(one.cap.root)) for one in versions)
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import Executor, ThreadPoolExecutor
-from contextlib import suppress
 from itertools import chain
 from typing import Final, TypeVarTuple
 
@@ -37,6 +36,7 @@ from capsa.errors import CapsaError, ChangedError, IntegrityError, RefusedError,
 from capsa.platform.durable_files import flush_drives, sync_entries
 from capsa.platform.folders import HAS_WINDOWS_NAMES, has_name, open_files_max
 from capsa.platform.status import Status, is_same_file
+from capsa.suppression import suppress_and_log
 
 Arguments = TypeVarTuple("Arguments")
 HARD_LINK: Final = "hard link"
@@ -121,8 +121,9 @@ class BatchWriter:
     def begin_folders(self, folders: Iterable[VersionEntry]) -> None:
         """Make folders before their first files, so that these are private from the start."""
         for folder in folders:
-            # The same error is reported later, for the folder's files and when the folder is finished.
-            with suppress(CapsaError):
+            with suppress_and_log(
+                CapsaError, reason="The error is reported for the folder's files, and when it is finished."
+            ):
                 self.tree.begin_folder(self._order.place(folder), adopt=bool(self._order.name))
 
     def finish_folders(self, folders: Sequence[PendingFile], blocks: Mapping[BlockId, memoryview]) -> None:

@@ -22,14 +22,15 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.restore_paths import RestorePath
 from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX
-from capsa.errors import CapsaError
+from capsa.errors import CapsaError, RefusedError
 from capsa.runtime import Lane, Workers
+from capsa.suppression import suppress_and_log
 
 
 class RestoredOrigins:
     """Records where one restore writes files, so that a later backup can tell when they are deleted.
 
-    Errors are ignored: without its record, a deleted file merely stays stored.
+    Errors are only logged, so that they do not stop the restore.
     """
 
     def __init__(
@@ -54,12 +55,14 @@ class RestoredOrigins:
         """
         versions = selected(self._current, self._order.selection)
         wanted = (one.key async for one in versions if self._counts(one) and self._order.wanted(one))
-        with suppress(CapsaError):
+        with suppress_and_log(
+            CapsaError, reason="The restore must go on; the old records affect only files that are already missing."
+        ):
             async for paths in abatched(wanted, LIST_MAX):
                 files: list[tuple[VersionEntry, RestorePath]] = []
                 for view in (await self._current.look_up_all(paths)).values():
                     # A name that cannot be restored has no destination, and so no record to delete.
-                    with suppress(CapsaError):
+                    with suppress(RefusedError):
                         place = self._order.place(view.versions[0])
                         files += [(one, place) for one in view.versions]
                 for some in batched(await self._workers.run(Lane.SEAL, self._origins, files), LIST_MAX):
@@ -75,7 +78,9 @@ class RestoredOrigins:
     async def flush(self) -> None:
         """Write the buffered locations of restored files to the journal."""
         restored, self._waiting = self._waiting, []
-        with suppress(CapsaError):
+        with suppress_and_log(
+            CapsaError, reason="Without its record, a file that is deleted later merely stays stored."
+        ):
             views = await self._current.look_up_all(one.key for one, _ in restored)
             others = {
                 path: view.versions for path, view in views.items() if view.current and self._counts(view.current)

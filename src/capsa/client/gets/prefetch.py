@@ -34,6 +34,7 @@ from capsa.core.ids import BlockId, ClaimId, NetworkId
 from capsa.core.messages import LIST_MAX, Got, Parts
 from capsa.errors import CapsaError, IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 from capsa.runtime import Lane, Workers, concurrently
+from capsa.suppression import suppress_and_log
 
 POSTPONED: Final = "A block of this file is on no node that is online."
 _AT_ONCE: Final = 8
@@ -234,7 +235,7 @@ class Prefetcher:
         """
         complete = set()
         for node in (self._facts.node, *online):
-            with suppress(CapsaError, TimeoutError):
+            with suppress_and_log(CapsaError, TimeoutError, reason="The node does not count as read to the end."):
                 async with asyncio.timeout(_LISTING_SECONDS):
                     after = b""
                     while digests := (await self._link.ask(ListPartsAt(node, after), Parts)).digests:

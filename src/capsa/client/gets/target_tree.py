@@ -46,6 +46,7 @@ from capsa.platform.folders import (
     set_mode,
 )
 from capsa.platform.status import HAS_PLACEHOLDERS, Status, is_placeholder, is_same_file, read_status, stub_of
+from capsa.suppression import suppress_and_log
 
 _OPEN_MAX: Final = 32
 """The maximum number of folder descriptors that are kept open for the following files."""
@@ -311,7 +312,9 @@ class TargetTree:
 
         This removes the mark that flags the folder's restore as unfinished.
         """
-        with contextlib.suppress(OSError, CapsaError):
+        with suppress_and_log(
+            OSError, CapsaError, reason="The folder stays private, and keeps its mark of an unfinished restore."
+        ):
             folder = self.open((*place.folders, place.name))
             if not _remove_mark(folder) and stat.S_IMODE(read_status(folder).st_mode) == UNFINISHED:
                 set_mode(folder, UNFINISHED & MODE_MAX)

@@ -10,7 +10,6 @@ from __future__ import annotations
 import os
 import stat
 from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence
-from contextlib import suppress
 from enum import Enum, StrEnum
 
 from msgspec import Struct
@@ -38,6 +37,7 @@ from capsa.core.text.times import show_deadline
 from capsa.errors import CapsaError, RefusedError
 from capsa.platform.status import read_status
 from capsa.runtime import Lane
+from capsa.suppression import suppress_and_log
 
 
 class LocalState(Enum):
@@ -166,7 +166,7 @@ class StoredFolder:
     def _listed(self, here: _Level, *, follow: bool = False) -> _Level:
         within = plain(here.stored_path[len(self.prefix) :])
         with (
-            suppress(CapsaError),
+            suppress_and_log(CapsaError, reason="No file of an unreadable folder counts as deleted."),
             open_folder(here.path, here.rules, within, self._scan_limits, follow=follow) as listing,
         ):
             entries, here.rules, _ = listing

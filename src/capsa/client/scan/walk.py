@@ -32,7 +32,7 @@ from capsa.core.files.names import PATH_SIZE_MAX, SEPARATOR, last_part
 from capsa.core.files.pages import NAME_SIZE_MAX
 from capsa.core.files.restore_paths import PART_SUFFIX
 from capsa.core.targets import layout
-from capsa.errors import CapsaError, NotFoundError, RefusedError, UsageError, from_os_error
+from capsa.errors import CapsaError, FormatError, HomeError, NotFoundError, RefusedError, UsageError, from_os_error
 from capsa.platform import files
 from capsa.platform.folders import Entry, list_folder
 from capsa.platform.status import HAS_PLACEHOLDERS, Status, is_placeholder, name_behind_stub, read_status, system_kind
@@ -355,7 +355,7 @@ def _is_target(folder: Path) -> bool:
     The README is written first, and remains in a damaged target.
     """
     for name in (layout.DESCRIPTOR, layout.DESCRIPTOR_COPY):
-        with suppress(CapsaError):
+        with suppress(FormatError, HomeError):
             layout.Descriptor.parse(read_start(folder.parent / name, layout.DESCRIPTOR_SIZE_MAX))
             return True
     # An error is ignored here, because the walk reports an unreadable folder when it enters it.

@@ -20,6 +20,7 @@ from capsa.core.copies.holder_status import indexes_of
 from capsa.core.files.caps import Cap
 from capsa.core.ids import BlockId
 from capsa.errors import CapsaError, LostConnectionError
+from capsa.suppression import log_suppressed
 
 
 class ReadBack:
@@ -86,7 +87,8 @@ class ReadBack:
                 await self._link.fetch(block)
             except LostConnectionError:
                 raise
-            except CapsaError:
+            except CapsaError as error:
+                log_suppressed(error, reason="The older snapshots that do not use this block are kept.")
                 # A block that is only on an unplugged disk counts as unreadable too.
                 self._is_readable[block] = False
             else:

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from typing import Final
 
 from msgspec.structs import replace
@@ -50,6 +50,7 @@ from capsa.core.snapshots.differences import content_of
 from capsa.core.snapshots.listing import UNCLAIMED
 from capsa.core.snapshots.record import SHARED
 from capsa.errors import ChangedError, NoSpaceError, NotFoundError
+from capsa.suppression import suppress_and_log
 
 _FAILURES_MAX: Final = 8
 """How many files may be sought in vain in a row while members are offline. Each search waits for these members."""
@@ -227,7 +228,7 @@ def _stand_in(lost: VersionEntry, intact: Mapping[object, VersionEntry]) -> Vers
 @contextmanager
 def if_possible() -> Iterator[None]:
     """Suppress the errors of unavailable blocks, concurrent changes and a full disk. A later pass tries again."""
-    with unless_unreadable(), suppress(ChangedError, NoSpaceError):
+    with unless_unreadable(), suppress_and_log(ChangedError, NoSpaceError, reason="A later pass tries again."):
         yield
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from capsa.advice import advise, at_terminal
@@ -11,6 +10,7 @@ from capsa.core.health.space import Ranking, is_out_of_space
 from capsa.core.text.quantities import show_size
 from capsa.errors import CapsaError
 from capsa.frontends.cli.output import Json, Screen, path_as_text, safe_line
+from capsa.suppression import suppress_and_log
 
 if TYPE_CHECKING:
     from capsa.api.backup.request import BackupSummary
@@ -50,7 +50,7 @@ async def show_shortages(connection: CommandContext, screen: Screen, *, is_disk_
 
     if connection.opened is None or screen.json or screen.quiet:
         return
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="The list of the largest uses of space is only additional advice."):
         for ranking in await rank_space(connection, is_disk_full=is_disk_full):
             if ranking.place.short:
                 screen.say("\n".join(ranking_as_lines(ranking)))
@@ -81,7 +81,7 @@ async def _show_excluded(connection: CommandContext, path: str, screen: Screen) 
     # Imported lazily, because most backups exclude nothing new.
     from capsa.api.space.report import measure_excluded
 
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="The backup is complete without the advice on excluded files."):
         if excluded := await measure_excluded(connection, path):
             advice = advise(
                 "Excluded files are still stored, and take up to {size}. To delete them from the backup, run: "

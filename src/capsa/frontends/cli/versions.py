@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from contextlib import suppress
 from typing import Final
 
 from msgspec.structs import asdict
@@ -20,6 +19,7 @@ from capsa.core.text.quantities import count_of, show_age, show_size
 from capsa.core.text.times import rfc3339, show_deadline, show_moment, show_return_day
 from capsa.errors import CapsaError
 from capsa.frontends.cli.output import Json, one_line, safe_line
+from capsa.suppression import suppress_and_log
 
 ID_SHOWN: Final = 10
 """The number of characters of a version's id that are displayed."""
@@ -53,7 +53,7 @@ def show_size_of(version: VersionEntry) -> str:
 async def show_target(context: CommandContext, version: VersionEntry) -> str:
     """Return the suffix for a path in a listing: " -> TARGET" for a link (`?` if unreadable), or "/" for a folder."""
     if version.kind is Kind.LINK:
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The listing shows a question mark as the link's target."):
             return f" -> {one_line(await read_link(context, version))}"
         return " -> ?"
     return SEPARATOR if version.kind is Kind.FOLDER else ""

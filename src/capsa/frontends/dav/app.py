@@ -83,8 +83,8 @@ class DavApp:
             response = await self._answer(request)
         except CapsaError as error:
             response = _refusal(error)
-        except Exception:  # noqa: BLE001 - a failed request must not stop the node
-            _log.exception("a request of WebDAV failed")
+        except Exception as error:  # noqa: BLE001 - a failed request must not stop the node
+            _log.error("a request of WebDAV failed", exc_info=error)
             response = PlainTextResponse("Something went wrong in the node. Its log says what.\n", 500)
         if response.status_code in _MISSING_TO_FINDER and "WebDAVFS/" in request.headers.get("user-agent", ""):
             response.status_code = 424

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -54,6 +53,7 @@ from capsa.frontends.http.routes import (
 )
 from capsa.frontends.http.routes.shared import SharedFiles
 from capsa.frontends.http.upload_sessions import Uploads
+from capsa.suppression import suppress_and_log
 
 
 async def get_description(call: Call) -> Response:
@@ -143,7 +143,7 @@ def make_site(
 
 def _hosts_of(root: Path) -> Collection[str]:
     """Return the configured host names of reverse proxies, or none if the settings file has become unreadable."""
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="No reverse proxy is accepted while the settings are unreadable."):
         return read_settings(root).http_hosts or ()
     return ()
 

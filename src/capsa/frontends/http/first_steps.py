@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections.abc import Callable
-from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -39,6 +38,7 @@ from capsa.frontends.http.routes.login_links import set_session_cookie
 from capsa.frontends.http.routes.targets import TargetPlace, get_disks
 from capsa.frontends.http.serving import answer
 from capsa.platform.desktop import first_name
+from capsa.suppression import suppress_and_log
 
 _COOKIE: Final = "capsa-first-steps"
 HOMES_MAX: Final = 100
@@ -218,8 +218,9 @@ class FirstSteps:
             if self.made.is_set():
                 raise NotFoundError("capsa was already set up in another tab.", "Reload this page.")
             made = await asyncio.to_thread(make)
-            # The data directory exists even if this fails, and the settings page shows the actual values.
-            with suppress(CapsaError):
+            with suppress_and_log(
+                CapsaError, reason="The data directory exists, and the web UI shows the actual settings."
+            ):
                 await asyncio.to_thread(set_up, self._root, answers.capacity, map_port=answers.map_port)
             self.passphrase = answers.passphrase
             self.made.set()

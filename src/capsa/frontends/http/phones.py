@@ -103,6 +103,6 @@ class Phones:
     async def _serve(self, endpoint: PhoneEndpoint) -> None:
         try:
             await self._answer(endpoint)
-        except Exception:  # noqa: BLE001 - the local web UI must keep running
-            _log.exception("phones no longer have access")
+        except Exception as error:  # noqa: BLE001 - the local web UI must keep running
+            _log.error("phones no longer have access", exc_info=error)
             self._endpoint = None

@@ -133,8 +133,8 @@ class Restorations:
             await work(on_wait)
         except CapsaError as error:
             self._note(path, state="failed", waiting_for=(), problem=(error.message + error.advice).web)
-        except Exception:  # noqa: BLE001 - one failed restore must not stop the web UI or the other restores
-            _log.exception("a folder was not brought back")
+        except Exception as error:  # noqa: BLE001 - one failed restore must not stop the web UI or the other restores
+            _log.error("a folder was not brought back", exc_info=error)
             self._note(path, state="failed", problem="Something went wrong in the node. Its log says what.")
         next_may_begin.set()
 

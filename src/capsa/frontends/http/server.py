@@ -79,9 +79,9 @@ class HttpServer:
             finally:
                 # If the socket stayed open, clients would wait forever for a response.
                 self.close()
-        except Exception:  # noqa: BLE001 - the node must keep serving its peers
+        except Exception as error:  # noqa: BLE001 - the node must keep serving its peers
             save_address(self._root, "", self.name)
-            _log.exception("the node no longer answers %s", self._title)
+            _log.error("the node no longer answers %s", self._title, exc_info=error)
 
     async def _serve(self) -> None:
         module = await asyncio.to_thread(import_module, self._module)

@@ -64,8 +64,8 @@ class TargetJobs:
             note(outcome=await work(lambda size: note(copied=self.jobs[target].copied + size)), state="done")
         except CapsaError as error:
             note(state="failed", outcome=(error.message + error.advice).web)
-        except Exception:  # noqa: BLE001 - the web UI and the other targets go on
-            _log.exception("the work on a target failed")
+        except Exception as error:  # noqa: BLE001 - the web UI and the other targets go on
+            _log.error("the work on a target failed", exc_info=error)
             note(state="failed", outcome="Something went wrong in the node. Its log says what.")
         finally:
             del self._running[target]

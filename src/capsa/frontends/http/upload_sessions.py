@@ -127,8 +127,8 @@ class Upload:
             )
         except CapsaError as error:
             self._settle(error)
-        except Exception:  # noqa: BLE001 - the client is told when it asks for the outcome
-            _log.exception("an upload failed")
+        except Exception as error:  # noqa: BLE001 - the client is told when it asks for the outcome
+            _log.error("an upload failed", exc_info=error)
             self._settle(CapsaError("Something went wrong in the node.", "Its log says what."))
         else:
             self._settle(stored)

@@ -56,8 +56,8 @@ class S3App:
             response = await self._answer(request := Request(scope, receive, self._hosts), now)
         except CapsaError as error:
             response = _refusal(error, number)
-        except Exception:  # noqa: BLE001 - a failed request must not stop the node
-            _log.exception("a request of S3 failed")
+        except Exception as error:  # noqa: BLE001 - a failed request must not stop the node
+            _log.error("a request of S3 failed", exc_info=error)
             response = _refusal(
                 S3Error("InternalError", "Something went wrong in the node. Its log says what."), number
             )

@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 import os
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -15,6 +14,7 @@ from capsa.errors import CapsaError, HomeInUseError
 from capsa.platform.programs import python_command
 from capsa.platform.services.managers import Manager, manager_of, service_user
 from capsa.platform.services.unit_files import Service
+from capsa.suppression import log_suppressed, suppress_and_log
 
 _DIGITS: Final = 8
 _FIRST_START_SECONDS: Final = 120.0
@@ -45,7 +45,8 @@ def can_be_installed(root: Path) -> bool:
     """Whether this computer has a service manager in which this user can install the node's service."""
     try:
         manager_of(service_of(root)).check_runs()
-    except CapsaError:
+    except CapsaError as error:
+        log_suppressed(error, reason="The result says that no service can be installed.")
         return False
     return True
 
@@ -73,8 +74,7 @@ async def stop_service(root: Path, manager: Manager, on_silent: Callable[[HomeIn
     """Stop a service, and wait until it has ended; return whether anything ran. The data directory may be gone."""
     was_running = manager.state().running
     if not manager.controls_node and DataDirectory.exists(root):
-        # If the node does not answer, the manager terminates it below.
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The service manager terminates a node that does not answer."):
             was_running |= await stop_node(root, on_silent)
     manager.stop()
     return was_running

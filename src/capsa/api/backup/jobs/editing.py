@@ -25,6 +25,7 @@ from capsa.core.backup.settings import BackupSettings
 from capsa.core.files.names import typed_new_path
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import CapsaError, NotFoundError, RefusedError, UsageError
+from capsa.suppression import suppress_and_log
 
 
 def read_schedules(root: Path) -> tuple[BackupSettings, ...]:
@@ -119,5 +120,5 @@ async def change_job(connection: CommandContext, stored_path: str, changes: dict
 
 
 async def _try_to_store_settings(connection: CommandContext) -> None:
-    with suppress(CapsaError):  # the node tries again
+    with suppress_and_log(CapsaError, reason="The node tries again to store the settings."):
         await store_settings(connection)

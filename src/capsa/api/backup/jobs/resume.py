@@ -6,7 +6,7 @@ import os
 import stat
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
-from contextlib import aclosing, nullcontext, suppress
+from contextlib import aclosing, nullcontext
 from dataclasses import replace as with_fields
 from functools import partial
 from pathlib import Path
@@ -94,6 +94,7 @@ from capsa.errors import CapsaError, NotFoundError, RefusedError, UsageError
 from capsa.platform.machine.paths import is_share
 from capsa.platform.status import read_status
 from capsa.runtime import Lane
+from capsa.suppression import suppress_and_log
 
 _Result = TypeVar("_Result", Restoration, Resumption)
 
@@ -177,16 +178,16 @@ async def restore_backup(
                 count(0, result.is_counted)
 
     await visits.spool_beside(real)
-    # A full data directory need not stop the restore: no backup reads this folder before it is complete.
-    with suppress(CapsaError):
+    with suppress_and_log(
+        CapsaError, reason="No backup reads this folder before it is complete, so the restore needs no record."
+    ):
         note_begun(connection.home.root, record)
     await visits.write(contents, stored_path, write_round)
     # The record can be removed even if files failed, because the backup stays paused while files are missing.
     note_finished(connection.home.root, record)
     used = next((one for one in backup.snapshots if one.id == record.snapshot), None)
     if continued := used or next(iter(backup.snapshots), None):
-        # A failure is harmless, because resuming the backup records the snapshot again.
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="Resuming the backup records the snapshot again."):
             await note_continued_from(connection, continued, is_restored=not done.failed)
     if done.complete and backup.shown.state != "paused":
         note_restored(connection.home.root, backup.record, stored_path, backup.snapshots[0].id, place)
@@ -352,11 +353,11 @@ async def copy_settings(connection: CommandContext, targets: Sequence[str]) -> N
 
     Nothing is deleted on them, and those that are unplugged are skipped.
     """
-    with suppress(CapsaError):  # the next backup tries again
+    with suppress_and_log(CapsaError, reason="The next backup copies the settings to the targets."):
         if targets:
             await store_targets(connection)
             await update_targets(connection, targets)
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="The health status counts the files again when that is due."):
         if await ask_targets(connection):
             await count_needed(connection)
 
@@ -575,7 +576,7 @@ async def _check_restored(
 
 def _needs_restore(order: RestoreOptions, version: VersionEntry) -> bool:
     """Whether a local file still needs restoring, because it is missing, emptied or older than the stored version."""
-    with suppress(OSError, CapsaError):
+    with suppress_and_log(OSError, CapsaError, reason="A file that cannot be examined counts as missing."):
         found = read_status(path := order.target / str(order.place(version)), follow=False)
         if version.kind is Kind.FOLDER:
             stored = read_attributes(version)

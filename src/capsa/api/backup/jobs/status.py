@@ -38,6 +38,7 @@ from capsa.platform.durable_files import write_at
 from capsa.platform.locks import lock_file
 from capsa.stores.health_records import RecordKind, as_json
 from capsa.stores.ownership import make_folder, open_or_create, write_file
+from capsa.suppression import log_suppressed
 
 if TYPE_CHECKING:
     from capsa.api.home.settings import HomeSettings
@@ -131,8 +132,8 @@ def job_histories(root: Path, now: float) -> list[tuple[BackupSettings, FolderHi
     try:
         jobs = read_settings(root).scheduled
         written = (root / SETTINGS_FILE).stat().st_mtime
-    except (CapsaError, OSError):
-        # `capsa up` and `capsa doctor` report unreadable settings.
+    except (CapsaError, OSError) as error:
+        log_suppressed(error, reason="`capsa up` and `capsa doctor` report unreadable settings.")
         return []
     histories = read_records(root).folders if jobs else {}
     # The node has no record yet of a folder that was just added.

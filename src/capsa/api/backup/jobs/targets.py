@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 from pathlib import Path
 
 from capsa.advice import advise
@@ -23,6 +23,7 @@ from capsa.core.control.targets import TargetLine
 from capsa.core.targets.record import ID_SHOWN
 from capsa.errors import CapsaError, NotFoundError, RefusedError
 from capsa.stores.targets.contents import read_descriptor
+from capsa.suppression import suppress_and_log
 
 
 async def use_target(
@@ -42,7 +43,7 @@ async def use_target(
     if left := _left_behind(connection):
         await _check_is_mounted(connection, place, service, left)
     added = await add_target(connection, place, service, name=name, bin_days=bin_days, parity=parity, source=source)
-    with suppress(CapsaError):  # the next backup tries again
+    with suppress_and_log(CapsaError, reason="The target is added, and the next backup records it in the catalog."):
         await store_targets(connection)
         if left:
             # Refresh the cached list of backups, which `capsa status` reads while the keys are locked.
@@ -95,7 +96,7 @@ async def stop_using_target(
     if connection.opened is not None:
         # A target that was used only for the recovery is not in this computer's record yet. It must be forgotten
         # explicitly, or it would be reported as left behind.
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The target is removed; at worst, it is reported as left behind."):
             if any(one.id == removed.id and one.is_left_behind for one in (await list_backups(connection)).targets):
                 await _forget(connection, removed.id)
     return removed

@@ -1,6 +1,6 @@
 """What follows a backup: apply the keep rules, release what is no longer needed, and compact.
 
-The backup is complete without any of it. So errors are ignored, and the next backup tries again.
+The backup is complete without any of it. So an error does not fail the backup, and the next backup tries again.
 """
 
 from __future__ import annotations
@@ -24,11 +24,12 @@ from capsa.core.health.files import SETTINGS_ENTRIES_MAX
 from capsa.core.snapshots.rules import KeepRules
 from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError
+from capsa.suppression import suppress_and_log
 
 
 async def find_late_backup(connection: CommandContext, stored_path: str) -> Snapshot | None:
     """Return a replaced computer's newest backup of a folder, if it is newer than the backup that was restored here."""
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="The next backup looks for late backups again."):
         late = await find_late_backups(connection, await find_recorded_snapshots(connection))
         return next((Snapshot.of(one) for one in late if one.prefix == stored_path), None)
     return None
@@ -37,7 +38,7 @@ async def find_late_backup(connection: CommandContext, stored_path: str) -> Snap
 async def forget_replaced(connection: CommandContext, old: Iterable[Snapshot | StoredSnapshot], new: Snapshot) -> None:
     """Forget the snapshots that a new one replaces, except those that every keep rule would spare."""
     if ids := [one.id for one in old]:
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The replaced snapshots stay, which only takes disk space."):
             await forget_snapshots(connection, SnapshotChoice([*ids, new.id]), KeepRules(last=1), with_versions=False)
 
 
@@ -60,12 +61,12 @@ async def collect_garbage(connection: CommandContext, *, after_repair: bool) -> 
 
     If `after_repair` is true, also release the lost versions that the backup has just stored again.
     """
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="The unneeded data stays until a later garbage collection."):
         if after_repair:
             await release_claims(connection)
             await count_needed(connection)
         await reconcile_if_due(connection)
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="The packs stay as they are until a later compaction."):
         await compact_if_due(connection)
 
 
@@ -75,7 +76,7 @@ async def count_small_catalog(connection: CommandContext) -> None:
     This is done only if the keys have a passphrase. With locked keys, the health status cannot tell a catalog with a
     few files from a catalog that holds only schedules and targets.
     """
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="The health status counts the files when it next has the keys."):
         if (await read_keys_state(connection)).passphrase:
             summary = await cached_summary(connection.link)
             if summary.entries <= SETTINGS_ENTRIES_MAX and summary.current is None:

@@ -38,6 +38,7 @@ from capsa.core.members.named_nodes import NamedNode
 from capsa.core.members.secrets import ChangeSecret, SecretChanged
 from capsa.core.text.times import show_return_day
 from capsa.errors import CapsaError, HomeError, HomeInUseError, UnknownKindError
+from capsa.suppression import log_suppressed
 
 ANSWER_SECONDS: Final = 3.0
 """How long to wait for the local node to answer."""
@@ -64,7 +65,8 @@ async def inspect_process(home: DataDirectory) -> Process:
         try:
             async with asyncio.timeout(ANSWER_SECONDS):
                 facts = await link.ask(c.Greet(), c.Greeted)
-        except (CapsaError, TimeoutError):
+        except (CapsaError, TimeoutError) as error:
+            log_suppressed(error, reason="The result says that no node answers.")
             holder = _describe_lock_holder(home)
             return Process(held=holder is not None, answers=False, holder=holder or "")
     return Process(held=True, answers=True, serving=facts.serving)

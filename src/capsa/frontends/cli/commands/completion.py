@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 from argparse import SUPPRESS, ArgumentParser, Namespace
-from contextlib import suppress
 from typing import Final
 
 from capsa.api.catalog.listing import complete_path
@@ -46,9 +45,13 @@ def add_options(parser: ArgumentParser) -> None:
 def main(options: Namespace, screen: Screen) -> None:
     """Print the completion script for a shell, or with `--keys` the completions of a partly typed stored path."""
     if options.keys is not None:
-        # An error message would garble the command line that the user is typing.
-        with suppress(CapsaError, OSError, TimeoutError):
+        try:
             run(_stored_paths(options, screen))
+        except (CapsaError, OSError, TimeoutError) as error:
+            # Imported lazily, because completing a path must be fast.
+            from capsa.suppression import log_suppressed
+
+            log_suppressed(error, reason="An error message would garble the command line that is being typed.")
         return
     # Imported lazily, because completing a path must be fast, and does not need the scripts.
     from capsa.frontends.cli.manual.shells import bash, fish, zsh

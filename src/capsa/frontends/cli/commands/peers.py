@@ -9,7 +9,6 @@ from __future__ import annotations
 import sys
 from argparse import Namespace
 from collections.abc import Sequence
-from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
 from typing import Final
@@ -25,6 +24,7 @@ from capsa.frontends.cli.drawing.cells import cells, cut, left
 from capsa.frontends.cli.drawing.terminal import columns_of
 from capsa.frontends.cli.output import Screen, and_more, safe_line
 from capsa.frontends.cli.start import connect_command
+from capsa.suppression import suppress_and_log
 
 EXPLANATION: Final = (
     "A node that stops answering is shown as 'suspect', and after 15 seconds as 'gone'. Such a node often comes back, "
@@ -99,7 +99,12 @@ def note_stopped_node(root: Path, screen: Screen) -> None:
     from capsa.frontends.service.homes import installed_service
 
     advice = advise("Start it with `capsa up`.")
-    with suppress(CapsaError, OSError, RuntimeError):  # A user without a usable home directory has no service.
+    with suppress_and_log(
+        CapsaError,
+        OSError,
+        RuntimeError,
+        reason="The advice assumes no service, as for a user without a home directory.",
+    ):
         if installed_service(root):
             advice = advise("Start it with `capsa service start`.")
     screen.note(f"The node is not running. {advice}")

@@ -9,7 +9,6 @@ import asyncio
 import webbrowser
 from argparse import ArgumentParser, Namespace
 from collections.abc import Callable
-from contextlib import suppress
 from pathlib import Path
 from threading import Thread
 from typing import Final
@@ -39,6 +38,7 @@ from capsa.frontends.cli.runner import run
 from capsa.frontends.http.server import END_SECONDS, HttpServer, http_server
 from capsa.frontends.http.tls import trust_own
 from capsa.platform.desktop import is_windowless, show_error
+from capsa.suppression import suppress_and_log
 
 _DEFAULT_DURATION: Final = "1h"
 
@@ -131,8 +131,7 @@ async def _start_service(root: Path) -> str | None:
     from capsa.frontends.service.homes import installed_service, restart_service
 
     if (service := installed_service(root)) is not None:
-        # If the service does not start, the node is run in this process instead, which shows why it fails.
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The node is run in this process instead, which shows why it fails."):
             # Just after logon, the service runs, but its node may not answer yet.
             await (wait_for_node(root) if service.state().running else restart_service(root, service, lambda _: None))
     return await find_address(root)
@@ -146,8 +145,7 @@ def _start_at_logon(root: Path) -> None:
     from capsa.frontends.service.homes import service_of
     from capsa.platform.services.managers import manager_of
 
-    # If this fails, the web UI offers to install the service.
-    with suppress(CapsaError, OSError):
+    with suppress_and_log(CapsaError, OSError, reason="The web UI offers to install the service."):
         manager_of(service_of(root)).install()
 
 
@@ -191,8 +189,7 @@ def _run_setup(root: Path, screen: Screen, code: str, show: Callable[[str], obje
         _start_at_logon(root)
 
     async def unlock() -> None:
-        # If unlocking fails, the web UI asks for the passphrase.
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The web UI asks for the passphrase."):
             async with AsyncClient(root) as client:
                 await client.unlock(passphrase)
 

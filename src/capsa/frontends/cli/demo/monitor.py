@@ -7,7 +7,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
@@ -24,6 +24,7 @@ from capsa.frontends.cli.drawing.bars import bar_lines, show_rate
 from capsa.frontends.cli.drawing.cells import cut
 from capsa.frontends.cli.drawing.style import Column, Paint, Style
 from capsa.frontends.cli.drawing.terminal import Region, Terminal
+from capsa.suppression import suppress_and_log
 
 _NODES_MAX: Final = 8
 _POLL_SECONDS: Final = 0.2
@@ -120,7 +121,9 @@ class Monitor:
         link = link_to_node(home)
         try:
             while not self._over.is_set():
-                with suppress(CapsaError, OSError, TimeoutError):
+                with suppress_and_log(
+                    CapsaError, OSError, TimeoutError, reason="The display keeps the node's last values."
+                ):
                     async with asyncio.timeout(_TIMEOUT_SECONDS):
                         lines = await ask_transfers(link)
                     others = [line for line in lines if line.node != home.node]

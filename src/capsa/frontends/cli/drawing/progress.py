@@ -21,6 +21,7 @@ from capsa.frontends.cli.drawing.bars import NodeShare, Transfer, transfer_lines
 from capsa.frontends.cli.drawing.terminal import Region, Terminal
 from capsa.frontends.cli.output import Screen, safe_line
 from capsa.runtime import flat_task_group
+from capsa.suppression import log_suppressed
 
 _REDRAW_SECONDS: Final = 0.1
 _POLL_SECONDS: Final = 0.2
@@ -169,7 +170,8 @@ class Progress(AbstractContextManager["Progress"]):
                     self._names.setdefault(node, format_id(node)[:12])
                     self._nodes.setdefault(node, _NodeMeters(None)).note(self._clock(), line)
                 self._draw()
-        except CapsaError:
+        except CapsaError as error:
+            log_suppressed(error, reason="The command continues without the transfer rates of the nodes.")
             self._nodes = {}
 
     def _draw(self) -> None:

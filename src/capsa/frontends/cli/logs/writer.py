@@ -14,6 +14,7 @@ from threading import Thread
 from typing import Final, TextIO
 
 from capsa.platform.privacy import give_to_folder_owner
+from capsa.suppression import log_suppressed
 
 _WAITING_MAX: Final = 10_000
 """The maximum number of queued log messages. Further messages are dropped and counted."""
@@ -92,7 +93,8 @@ def _formattable(record: logging.LogRecord) -> logging.LogRecord:
     """Return a log record that can be formatted: its arguments are discarded if they do not fit its format string."""
     try:
         record.getMessage()
-    except Exception:  # noqa: BLE001 - formatting an argument can raise any error
+    except Exception as error:  # noqa: BLE001 - formatting an argument can raise any error
+        log_suppressed(error, reason="The message is logged without its arguments.")
         record.args = ()
     return record
 

@@ -42,6 +42,7 @@ from capsa.errors import CapsaError
 from capsa.frontends.cli.exits import as_capsa_error
 from capsa.frontends.cli.support.masks import HIDDEN, Masker, vocabulary
 from capsa.frontends.service.homes import installed_service
+from capsa.suppression import log_suppressed, suppress_and_log
 
 _PERSONAL: Final = {"copies", "backup", "schedule"}
 """The checks whose messages are left out of the bundle, because they may name folders or people."""
@@ -150,11 +151,16 @@ def _commands(root: Path) -> list[str]:
 
     If the settings file is invalid, all its values are returned, since any of them may be a command.
     """
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="All values of an invalid settings file are redacted instead."):
         settings = read_settings(root)
         hooks = (command for job in settings.keep or () for command in (job.before, job.after, job.stdin_from))
         return [*(settings.on_problem or ()), *hooks]
-    with suppress(CapsaError, OSError), (root / "capsa.toml").open("rb") as file:
+    with (
+        suppress_and_log(
+            CapsaError, OSError, reason="A settings file that cannot be read names no commands to redact."
+        ),
+        (root / "capsa.toml").open("rb") as file,
+    ):
         lines = decode_text(file.read(_LOG_SIZE_MAX), "capsa.toml", ascii_matters=True).splitlines()
         return [line.split("=", 1)[-1].strip(" \"'“”„‘’") for line in lines if not line.startswith("#")]
     return []
@@ -229,7 +235,8 @@ def _service_log(root: Path) -> str:
     try:
         service = installed_service(root)
         return "" if service is None else service.read_log()
-    except CapsaError:
+    except CapsaError as error:
+        log_suppressed(error, reason="The support bundle is made without the log of the service.")
         return ""
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 from base64 import b32encode, b64encode, urlsafe_b64encode
 from collections.abc import Callable, Iterable
-from contextlib import suppress
 from typing import Final
 
 from capsa.api.home.folder import DataDirectory
@@ -17,6 +16,7 @@ from capsa.api.web.endpoint import read_token
 from capsa.core.ids import from_base32
 from capsa.core.keystore.key_file import OpenKeystore
 from capsa.errors import CapsaError
+from capsa.suppression import suppress_and_log
 
 _LENGTH_MIN: Final = 6
 """The minimum length of a secret to search for. Shorter strings occur in any file by chance."""
@@ -34,7 +34,7 @@ def secrets_of(home: DataDirectory) -> list[bytes]:
     if phrase := _read(lambda: phrase_of(_entropy(home)).encode()):
         found.append(phrase)
     found += _forms(_read(lambda: read_token(home.root).encode()))
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="The secrets in a damaged file of access keys cannot be searched for."):
         found += [key.secret.encode() for key in AccessKeys(home.root).all()]
     settings = settings_or_defaults(home.root)
     found += [url.encode() for url in (settings.ntfy_url, settings.healthcheck_url) if url]
@@ -54,7 +54,9 @@ def _entropy(home: DataDirectory) -> bytes:
 
 
 def _read(read: Callable[[], bytes]) -> bytes:
-    with suppress(CapsaError, OSError, ValueError):  # A secret in a damaged file cannot be read, and is skipped.
+    with suppress_and_log(
+        CapsaError, OSError, ValueError, reason="A secret in a missing or damaged file cannot be searched for."
+    ):
         return read()
     return b""
 
