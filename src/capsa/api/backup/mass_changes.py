@@ -84,6 +84,18 @@ async def look_for_changes(
     return watch
 
 
+async def check_unsaved_changes(connection: CommandContext, contents: CurrentContents, heads: bytes) -> list[Finding]:
+    """Call `look_for_changes`, and return the finding of a mass change that could not be saved, as on a full disk.
+
+    `check_changes` reports the mass changes that are saved.
+    """
+    root = connection.home.root
+    watch = await look_for_changes(connection, contents, heads)
+    if watch is None or was_compared(root, heads) or check_changes(root):
+        return []
+    return watch.findings()
+
+
 async def accept_changes(connection: CommandContext, stored_path: str) -> int:
     """Acknowledge all changes so far in a stored folder, or everywhere, as intended. Pinned snapshots stay pinned.
 

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Collection, Sequence
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from functools import partial
 from typing import Final
+
+from msgspec.structs import replace
 
 from capsa.api.backup.mass_changes import look_for_changes, may_have_mass_change
 from capsa.api.copies.reconciliation import renew_claims, renew_for_targets
@@ -42,6 +44,10 @@ from capsa.suppression import log_suppressed, suppress_and_log
 
 _REMOVALS_AT_ONCE: Final = 8192
 _RECORD_LOCK: Final = "targets.lock"
+_NOT_MERGED: Final = (
+    "This computer's catalog could not be merged with a later one, so a recovery may miss files until the next update "
+    "of the targets merges them."
+)
 
 
 async def store_targets(connection: CommandContext, forget: Collection[str] = ()) -> None:
@@ -101,7 +107,13 @@ async def sync_targets(
         # The update may have found newer catalogs of replaced computers on the targets.
         await refresh_late_backups(connection)
         is_renewed = await _claim_inherited(connection, done)
-        if is_joined := await _join_fork(connection):
+        try:
+            is_joined = await _join_fork(connection)
+        except CapsaError as error:
+            is_joined = False
+            warning = f"{_NOT_MERGED} {error.message}"
+            done = [replace(one, warnings=(*one.warnings, warning)) for one in done]
+        if is_joined:
             with suppress_and_log(CapsaError, reason="The next backup tries again to renew the claims."):
                 await renew_claims(connection)  # snapshots of one branch may share claims that the other has released
         if is_joined or is_renewed:
@@ -147,13 +159,14 @@ async def _join_fork(connection: CommandContext) -> bool:
 
     The other branch is the later catalog, which a target has supplied.
 
-    A new computer would read only the branch with the higher number.
+    A new computer would read only the branch with the higher number. Raises `CapsaError` if the merge fails.
     """
-    with suppress(CapsaError):
-        if Branch.BEYOND in (await connection.contents()).branches.values():
-            await connection.files().recorder.transact(lambda _: asyncio.sleep(0))
-            return True
-    return False
+    is_forked = False
+    with suppress_and_log(CapsaError, reason="The next update looks for a fork of the catalog again."):
+        is_forked = Branch.BEYOND in (await connection.contents()).branches.values()
+    if is_forked:
+        await connection.files().recorder.transact(lambda _: asyncio.sleep(0))
+    return is_forked
 
 
 @asynccontextmanager

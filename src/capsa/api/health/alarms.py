@@ -7,7 +7,7 @@ import logging
 import os
 import sys
 from collections.abc import Mapping, Sequence
-from contextlib import closing, suppress
+from contextlib import closing
 from pathlib import Path
 from subprocess import DEVNULL, PIPE
 from typing import Final
@@ -27,9 +27,10 @@ from capsa.core.health.alerts import PING, Alert, alert_of, is_all_well
 from capsa.core.health.records import UNREADABLE_RECORD
 from capsa.core.health.status import HealthStatus
 from capsa.core.text.times import rfc3339
-from capsa.errors import CapsaError
+from capsa.errors import CapsaError, LostConnectionError, RefusedError
 from capsa.platform.processes import kill_group, start_group
 from capsa.runtime import Lane, Workers
+from capsa.suppression import log_suppressed
 
 LOOK_S: Final = 300.0
 COMMAND_S: Final = 60.0
@@ -188,10 +189,14 @@ def main() -> None:
     """Run one health check in a worker process, with the alert destination that the node sends on stdin."""
     path, to, passed_s = msgspec.json.decode(sys.stdin.buffer.readline(), type=tuple[bytes, str | Destinations, float])
     root = Path(os.fsdecode(path))
-    # The node may have stopped since it started this process.
-    with closing(ThreadWorkers()) as workers, suppress(CapsaError):
+    with closing(ThreadWorkers()) as workers:
         alarms = DesktopAlarms(root, [to], workers) if isinstance(to, str) else RemoteAlarms(root, to, workers)
-        asyncio.run(alarms.ask_node(passed_s))
+        try:
+            asyncio.run(alarms.ask_node(passed_s))
+        except (RefusedError, LostConnectionError) as error:
+            log_suppressed(error, reason="The node may have stopped since it started this process.")
+        except CapsaError as error:
+            _log.warning("no alerts can be sent, because the health check failed: %s", error.message)
 
 
 if __name__ == "__main__":

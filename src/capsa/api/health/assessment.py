@@ -14,7 +14,7 @@ from msgspec import Struct, structs
 
 from capsa.advice import advise
 from capsa.api.backup.jobs.listing import refresh_backups
-from capsa.api.backup.mass_changes import look_for_changes, was_compared
+from capsa.api.backup.mass_changes import check_unsaved_changes, was_compared
 from capsa.api.backup.overlaps import check_overlaps
 from capsa.api.drill.record import read_drills
 from capsa.api.health.backups import check_backups, check_other_backups, targets_left_behind
@@ -43,8 +43,9 @@ from capsa.core.health.status import HealthFacts, HealthStatus, Notice, judge
 from capsa.core.health.targets import check_targets
 from capsa.core.health.totals import total_status
 from capsa.core.text.times import moment
-from capsa.errors import CapsaError, DiskError, HomeError, LockedError, UnknownKindError
+from capsa.errors import BusyError, CapsaError, DiskError, HomeError, LockedError, UnknownKindError, UnreachableError
 from capsa.runtime import Lane, loop_time
+from capsa.suppression import log_suppressed
 
 PATIENCE_SECONDS: Final = 7.0
 """The time limit for reading the catalog when a quick health status is wanted."""
@@ -222,7 +223,8 @@ async def _count(connection: CommandContext, patience: float | None) -> tuple[Gr
     The summary is None if the node is too old.
     """
     link, home, mark = connection.link, connection.home, connection.link.gaps.mark
-    summary, lost = None, list[Finding]()
+    summary = None
+    findings: list[Finding] = []
     with suppress(UnknownKindError):
         summary = await ask_summary(link)
     try:
@@ -230,29 +232,40 @@ async def _count(connection: CommandContext, patience: float | None) -> tuple[Gr
             if connection.opened is None:
                 await find_missing_roots(link, home.network, home.node)
                 if summary and _is_comparison_due(summary, connection, patience):
-                    await _compare_unattended(connection, summary)
+                    findings += await _compare_unattended(connection, summary)
             else:
                 contents = await connection.contents()
                 # Reading the catalog can fetch lost pages from a target, which makes the stored count outdated.
                 if summary and summary.count and summary.count.lost_pages:
                     summary, contents = await ask_summary(link), await connection.contents()
-                # If this fails, the cached list of backups is used.
-                with suppress(CapsaError):
+                try:
                     await refresh_backups(connection, contents)
+                except CapsaError as error:
+                    findings += _report_failed_check("The list of your computers' backups", error)
                 if summary and summary.is_count_due and (patience is None or _is_worth_counting(summary, connection)):
                     _extend_timeout(summary.entries, limit, patience)
-                    await look_for_changes(connection, contents, summary.marks.heads)
+                    findings += await check_unsaved_changes(connection, contents, summary.marks.heads)
                     await count_files(link, contents, summary, connection.clock.now())
                     summary = await ask_summary(link)
                 elif summary and _is_comparison_due(summary, connection, patience):
                     # Another command may have counted the files without checking for a mass change.
-                    await look_for_changes(connection, contents, summary.marks.heads)
+                    findings += await check_unsaved_changes(connection, contents, summary.marks.heads)
     except CatalogLostError as error:
-        lost.append(Finding("catalog", Level.ERROR, error.message, error.advice))
-    except (CapsaError, TimeoutError):
-        # Without the catalog, the health status is computed from the node's claims alone.
-        pass
-    return summary, [*lost, *check_gaps(link.gaps.since(mark))]
+        findings.append(Finding("catalog", Level.ERROR, error.message, error.advice))
+    except (CapsaError, TimeoutError) as error:
+        findings += _report_failed_check("Your catalog", error)
+    return summary, [*findings, *check_gaps(link.gaps.since(mark))]
+
+
+def _report_failed_check(subject: str, error: CapsaError | TimeoutError) -> list[Finding]:
+    """Return a note that keeps the health status from being green after a check has failed.
+
+    There is no note for ordinary obstacles: a time limit, locked keys, and nodes that are offline, busy or too old.
+    """
+    if isinstance(error, TimeoutError | LockedError | UnreachableError | BusyError | UnknownKindError):
+        log_suppressed(error, reason="The health status is computed from the node's claims and the saved records.")
+        return []
+    return [Finding("file list", Level.NOTE, f"{subject} could not be checked: {error.message}", error.advice)]
 
 
 def _is_comparison_due(summary: GradeSummary, connection: CommandContext, patience: float | None) -> bool:
@@ -263,14 +276,14 @@ def _is_comparison_due(summary: GradeSummary, connection: CommandContext, patien
     return has_time and not was_compared(connection.home.root, summary.marks.heads)
 
 
-async def _compare_unattended(connection: CommandContext, summary: GradeSummary) -> None:
+async def _compare_unattended(connection: CommandContext, summary: GradeSummary) -> list[Finding]:
     """Look for a mass change while the keys are locked, if the owner lets the node unlock them."""
     # This import is deferred because it is rarely needed.
     from capsa.api.keystore.unattended import open_unattended
 
     unlocked = replace(connection, opened=await open_unattended(connection), catalog=CatalogCache(), snapshots={})
     try:
-        await look_for_changes(unlocked, await unlocked.contents(), summary.marks.heads)
+        return await check_unsaved_changes(unlocked, await unlocked.contents(), summary.marks.heads)
     finally:
         unlocked.catalog.clear()
 

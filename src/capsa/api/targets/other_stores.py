@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -54,19 +53,24 @@ class OtherStore:
         done = await run_task(connection, Task.RECOVER, address=self.address, progress=self.progress)
         age = show_age(max(0.0, connection.clock.now() - done.as_of))
         notes = [f"Your newest catalog in {place} is from {show_moment(done.as_of)}, {age} ago."]
-        if lacking := max(done.lacking, await _count_missing_roots(connection)):
+        missing, failure = await _count_missing_roots(connection)
+        if lacking := max(done.lacking, missing):
             notes.append(
                 f"At least {count_of(lacking, 'block')} of your files could not be found there; 'capsa verify' "
                 "names the files. To add the rest, repeat the command with another store, or when members are online."
             )
+        elif failure:
+            notes.append(f"capsa could not check whether all your files are there. {failure} Run 'capsa verify'.")
         return SourceReport([*notes, *describe_skipped(done, place)])
 
 
-async def _count_missing_roots(connection: CommandContext) -> int:
+async def _count_missing_roots(connection: CommandContext) -> tuple[int, str]:
     """Estimate the missing data by counting the needed files and tree pages whose first block is not stored locally.
 
     A holder's store has no claims for most of this data. The result is only a lower bound, so once anything is missing,
     the count does not wait long for offline members.
+
+    Returns the count, and the message of the error that ended the count early, if there was one.
     """
     missing, batch, give_up = 0, set[BlockId](), loop_time() + _COUNT_SECONDS
 
@@ -75,16 +79,18 @@ async def _count_missing_roots(connection: CommandContext) -> int:
         missing += len(batch) - len((await connection.link.ask(LocateBlocks(tuple(batch)), BlockLocations)).here)
         batch.clear()
 
-    # An unreadable catalog is ignored here, because the recovery reports it separately.
-    with suppress(CapsaError):
+    failure = ""
+    try:
         async for need in (await NeededData.open(connection.link, await connection.contents())).everything():
             batch.add(need.block)
             if len(batch) == LIST_MAX:
                 await count()
             if missing and loop_time() > give_up:
                 break
+    except CapsaError as error:
+        failure = error.message
     await count()
-    return missing
+    return missing, failure
 
 
 async def find_other_store(

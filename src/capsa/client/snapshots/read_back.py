@@ -59,26 +59,38 @@ class ReadBack:
         Sets of snapshots are bit masks. `shown` maps each version of the same path to the snapshots that contain it.
         """
         asked &= ~shown[version.cap]
+        if not asked:
+            return 0
         users, unaffected = defaultdict[BlockId, int](int), 0
         for cap, snapshots in shown.items():
-            for block in await self._list_blocks(cap) if snapshots & asked and version.blocks > 1 else ():
-                users[block] |= snapshots
-        for block in await self._list_blocks(version) if asked else ():
+            if snapshots & asked and version.blocks > 1:
+                older_blocks, _ = await self._list_blocks(cap)
+                for block in older_blocks:
+                    users[block] |= snapshots
+        blocks, is_complete = await self._list_blocks(version)
+        if not is_complete and (not blocks or await self._can_read(blocks[-1])):
+            # No lost page explains why the listing ended, so any of the unlisted blocks may be damaged.
+            return asked
+        for block in blocks:
             if (lacking := asked & ~users[block] & ~unaffected) and not await self._can_read(block):
                 unaffected |= lacking
         return unaffected
 
-    async def _list_blocks(self, file: Cap | VersionEntry) -> list[BlockId]:
-        """Return the blocks of a file. A page of its tree that cannot be read comes last, and hides the rest."""
+    async def _list_blocks(self, file: Cap | VersionEntry) -> tuple[list[BlockId], bool]:
+        """Return the blocks of a file, and whether the list is complete.
+
+        A page of the file's tree that cannot be read comes last, and hides the rest.
+        """
         blocks: list[BlockId] = []
         try:
             async for block in block_ids(self._link, file):
                 blocks.append(block)
         except LostConnectionError:
             raise
-        except CapsaError:
-            pass
-        return blocks
+        except CapsaError as error:
+            log_suppressed(error, reason="The blocks that could not be listed do not count as intact.")
+            return blocks, False
+        return blocks, True
 
     async def _can_read(self, block: BlockId) -> bool:
         """Whether the node can fetch a block intact. The node records the damage that it meets on the way."""

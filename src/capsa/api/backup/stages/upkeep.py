@@ -6,7 +6,6 @@ The backup is complete without any of it. So an error does not fail the backup, 
 from __future__ import annotations
 
 from collections.abc import Iterable
-from contextlib import suppress
 
 from capsa.api.backup.request import BackupSummary
 from capsa.api.copies.compaction import compact_if_due
@@ -45,9 +44,14 @@ async def forget_replaced(connection: CommandContext, old: Iterable[Snapshot | S
 async def apply_retention(connection: CommandContext, settings: BackupSettings, summary: BackupSummary) -> None:
     """Forget this computer's snapshots of a folder by its keep rules, and add the outcome to a summary."""
     if settings.forget:
-        with suppress(CapsaError):
-            choice = SnapshotChoice(folder=(settings.key,), own=True)
+        choice = SnapshotChoice(folder=(settings.key,), own=True)
+        try:
             result = await forget_snapshots(connection, choice, settings.forget)
+        except CapsaError as error:
+            summary.warnings += (
+                f"The keep rules of {settings.key} could not be applied, so old snapshots may remain. {error.message}",
+            )
+        else:
             summary.forgotten = len(result.forgotten)
             if unreplaced := sum(UNREPLACED in reasons for _, reasons in result.judged):
                 summary.warnings += (
