@@ -52,6 +52,7 @@ from capsa.core.files.names import folders_of
 from capsa.core.files.restore_paths import RestorePath
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, RefusedError, UnreachableError
 from capsa.runtime import Lane
+from capsa.suppression import log_suppressed
 
 _TIME_RESOLUTION_NS: Final = 2 * 10**9
 """The safety margin for comparing file times. Some file systems have a resolution of only two seconds."""
@@ -187,6 +188,7 @@ async def _note_begun(connection: CommandContext, plan: RestorePlan) -> None:
                 "Free some space there, or restore to another place with -o DIR."
             )
             raise
+        log_suppressed(error, reason="No backup reads the destination, so the restore needs no record.")
 
 
 async def _note_restored(connection: CommandContext, plan: RestorePlan, *, is_newest: bool) -> None:

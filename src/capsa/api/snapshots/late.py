@@ -38,7 +38,7 @@ from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import join
 from capsa.errors import CapsaError
 from capsa.stores.health_records import Reading, RecordKind, as_msgpack
-from capsa.suppression import suppress_and_log
+from capsa.suppression import log_suppressed, suppress_and_log
 
 _NAMED_MAX: Final = 10
 
@@ -127,10 +127,10 @@ async def find_late_backups(
         # Changes that another command has recorded meanwhile, such as an acknowledgement, take precedence.
         if folders != stored:
             LINEAGE.update(root, lambda latest: folders | latest if latest and latest != stored else folders)
-    except CapsaError:
-        # By default the error is ignored, because a full disk must not prevent the keep rules from freeing space.
+    except CapsaError as error:
         if must_note:
             raise
+        log_suppressed(error, reason="A full disk must not prevent the keep rules from freeing space.")
     return late
 
 
