@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine, Mapping
-from contextlib import suppress
 from typing import Any, Final, TypeAlias
 
 from capsa.core.ids import NodeId
@@ -30,6 +29,7 @@ from capsa.net.base import CallbackListener, Connection, Listener, Receiver, Rec
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
 from capsa.runtime import Entropy
+from capsa.suppression import suppress_and_log
 
 OPEN_SECONDS: Final = 8.0
 PIECE_SECONDS: Final = 30.0
@@ -47,8 +47,7 @@ Spawn: TypeAlias = Callable[[Coroutine[Any, Any, None]], None]
 
 async def notify_connection_end(session: Session, number: bytes) -> None:
     """Tell the other side of a session that a relayed connection ended, if it can still be told."""
-    # A failure means that the session has ended, which also ends its relayed connections.
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="A relayed connection ends with its session at the latest."):
         await session.call(EndRelayed(number), timeout=PIECE_SECONDS)
 
 

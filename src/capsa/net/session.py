@@ -429,8 +429,8 @@ class Session:
             raise
         except CapsaError as error:
             answer = self._encode(number, self._codec.failure.of(error))
-        except Exception:  # noqa: BLE001 - a handler's bug is answered and logged; it does not end the session
-            _log.exception("a handler failed")
+        except Exception as error:  # noqa: BLE001 - a handler's bug does not end the session
+            _log.error("a handler failed", exc_info=error)
             message = "The other side failed to handle the request; its log says more."
             answer = self._encode(number, Failure(CapsaError.kind, message))
         del self._handlers[number]

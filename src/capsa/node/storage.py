@@ -24,6 +24,7 @@ from capsa.stores.targets.tier import PlaceTable, TargetTier
 from capsa.stores.wrappers.cancelled_puts import AbandoningStore
 from capsa.stores.wrappers.quota import QuotaStore, SpaceGuard
 from capsa.stores.wrappers.verify import VerifyingStore
+from capsa.suppression import suppress_and_log
 
 if TYPE_CHECKING:
     from capsa.stores.bucket.store import BucketStore
@@ -188,8 +189,7 @@ class Storage:
 
     async def is_full(self) -> bool:
         """Whether the disk takes no new blocks."""
-        # If the free space cannot be read now, the last known state is returned.
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The last known amount of free space is used."):
             await self.store.look()
         return self.store.full
 

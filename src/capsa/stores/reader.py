@@ -8,7 +8,6 @@ from __future__ import annotations
 import errno
 from collections import OrderedDict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
-from contextlib import suppress
 from functools import partial
 from typing import Final, TypeAlias
 
@@ -22,6 +21,7 @@ from capsa.stores.base import take_up_to_size
 from capsa.stores.disk import TRANSIENT_ERRORS, Disk, DiskFile, file_status, hint_of
 from capsa.stores.log import segment_name
 from capsa.stores.tables.queries import Place, Queries
+from capsa.suppression import suppress_and_log
 
 FILES_MAX: Final = 64
 """The maximum number of segment files that a reader keeps open."""
@@ -70,7 +70,7 @@ class SegmentReader:
             places = self.index.places(blocks)
             for block in blocks:
                 if (place := places.get(block)) is not None:
-                    with suppress(CapsaError, OSError):
+                    with suppress_and_log(CapsaError, OSError, reason="Reading the block alone reports its error."):
                         yield block, _read(self.file(place.segment), place, 0, place.length)
 
         return take_up_to_size(read(), size_max)

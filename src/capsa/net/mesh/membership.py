@@ -25,6 +25,7 @@ from capsa.net.rpc import Answer
 from capsa.net.secret_choice import UnprovenError
 from capsa.net.session import Handler, Handlers, Session
 from capsa.runtime import Entropy, Signal, TaskOwner, concurrently, loop_time
+from capsa.suppression import log_suppressed, suppress_and_log
 
 GOSSIP_SECONDS: Final = 1.0
 """The length of a gossip round, in which a peer asks one other peer for its list."""
@@ -136,7 +137,7 @@ class Membership(TaskOwner):
         """Tell all members that this peer stops, and give its last replies some seconds to reach them."""
 
         async def tell(session: Session) -> None:
-            with suppress(CapsaError):
+            with suppress_and_log(CapsaError, reason="The member will notice the silence of this peer."):
                 await session.call(Goodbye(), timeout=_GOODBYE_SECONDS)
                 session.close()
                 await session.wait_closed()
@@ -273,8 +274,8 @@ class Membership(TaskOwner):
     async def _ask_for_peers(self, session: Session) -> None:
         try:
             reply = (await session.call(GetPeers(tuple(self.members)), timeout=_ANSWER_SECONDS)).body
-        # A failure needs no retry, because the next gossip round asks a random peer again.
-        except CapsaError:
+        except CapsaError as error:
+            log_suppressed(error, reason="The next gossip round asks a random peer again.")
             return
         verified = self._directory.by_signed()
         for signed in reply.records if isinstance(reply, PeerList) else ():
@@ -327,8 +328,7 @@ class Membership(TaskOwner):
             self._start_dial(member.record)
 
     async def _ping(self, session: Session) -> None:
-        # A failed ping needs no handling, because the failure detector notices the peer's silence.
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The failure detector notices a peer that stays silent."):
             await session.call(Ping(), timeout=_ANSWER_SECONDS)
 
     async def _answer_ping(self, session: Session, message: Ping, payload: memoryview) -> Answer:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
 from itertools import count
 from typing import Final
 
@@ -13,6 +12,7 @@ from capsa.errors import CapsaError, DeadlineError, LostConnectionError
 from capsa.net.mesh.membership import Member, Membership
 from capsa.net.rpc import RequestLimiter
 from capsa.net.session import Session
+from capsa.suppression import suppress_and_log
 
 DELIVERIES_MAX: Final = 48
 """The maximum number of messages that may wait for one peer's application."""
@@ -70,6 +70,5 @@ class Outbox:
 
 
 async def _withdraw(session: Session, number: int) -> None:
-    # A failure does no harm, because the end of a session withdraws all its messages.
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="The end of a session withdraws all its messages."):
         await session.call(Withdraw(number), timeout=None)

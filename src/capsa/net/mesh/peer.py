@@ -32,6 +32,7 @@ from capsa.net.transports.urls import expand_wildcards
 from capsa.platform.entropy import SystemEntropy
 from capsa.platform.sockets import own_hosts
 from capsa.runtime import Entropy, concurrently, wait_uncancelled
+from capsa.suppression import log_suppressed
 
 SECRET_SIZE_MIN: Final = 16
 TIMEOUT_SECONDS: Final = 30.0
@@ -240,7 +241,8 @@ class Peer:
         async def send_to(member: Member) -> RemotePeer | None:
             try:
                 await self._outbox.deliver(member, Purpose.BROADCAST, payload, timeout)
-            except CapsaError:
+            except CapsaError as error:
+                log_suppressed(error, reason="The result names only the peers that confirmed the broadcast.")
                 return None
             return member.peer
 

@@ -8,7 +8,6 @@ repeated, which lets it continue on a new connection.
 from __future__ import annotations
 
 from collections import deque
-from contextlib import suppress
 from types import TracebackType
 from typing import Final, Self
 
@@ -20,6 +19,7 @@ from capsa.net.mesh.membership import Member, Membership
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.runtime import Signal
+from capsa.suppression import suppress_and_log
 
 PIECE_SIZE_MAX: Final = 512 * 1024
 WINDOW: Final = 8
@@ -291,7 +291,7 @@ class StreamState:
             self._note_change()
 
     async def _send_reset(self) -> None:
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The other side's stream ends with the session at the latest."):
             await self._call(StreamReset(self.id))
 
     async def _call(self, message: Message, *payload: Buffer) -> None:

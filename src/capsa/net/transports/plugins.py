@@ -6,7 +6,7 @@ import asyncio
 import logging
 import re
 from collections.abc import Callable, Collection, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -15,6 +15,7 @@ from capsa.errors import CapsaError, RefusedError, UnreachableError
 from capsa.net.base import Connection, Listener, NoTransportError, Receiver, ReceiverFactory, Transport
 from capsa.net.transports.stream import StreamListener
 from capsa.net.transports.urls import parse_plugin_address
+from capsa.suppression import suppress_and_log
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint
@@ -54,8 +55,8 @@ class Plugin:
     async def _close(self, listener: Listener) -> None:
         try:
             await listener.close()
-        except Exception:  # noqa: BLE001 - a plug-in's error must not keep the other listeners open
-            _log.exception("the transport for %s:// failed to stop listening", self.scheme)
+        except Exception as error:  # noqa: BLE001 - a plug-in's error must not keep the other listeners open
+            _log.error("the transport for %s:// failed to stop listening", self.scheme, exc_info=error)
 
     async def dial(self, address: str, receiver: Receiver) -> Connection:
         transport, connection = self.load(), _GuardedConnection(self.scheme, receiver)
@@ -108,7 +109,7 @@ class _GuardedConnection:
             if not self._is_over:
                 _log.exception("a connection of the transport for %s:// failed", self._scheme)
                 asyncio.get_running_loop().call_soon(self.disconnected, error)
-                with suppress(Exception):
+                with suppress_and_log(Exception, reason="The connection's first failure was logged, and ends it."):
                     self._inner.abort()
 
     # --- Connection
@@ -139,8 +140,8 @@ class _GuardedConnection:
 
     def connected(self, connection: Connection) -> None:
         self._inner = connection
-        # Invalid addresses are left empty. They are only informational, but other code parses them as URLs.
-        with suppress(Exception):
+        # Invalid addresses are left empty, because other code parses them as URLs.
+        with suppress_and_log(Exception, reason="A connection works without its addresses."):
             self.remote, self.local = _checked(connection.remote), _checked(connection.local)
         self._receiver.connected(self)
 

@@ -36,6 +36,7 @@ from capsa.node.members.node_lists import name_silent
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.copies import PendingQuery
 from capsa.stores.base import BlockStore, take_up_to_size
+from capsa.suppression import suppress_and_log
 
 _AT_ONCE = 2
 """The initial maximum number of nodes that are asked for the same block concurrently."""
@@ -381,7 +382,7 @@ class Fetcher(Component):
         finders: dict[NodeId, set[BlockId]] = {}
 
         async def ask(node: NodeId, blocks: Sequence[BlockId]) -> None:
-            with suppress(CapsaError):
+            with suppress_and_log(CapsaError, reason="The node counts as silent, not as lacking the blocks."):
                 if isinstance(reply := await self._links.ask(node, Find(tuple(blocks))), Found):
                     finders[node] = {blocks[index] for index in reply.indexes if index < len(blocks)}
 

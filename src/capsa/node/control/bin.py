@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
 from typing import Final, TypeAlias
 from weakref import WeakValueDictionary
 
@@ -34,6 +33,7 @@ from capsa.node.members.node_lists import name_silent
 from capsa.node.peer_stack import PeerStack
 from capsa.node.targets.keeper import TargetKeeper
 from capsa.runtime import concurrently, flat_task_group
+from capsa.suppression import suppress_and_log
 
 _RECENT_SECONDS: Final = 1.0
 _RECENT_MAX: Final = 8
@@ -140,7 +140,7 @@ class BinHandlers(Component):
         Returns `([], 0)` if the node does not answer or does not support the request.
         """
         owner, now = self._config.owner, self._clock.now()
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="Other nodes and the targets may have the catalog's history."):
             reply: Message
             if node == self._config.node:
                 reply = OldHeads(*await self._on_disk(self._state.old_heads.before, owner, before))

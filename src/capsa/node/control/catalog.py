@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from contextlib import suppress
 from typing import Final
 
 from msgspec.structs import replace
@@ -30,6 +29,7 @@ from capsa.node.peer_stack import PeerStack
 from capsa.node.state.claims import PageChange
 from capsa.node.targets.keeper import TargetKeeper
 from capsa.node.targets.writes import NoTargetError
+from capsa.suppression import suppress_and_log
 
 _SEQUENCE = "head sequence"
 _TEXT_LENGTH_MAX: Final = 1024
@@ -231,7 +231,7 @@ class CatalogHandlers(Component):
                 if (head := self._parse_head(request.head)).device == self._members.chain.own.device:
                     # The commit fails if the head's claims were abandoned or the disk is full. The head then stays
                     # withdrawn.
-                    with suppress(CapsaError):
+                    with suppress_and_log(CapsaError, reason="No command was told that this head is committed."):
                         await self._commit_head(head, request)
 
     async def _tell_chain(self, session: Session, message: TellChain, payload: memoryview) -> Answer:

@@ -23,6 +23,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.copies.inventories import list_parts
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peer_stack import PeerStack
+from capsa.suppression import suppress_and_log
 
 _STEP_SECONDS: Final = 120.0
 """The timeout for each step of rescuing blocks from a node, so that the node cannot delay its own revocation."""
@@ -48,7 +49,7 @@ class LastCopyHandlers(Component):
         with suppress(TimeoutError):
             async with asyncio.timeout(self._timing.ask):
                 for node in map(NodeId, message.nodes):
-                    with suppress(CapsaError):
+                    with suppress_and_log(CapsaError, reason="The reply says that the count is incomplete."):
                         async for part in self._parts_at(node):
                             if part.owner in owners and (last := await self._find_last(part, node, message.nodes)):
                                 found[part.owner] |= last

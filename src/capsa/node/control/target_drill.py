@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
-
 from capsa.core.catalog.heads import Head, keep
 from capsa.core.control import catalog as h
 from capsa.core.control.commands import Done
@@ -17,6 +15,7 @@ from capsa.node.control.catalog import fitting_heads
 from capsa.node.targets.connection import TargetConnection
 from capsa.node.targets.keeper import TargetKeeper
 from capsa.stores.targets.states import list_states
+from capsa.suppression import suppress_and_log
 
 
 class TargetDrillHandlers(Component):
@@ -55,7 +54,7 @@ class TargetDrillHandlers(Component):
             raise UnreachableError(error.message, error.advice) from None
         # The regular connection checks the states too, because otherwise the target's record would not show their
         # damage.
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The target's status shows that it cannot be read."):
             await self._keeper.check_states(self._keeper.connection(message.target))
         heads, last = fitting_heads(keep(head for head in came if head.device > message.after))
         return h.RemoteHeads(1, (), tuple(head.signed for head in heads), last), ()

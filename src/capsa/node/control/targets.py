@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import os
 from bisect import bisect_right
-from contextlib import suppress
 from pathlib import PurePath
 from typing import Final
 
@@ -36,6 +35,7 @@ from capsa.runtime import concurrently
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import create_target, read_descriptor
 from capsa.stores.targets.directory import AbsentError, OutOfReachError
+from capsa.suppression import suppress_and_log
 
 _ANSWER_SECONDS: Final = 0.25
 """How long a poll waits for a task to finish before it replies with the task's progress."""
@@ -253,7 +253,7 @@ class TargetHandlers(Component):
         if message.address.location == known.address.location:
             return
         is_at_both_places = False
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="A target whose old place cannot be read counts as moved."):
             there = await read_descriptor(self._keeper.places, known.address)
             is_at_both_places = there is not None and there.id == known.id
         if is_at_both_places or message.name.casefold() not in ("", known.name.casefold()):

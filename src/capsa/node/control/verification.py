@@ -30,6 +30,7 @@ from capsa.node.copies.survey import Findings
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.copies import HeldBlocks, PendingQuery
 from capsa.node.targets.keeper import TargetKeeper
+from capsa.suppression import log_suppressed, suppress_and_log
 
 _SEEK_SECONDS: Final = 60.0
 """The timeout for searching the network for blocks that no known holder has. A timeout does not prove a loss."""
@@ -116,7 +117,7 @@ class Verifier(Component):
 
     async def _ask_to_repair(self, node: NodeId) -> None:
         # The node may run an earlier release, or may have gone offline.
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The command counts the copies again, and reports missing ones."):
             session = await self._peers.links.session(node)
             await session.call(RepairCopies(), timeout=_REPAIR_SECONDS)
 
@@ -312,7 +313,8 @@ class Verifier(Component):
                     for block in equal:
                         block.unchecked = bool(self._absent_targets())
                         block.lost = not block.offline and not block.unchecked
-                except CapsaError:
+                except CapsaError as error:
+                    log_suppressed(error, reason="The block is still reported as lacking copies.")
                     # The block is not marked as lost, because it may be on a node that does not answer.
                     return
                 else:

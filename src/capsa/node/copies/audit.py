@@ -33,6 +33,7 @@ from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 from capsa.node.state.copies import HeldBlocks, PartHolding, PendingQuery
 from capsa.runtime import Signal, wait_at_most
+from capsa.suppression import suppress_and_log
 
 _log = logging.getLogger(__name__)
 _KEEP_SECONDS: Final = 60.0
@@ -280,8 +281,7 @@ class Auditor(Component):
         held = await self._on_disk(self._copies.held, part)
         if given_up := held.get(node, 0) & bits_of(indexes):
             answers = {node: HeldBlocks(given_up, 0)}
-            # If the search fails, the only cost is that blocks are uploaded again.
-            with suppress(TimeoutError, CapsaError):
+            with suppress_and_log(TimeoutError, CapsaError, reason="At worst, blocks are uploaded again."):
                 # The holder is waiting for the reply, so the search may take only half of its timeout.
                 async with asyncio.timeout(self._timing.ask / 2):
                     answers |= await self._find_others(node, part, indexes_of(given_up))

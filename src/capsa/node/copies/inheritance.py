@@ -23,6 +23,7 @@ from capsa.node.copies.releases import PendingReleases
 from capsa.node.copies.survey import Survey
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.copies import HeldBlocks
+from capsa.suppression import log_suppressed
 
 _FETCHED_AT_ONCE: Final = 8
 
@@ -110,7 +111,8 @@ class Inheritance(Component):
                 if proven and node not in counted:
                     try:
                         await self._sender.share_part(part, node, proven)
-                    except CapsaError:
+                    except CapsaError as error:
+                        log_suppressed(error, reason="Copies on a node without the claim part are not counted.")
                         proven = []
                 answers[node] = HeldBlocks(bits_of(found.lacking[node]), bits_of(proven), asking)
             await self._survey.record(part.digest, answers)

@@ -11,7 +11,6 @@ import asyncio
 import logging
 import math
 from collections.abc import Callable, Mapping, Set
-from contextlib import suppress
 from functools import partial
 from typing import Final
 
@@ -29,6 +28,7 @@ from capsa.node.copies.inventories import fetch_parts
 from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 from capsa.runtime import concurrently
+from capsa.suppression import suppress_and_log
 
 _log = logging.getLogger(__name__)
 _REVIEW_SECONDS: Final = 120.0
@@ -154,7 +154,7 @@ class PendingReleases(Component):
         """Fetch and store any releases of this owner's given claims from all reachable nodes; return those released."""
         ended = set[ClaimId]()
         for node in self._peers.links.within_reach():
-            with suppress(CapsaError):
+            with suppress_and_log(CapsaError, reason="A claim counts as active until its release is found."):
                 await self._ask(node, self._config.owner, claims, ended)
         return ended
 
@@ -188,11 +188,10 @@ class PendingReleases(Component):
 
     async def _request_due_reviews(self) -> None:
         async def request(node: NodeId) -> None:
-            # The node may run an earlier release, or may have gone offline. It is asked again next week.
-            with suppress(CapsaError):
+            # The node may run an earlier release, or may have gone offline.
+            with suppress_and_log(CapsaError, reason="The node is asked again next week."):
                 session = await self._peers.links.session(node)
-                # A failure must not prevent the review, which may be what frees space for these claim parts.
-                with suppress(CapsaError):
+                with suppress_and_log(CapsaError, reason="The review may free the space for these claim parts."):
                     await self._fetch_own_parts(session)
                 await session.call(ReviewClaims(), timeout=_REVIEW_SECONDS)
 

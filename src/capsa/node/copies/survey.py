@@ -25,6 +25,7 @@ from capsa.node.blocks.placement import Placement, Preference
 from capsa.node.context import Component, NodeContext
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.copies import HeldBlocks
+from capsa.suppression import log_suppressed
 
 NONCE_SIZE: Final = 16
 SPARE: Final = 2
@@ -281,11 +282,13 @@ class Survey(Component):
         for block in blocks:
             try:
                 await self._store.get(block)
-            except CapsaError:
+            except CapsaError as error:
+                log_suppressed(error, reason="The node's own check of the whole block decides.")
                 here.discard(block)
         try:
             held, _ = await self._read_by(node, blocks)
-        except CapsaError:
+        except CapsaError as error:
+            log_suppressed(error, reason="A differing copy is not counted if the local copy is intact.")
             # The node may be too old for this request. It is then believed only where the local copy was at fault.
             return {index for index, block in enumerate(blocks) if block not in here}
         return held
@@ -326,7 +329,8 @@ class Survey(Component):
     async def _proves_whole(self, proof: bytes, node: NodeId, block: BlockId, nonce: bytes) -> bool:
         try:
             data = await self._store.get(block)
-        except CapsaError:
+        except CapsaError as error:
+            log_suppressed(error, reason="Without a readable local copy, the node's own check is believed.")
             return True
         return proves(proof, nonce, node, block, data, len(data))
 
@@ -335,7 +339,8 @@ class Survey(Component):
             try:
                 sample, length = await self._store.sample(block, sample_offset(nonce, block), SAMPLE_SIZE)
                 return proves(proof, nonce, node, block, sample, length)
-            except CapsaError:
+            except CapsaError as error:
+                log_suppressed(error, reason="Without a readable local copy, the node is believed.")
                 here.discard(block)
         return True
 

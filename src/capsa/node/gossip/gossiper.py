@@ -32,6 +32,7 @@ from capsa.node.members.membership import Members
 from capsa.node.peers.links import Links
 from capsa.node.peers.prober import Prober
 from capsa.runtime import concurrently, loop_time, wait_at_most
+from capsa.suppression import log_suppressed, suppress_and_log
 
 _log = logging.getLogger(__name__)
 _EXCHANGE_ROUNDS = 4
@@ -157,7 +158,8 @@ class Gossiper(Component):
         """Exchange gossip with a node until it has nothing new; return whether it answered."""
         try:
             session = self._pool.sessions.get(node) or await self._links.session(node)
-        except CapsaError:
+        except CapsaError as error:
+            log_suppressed(error, reason="The result says that the node did not answer.")
             return False
         for _ in range(_SYNC_ROUNDS_MAX):
             learned = await self._exchange(session)
@@ -174,7 +176,7 @@ class Gossiper(Component):
 
         async def ask(node: NodeId) -> None:
             async with in_turn:
-                with suppress(CapsaError):
+                with suppress_and_log(CapsaError, reason="The result says that the node did not answer."):
                     for offer in self._members.gossip.ask_for_heads(self._config.owner):
                         await self._take_own_heads(node, offer, heads)
                     answered.add(node)

@@ -22,6 +22,7 @@ from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 from capsa.runtime import concurrently, loop_time
+from capsa.suppression import log_suppressed, suppress_and_log
 
 _log = logging.getLogger(__name__)
 _ASKED_AT_ONCE = 8
@@ -109,8 +110,7 @@ class Admissions(Component):
             async with at_once:
                 if self._members.admitted:
                     return
-                # `_dial` has already recorded the error.
-                with suppress(CapsaError):
+                with suppress_and_log(CapsaError, reason="The failure to dial has been recorded already."):
                     session = await self._dial(pool, address, returning=True)
                     try:
                         await self._learn_membership(session)
@@ -133,8 +133,8 @@ class Admissions(Component):
         while left and not self._members.admitted:
             try:
                 address, session = await race(tuple(left), dial)
-            except CapsaError:
-                # All addresses have failed, and `_dial` has recorded their errors.
+            except CapsaError as error:
+                log_suppressed(error, reason="All addresses have failed, and their errors are recorded already.")
                 return
             left.remove(address)
             try:

@@ -18,6 +18,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 from capsa.node.peers.links import Links
 from capsa.runtime import concurrently, loop_time
+from capsa.suppression import log_suppressed
 
 _ASKED_MAX: Final = 64
 """The maximum number of nodes asked for their time in one round. Answers from three owners are enough."""
@@ -72,7 +73,8 @@ class Clocks(Component):
         try:
             session = await self._links.session(node)
             reply = await session.call(self._greet(session), timeout=self._timing.ask)
-        except CapsaError:
+        except CapsaError as error:
+            log_suppressed(error, reason="A node that does not answer gives no new reading of its clock.")
             return
         if isinstance(reply.body, Hello):
             self._note(node, reply.body)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Container, Sequence
-from contextlib import suppress
 
 from capsa.core.ids import NodeId, OwnerId
 from capsa.core.messages import Message
@@ -16,6 +15,7 @@ from capsa.net.session import Session
 from capsa.node.members.membership import Members
 from capsa.node.settings import Timing
 from capsa.runtime import loop_time
+from capsa.suppression import suppress_and_log
 
 DISTRUST_SECONDS = 60.0
 """How long a node that gave wrong bytes, or no answer, is asked last."""
@@ -46,8 +46,7 @@ class Links:
                 group.create_task(self._redial(await self._to_redial.get()))
 
     async def _redial(self, node: NodeId) -> None:
-        # If this fails, the prober dials the node again later.
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The prober dials the node again later."):
             await self.session(node)
 
     async def session(self, node: NodeId) -> Session:

@@ -34,6 +34,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 from capsa.node.peers.links import Links, is_inbound, supports
 from capsa.runtime import loop_time
+from capsa.suppression import log_suppressed
 
 NONCE_SIZE: Final = 16
 IDLE_MAX: Final = 32
@@ -182,7 +183,8 @@ class Prober(Component):
         self._for_others.add(target)
         try:
             proof = await self._ping_session(await self._links.session(target), message.nonce)
-        except CapsaError:
+        except CapsaError as error:
+            log_suppressed(error, reason="The reply says that the node did not answer the ping.")
             return ProbedFor(False), ()
         finally:
             self._for_others.discard(target)

@@ -17,6 +17,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 from capsa.node.peers.links import is_inbound, supports
 from capsa.runtime import concurrently, wait_at_most
+from capsa.suppression import log_suppressed
 
 ASK_AGAIN_SECONDS: Final = 1800.0
 ASKED_MAX: Final = 3
@@ -75,7 +76,8 @@ class Reachability(Component):
         for session in sorted(outside or able, key=lambda each: each.peer.node)[:ASKED_MAX]:
             try:
                 reply = await session.call(DialBack(), timeout=DIAL_SECONDS + self._timing.ask)
-            except CapsaError:
+            except CapsaError as error:
+                log_suppressed(error, reason="Reachability stays unknown unless another peer dials back.")
                 continue
             if isinstance(reply.body, DialledBack) and reply.body.works is not None:
                 found = _YES if reply.body.works else _NO
@@ -102,7 +104,8 @@ class Reachability(Component):
         try:
             async with asyncio.timeout(DIAL_SECONDS):
                 await self._pool.check(address, expect=node)
-        except (CapsaError, TimeoutError):
+        except (CapsaError, TimeoutError) as error:
+            log_suppressed(error, reason="The result says that the node does not answer at this address.")
             return False
         return True
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine, Mapping
-from contextlib import suppress
 from typing import Any, Final
 
 from capsa.core.ids import NodeId
@@ -26,6 +25,7 @@ from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.peers.links import supports
 from capsa.runtime import Entropy, TaskOwner, loop_time
+from capsa.suppression import suppress_and_log
 
 FAILURES_MAX: Final = 4096
 """The maximum number of failed (relay, node) pairs that are remembered. Departed nodes would pile up otherwise."""
@@ -89,7 +89,7 @@ class Relays(TaskOwner):
         Its direct addresses are skipped, because each may take seconds to time out.
         """
         if addresses := self.addresses(node):
-            with suppress(CapsaError):
+            with suppress_and_log(CapsaError, reason="The prober dials the node again later."):
                 await self._pool().session(node, addresses)
 
     def _sessions(self) -> Mapping[NodeId, Session]:

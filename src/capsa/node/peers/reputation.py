@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 import math
-from contextlib import suppress
 from typing import Final
 
 from msgspec import Struct
@@ -16,6 +15,7 @@ from capsa.errors import CapsaError
 from capsa.node.context import Component, NodeContext
 from capsa.node.peers.links import Links
 from capsa.runtime import loop_time
+from capsa.suppression import suppress_and_log
 
 _log = logging.getLogger(__name__)
 _KEY: Final = "standings"
@@ -64,7 +64,7 @@ class Reputations(Component):
             await self._keep(node, after)
         if missing:
             # The node may be too old to know this message, or may have gone offline.
-            with suppress(CapsaError):
+            with suppress_and_log(CapsaError, reason="The loss is recorded here even if its holder is not told."):
                 await links.ask(node, Missed(missing))
 
     async def try_again(self, node: NodeId) -> None:

@@ -19,6 +19,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 from capsa.node.members.node_lists import other_lines
 from capsa.runtime import concurrently, loop_time
+from capsa.suppression import log_suppressed
 
 PROBE_SECONDS: Final = 3.0
 """How long the node at an address may take to prove its identity."""
@@ -127,7 +128,8 @@ class Routes(Component):
         try:
             async with asyncio.timeout(FIND_SECONDS):
                 await self._pool.redial(node, addresses)
-        except (CapsaError, TimeoutError):
+        except (CapsaError, TimeoutError) as error:
+            log_suppressed(error, reason="The result says that the node does not answer at these addresses.")
             return False
         return True
 

@@ -19,6 +19,7 @@ from capsa.errors import CapsaError
 from capsa.node.state.buffered_table import BufferedTable
 from capsa.node.state.database import Database
 from capsa.stores.disk import Disk, file_status
+from capsa.suppression import suppress_and_log
 
 _NAME: Final = "pieces.db"
 _SCHEMA: Final = "CREATE TABLE IF NOT EXISTS pieces(name BLOB PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID"
@@ -58,8 +59,7 @@ class PieceTable:
     def close(self) -> None:
         """Close the file; a later use opens it again."""
         if self._table is not None:
-            # If the merge fails, the rows stay in the table's log, and are not lost.
-            with suppress(CapsaError):
+            with suppress_and_log(CapsaError, reason="Rows that were not merged stay in the table's log."):
                 self._table.flush()
         self._disconnect()
 

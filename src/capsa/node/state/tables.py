@@ -6,7 +6,6 @@ Every method is synchronous and runs in the disk thread, as `capsa.node.state.da
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from contextlib import suppress
 from types import MappingProxyType
 
 import apsw
@@ -27,6 +26,7 @@ from capsa.node.state.proofs import RecentProofs
 from capsa.node.state.target_parts import TARGET_PARTS, TargetParts
 from capsa.stores.disk import Disk, closed_on_failure
 from capsa.stores.pins import PinnedFiles
+from capsa.suppression import suppress_and_log
 
 STATE_NAME = "state.db"
 VERSION = 5
@@ -120,8 +120,7 @@ class State:
             raise DiskError(f"The data directory's state.db cannot be opened ({error}).", "Check the disk.") from error
 
     def close(self) -> None:
-        # If the merge fails, the rows stay in the table's log, and are not lost.
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="Rows that were not merged stay in the table's log."):
             self._stamps.flush()
         self.database.close()
 

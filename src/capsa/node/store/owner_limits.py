@@ -26,6 +26,7 @@ from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.peer_stack import PeerStack
 from capsa.runtime import loop_time
+from capsa.suppression import suppress_and_log
 
 T = TypeVar("T")
 
@@ -69,7 +70,7 @@ class Balances(Component):
 
         async def ask(node: NodeId) -> None:
             # The node may be too old to know this request, or may not answer.
-            with suppress(CapsaError, TimeoutError):
+            with suppress_and_log(CapsaError, TimeoutError, reason="The node's figure is only for display."):
                 async with asyncio.timeout(self._timing.hedge):
                     if isinstance(reply := await self._peers.links.ask(node, GetKeptSize()), KeptSize):
                         told[node] = reply.size

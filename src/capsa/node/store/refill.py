@@ -27,6 +27,7 @@ from capsa.node.periodic import PeriodicWorker
 from capsa.node.state.tables import REFILLING
 from capsa.node.store.owner_limits import OwnerLimits
 from capsa.stores.base import BlockStore, StoreStats
+from capsa.suppression import suppress_and_log
 
 _log = logging.getLogger(__name__)
 _RECOVERED = "refilled after"
@@ -223,8 +224,7 @@ class Refiller(Component):
         """
         for digest in sorted(await self._claim_recovery.uncounted()):
             if (part := await self._storage.readable_part(digest)) is not None:
-                # A failed download is ignored, because the part's copies are tracked before its blocks are fetched.
-                with suppress(CapsaError):
+                with suppress_and_log(CapsaError, reason="A part's copies are tracked before its blocks are fetched."):
                     await self._take_part(part, lost=False)
 
     async def _forget_lost(self) -> None:

@@ -40,6 +40,7 @@ from capsa.stores.targets.contents import delete_files, list_sizes
 from capsa.stores.targets.reserve import free_reserve
 from capsa.stores.targets.states import States
 from capsa.stores.targets.store import TargetStore
+from capsa.suppression import suppress_and_log
 
 _BLOCKS_MAX: Final = 2_000_000
 """How many blocks one collection handles, which bounds its memory. The next collection handles the others."""
@@ -281,8 +282,7 @@ class TargetCollector(Component):
         and again.
         """
         before, now = None, self._clock.now()
-        # An error here is ignored, because the spool must be dropped in any case.
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The spool must be dropped even if the bin's period restarts."):
             async with self._updater.writing(connection, compare=False) as (store, _, _):
                 before = await self._find_unclaimed(store, retained=True)
         await connection.drop_unwritten()

@@ -32,6 +32,7 @@ from capsa.stores.targets.directory import AbsentError, absence_of
 from capsa.stores.targets.parity import ParityBucket, ParityContext
 from capsa.stores.targets.states import StateCache, StateListing, list_states
 from capsa.stores.targets.store import DiskFolder, TargetStore, remove_local_files
+from capsa.suppression import suppress_and_log
 
 _LOOK_AGAIN_SECONDS: Final = 2.0
 """How long a target's absence is cached, so that a restore does not search for it once per block."""
@@ -223,7 +224,7 @@ class TargetConnection(Component):
         return found
 
     async def _try_descriptor(self, address: TargetAddress) -> Descriptor | None:
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="This place was only a guess at where the target may be."):
             return await read_descriptor(self._places, address, is_glance=True)
         return None
 
@@ -480,8 +481,7 @@ class TargetConnection(Component):
 
     async def _is_emptied_bucket(self) -> bool:
         """Whether a bucket has lost the whole target. The status looks at disks itself, but asks no bucket."""
-        # A request that has failed must not be mistaken for a loss of data.
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="A failed request does not prove that the bucket was emptied."):
             return not self.address.kind.may_be_absent and await read_descriptor(self._places, self.address) is None
         return False
 

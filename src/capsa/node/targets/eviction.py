@@ -6,7 +6,6 @@ Several disks may be used in rotation. So a block stays local until all targets 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping, Sequence, Set
-from contextlib import suppress
 from typing import Final
 
 from capsa.advice import at_terminal
@@ -31,6 +30,7 @@ from capsa.node.targets.registry import TargetRegistry
 from capsa.node.targets.update import TargetUpdater
 from capsa.stores.targets.store import TargetStore
 from capsa.stores.targets.tier import NOWHERE
+from capsa.suppression import suppress_and_log
 
 _ROOM_MIN: Final = 4 * 1024**3
 """The spare local disk space below which a block is deleted locally as soon as one target has it, instead of all."""
@@ -70,8 +70,7 @@ class LocalCopyEviction(Component):
             return set()
         await self._places.add(NOWHERE, here)
         for connection in connections:
-            # An error is ignored here, because the update at the end of the backup reports it.
-            with suppress(CapsaError):
+            with suppress_and_log(CapsaError, reason="The update after the backup tries again, and reports errors."):
                 await self._copy(connection, part, here)
         await self._drop(list(here))
         left = set(await self._segments.present(list(here)))

@@ -48,6 +48,7 @@ from capsa.runtime import TaskOwner, concurrently, loop_time
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import Places, create_target, read_descriptor, repair_descriptor
 from capsa.stores.targets.directory import AbsentError, FolderFullError, OutOfReachError, RemoteAbsentError
+from capsa.suppression import log_suppressed, suppress_and_log
 
 LOOK_SECONDS: Final = 15.0
 """The interval between checks for target disks that have been plugged in."""
@@ -171,7 +172,7 @@ class TargetKeeper(Component, TaskOwner):
     async def describe(self, record: TargetRecord, *, look: bool = False) -> TargetLine:
         connection = self.connection(record.id)
         if look and not connection.address.kind.uses_network:
-            with suppress(CapsaError, TimeoutError):
+            with suppress_and_log(CapsaError, TimeoutError, reason="A failure is recorded, and slowness is no fault."):
                 async with asyncio.timeout(self._timing.hedge):
                     await self.check_states(connection, use_cache=True)
             record = self.registry.records.get(record.id, record)
@@ -326,10 +327,10 @@ class TargetKeeper(Component, TaskOwner):
         except CapsaError as error:
             await self._note_failure(connection.id, _with_target_name(error, name).message)
             if isinstance(error, NoSpaceError):
-                with suppress(CapsaError):
+                with suppress_and_log(CapsaError, reason="The full target has been recorded, and is reported."):
                     await self.collector.drop_unwritten(connection)
                     await self._updater.complete_parity(connection, only_count=True)
-            with suppress(CapsaError):
+            with suppress_and_log(CapsaError, reason="The update's own failure has been recorded, and is reported."):
                 await self.borrowed.fetch_claimed()
             raise
         finally:
@@ -401,7 +402,7 @@ class TargetKeeper(Component, TaskOwner):
         """
         heads = list[Head]()
         for connection in map(self.connection, list(self.registry.records)):
-            with suppress(CapsaError):
+            with suppress_and_log(CapsaError, reason="The nodes and other targets may have the catalog's history."):
                 await connection.locate()
                 for states in (await connection.states()).authentic.values():
                     found = await states.last_complete()
@@ -427,7 +428,8 @@ class TargetKeeper(Component, TaskOwner):
                     has_kept = reaches_back(names, complete.name if complete else None, before=before, ripe=ripe)
                     if names[0].time < before or not has_kept:
                         kept.append(has_kept)
-            except CapsaError:
+            except CapsaError as error:
+                log_suppressed(error, reason="The result says that the target's history is uncertain.")
                 kept.append(False)
         return kept
 
@@ -457,6 +459,7 @@ class TargetKeeper(Component, TaskOwner):
                 reason = _with_target_name(error, record.name).message
                 message = f"{record.name} may have data that is on no computer. {reason}"
                 raise DiskError(message, error.advice) from None
+            log_suppressed(error, reason="The existing records tell whether the target has a last copy.")
 
     async def _remove(self, connection: TargetConnection, progress: Progress, *, fetch_back: bool) -> None:
         if fetch_back:
@@ -464,10 +467,10 @@ class TargetKeeper(Component, TaskOwner):
             has_sole_claims = bool(await self.find_sole_claims(connection.id))
             try:
                 await self._eviction.fetch_back(connection, progress)
-            except CapsaError:
-                # The error can be ignored if the members have everything that could not be fetched.
+            except CapsaError as error:
                 if has_sole_claims:
                     raise
+                log_suppressed(error, reason="The members have everything that could not be fetched.")
         await self._eviction.give_up(connection.id)
         # The listing is cleared first, so that a crash cannot leave a listing without its rows.
         await self._note(connection.id, listing=None)
@@ -523,8 +526,7 @@ class TargetKeeper(Component, TaskOwner):
         if connection.address.kind.uses_network and self._pause.reason is not None:
             # An automatic pause holds back only remote targets. A disk may be plugged in for just a few minutes.
             return
-        # Errors are not raised here, because `capsa status` shows them.
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The status shows a target that is absent, outdated or failing."):
             record = self.registry.get(connection.id)
             is_daily = not 0 <= self._clock.now() - record.upkeep < UPKEEP_SECONDS
             if connection.address.kind.is_removable:

@@ -39,6 +39,7 @@ from capsa.node.targets.recovered import RecoveredComputers
 from capsa.node.targets.recovery import live_blocks
 from capsa.node.targets.registry import Listing, TargetRecord, TargetRegistry
 from capsa.stores.targets.states import AuthenticState, StateListing
+from capsa.suppression import suppress_and_log
 
 
 class TargetLocations(Component):
@@ -233,8 +234,7 @@ class TargetLocations(Component):
                 continue
             gaps = None
             if digest not in unreadable:
-                # An error is ignored here, because the recovery itself reports an unreadable store.
-                with suppress(CapsaError):
+                with suppress_and_log(CapsaError, reason="The part's copies on the target are not counted."):
                     gaps = await self._find_gaps(connection, part)
             if gaps is None:
                 unusable[digest] = bits_of(range(len(part.ids)))

@@ -10,10 +10,9 @@ command then reads its files again, and their blocks wait in the local store.
 from __future__ import annotations
 
 import asyncio
-import logging
 import math
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from typing import Final
 
 from capsa.core.batches import BlockBatch
@@ -33,6 +32,7 @@ from capsa.runtime import concurrently, loop_time
 from capsa.stores.targets.correction import Spawn
 from capsa.stores.targets.store import TargetStore
 from capsa.stores.wrappers.verify import check
+from capsa.suppression import suppress_and_log
 
 _LOCK_TIMEOUT_SECONDS: Final = 20.0
 """How long a backup waits for another task on a target. An update may take hours."""
@@ -40,8 +40,6 @@ _WRITE_SECONDS: Final = 120.0
 """The limit for one step on a target. A command's request may wait for several steps, and has ten minutes."""
 _IDLE_SECONDS: Final = 3600.0
 """The time without new blocks after which the sending command is presumed dead, and its buffered blocks are dropped."""
-
-_log = logging.getLogger(__name__)
 
 
 class TargetStream(Component):
@@ -87,7 +85,7 @@ class TargetStream(Component):
             for connection in self._usable_connections():
                 # The target is located again for each batch of files, because its disk may have been swapped meanwhile.
                 if not (self.unsettled and connection.is_present):
-                    with suppress(CapsaError, TimeoutError):
+                    with suppress_and_log(CapsaError, TimeoutError, reason="The blocks go to the local store instead."):
                         async with self._guarding(connection):
                             await connection.locate()
             if not self._are_all_usable():
@@ -180,7 +178,7 @@ class TargetStream(Component):
         self._in_flight = {}
 
     async def _write(self, connection: TargetConnection, blocks: Mapping[BlockId, PendingBlock]) -> None:
-        with suppress(CapsaError, TimeoutError):
+        with suppress_and_log(CapsaError, TimeoutError, reason="Streaming stops, and these copies are not counted."):
             async with self._using(connection) as (store, prefix):
                 # Existing copies on the target are verified first, so that damaged blocks count as missing, and are
                 # written again.
@@ -195,7 +193,7 @@ class TargetStream(Component):
 
     async def _claim(self, connection: TargetConnection, part: ClaimPart, blocks: Sequence[BlockId]) -> bool:
         """Pin streamed blocks on a target by writing their claim part there; return whether all of them are pinned."""
-        with suppress(CapsaError, TimeoutError):
+        with suppress_and_log(CapsaError, TimeoutError, reason="The result says that the blocks are not pinned."):
             async with self._using(connection) as (store, _):
                 if await store.missing(blocks):
                     raise NotFoundError("It lacks blocks that were written a moment ago.")
@@ -228,7 +226,6 @@ class TargetStream(Component):
             async with asyncio.timeout(_WRITE_SECONDS):
                 yield
         except (CapsaError, TimeoutError) as error:
-            _log.debug("blocks wait for the next update of a target: %r", error)
             if isinstance(error, TimeoutError):
                 # The store is reopened, because the write that timed out may still reach the target.
                 connection.reopen()

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence, Set
-from contextlib import asynccontextmanager, nullcontext, suppress
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 from typing import Final
 
@@ -47,6 +47,7 @@ from capsa.stores.bucket.base import BucketError
 from capsa.stores.targets.reserve import fill_reserve
 from capsa.stores.targets.states import AuthenticState, StateListing, States
 from capsa.stores.targets.store import TargetStore
+from capsa.suppression import log_suppressed, suppress_and_log
 
 UPKEEP_SECONDS: Final = 20 * 3600
 """The interval between full scans for releases that a target lacks.
@@ -631,7 +632,7 @@ class TargetUpdater(Component):
 
     async def _fetch(self, block: BlockId) -> Buffer | None:
         # Only reachable nodes are asked, because otherwise every block would wait for the offline nodes.
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="The update reports that the target lacks the block."):
             return await self._fetcher.fetch(block, among=set(self._links.within_reach()))
         return None
 
@@ -736,9 +737,13 @@ class TargetUpdater(Component):
             if parity:
                 await parity.verify_objects(first, position)
             if not position or size is not None:
-                # The daily portion must get past an object whose requests keep failing; a full check reports it.
-                with suppress(BucketError) if size is not None else nullcontext():
+                try:
                     await store.finish_scrub()
+                except BucketError as error:
+                    if size is None:
+                        raise
+                    # The daily portion must get past an object whose requests keep failing.
+                    log_suppressed(error, reason="A full check reports an object that cannot be read.")
                 return position
             if store.outage is not None:
                 raise store.outage

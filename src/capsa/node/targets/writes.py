@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import suppress
 from functools import partial
 from typing import Final, Protocol
 
@@ -37,6 +36,7 @@ from capsa.node.targets.progress import Progress
 from capsa.node.targets.registry import TargetRecord, TargetRegistry
 from capsa.node.targets.update import TargetUpdater
 from capsa.stores.targets.directory import AbsentError, OutOfReachError, RemoteAbsentError
+from capsa.suppression import suppress_and_log
 
 _PATIENCE_SECONDS: Final = 300.0
 """For how long a write waits for all targets together. Its command must get an answer before its own deadline."""
@@ -175,7 +175,7 @@ class TargetWrites(Component):
                         left = [block for block in left if block not in found]
                     await store.flush()
             except NoSpaceError:
-                with suppress(CapsaError):
+                with suppress_and_log(CapsaError, reason="The write fails anyway, because there is no space."):
                     await self._keeper.collector.drop_unwritten(connection)
                 raise
 
@@ -228,8 +228,7 @@ class TargetWrites(Component):
             run = self._runs[connection.id] = _StateRun([], is_complete)
         replaced = replaced_write_states([*run.states, name])
         run.states = [*run.states, name][-SPARE_STATES:]
-        # States that cannot be deleted now are deleted by a later garbage collection.
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="A later garbage collection deletes the superseded states."):
             for one in replaced:
                 await connection.requests.delete(str(one))
 

@@ -29,6 +29,7 @@ from capsa.platform.services.unit_files import (
     systemd_unit,
     upgraded_unit,
 )
+from capsa.suppression import log_suppressed
 
 if sys.platform == "win32":
     from capsa.platform.windows import supervisor
@@ -199,12 +200,12 @@ class Systemd:
         try:
             if _run("loginctl", "show-user", user, "--property=Linger").strip() == "Linger=yes":
                 return self.file.exists() and LINGERING in self.file.read_text("utf-8"), ""
-        except CapsaError:
-            # `show-user` fails for a user who is neither logged in nor lingering.
-            pass
+        except CapsaError as error:
+            log_suppressed(error, reason="`show-user` fails for a user who is neither logged in nor lingering.")
         try:
             _run("loginctl", "enable-linger")
-        except CapsaError:
+        except CapsaError as error:
+            log_suppressed(error, reason="The remark tells the user how to enable lingering.")
             return False, f"It runs only while you are logged in. 'sudo loginctl enable-linger {user}' changes that."
         return True, ""
 
@@ -268,7 +269,8 @@ class Launchd:
     def state(self) -> ServiceState:
         try:
             said = _run("launchctl", "print", self._target)
-        except CapsaError:
+        except CapsaError as error:
+            log_suppressed(error, reason="A service that launchd does not describe is shown as not running.")
             return ServiceState(running=False)
         return ServiceState(running="state = running" in said)
 

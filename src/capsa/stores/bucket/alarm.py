@@ -6,13 +6,13 @@ Whatever deleted the marker may also have deleted data, so no block may be confi
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
 from typing import Final
 
 from capsa.errors import CapsaError
 from capsa.runtime import Lane
 from capsa.stores.bucket.base import copy_error
 from capsa.stores.bucket.context import BucketContext
+from capsa.suppression import suppress_and_log
 
 _FACT: Final = "marker was missing"
 
@@ -74,7 +74,6 @@ class LossAlarm:
             await self._checked.wait()
 
     async def _save(self, value: bytes) -> None:
-        # Errors are ignored, because the table may not be open yet, and a full disk must not make the lease's renewal
-        # fail.
-        with suppress(CapsaError):
+        # The table may not be open yet, and a full disk must not make the lease's renewal fail.
+        with suppress_and_log(CapsaError, reason="The alarm's state is still kept in memory."):
             await self._context.run(Lane.DISK, self._context.table.note, {_FACT: value})

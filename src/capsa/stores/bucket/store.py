@@ -48,6 +48,7 @@ from capsa.stores.recovery.startup import recover, remove_index
 from capsa.stores.segments import SegmentStore
 from capsa.stores.tables.queries import Place
 from capsa.stores.tables.schema import CORRUPTION_ERRORS
+from capsa.suppression import suppress_and_log
 
 _LIST_SECONDS: Final = 6 * 3600.0
 _SOON_SECONDS: Final = 3 * RENEW_SECONDS
@@ -296,7 +297,7 @@ class BucketStore(SegmentStore):
 
     async def close(self) -> None:
         if self._index is not None:
-            with suppress(CapsaError):
+            with suppress_and_log(CapsaError, reason="Only the latest statistics of requests are lost."):
                 await self._context.save_usage()
         await super().close()
         await self._workers.run(Lane.DISK, self._table.close)
@@ -334,7 +335,7 @@ class BucketStore(SegmentStore):
             was_down = is_down
             if loop_time() >= save_at:
                 save_at = loop_time() + _SAVE_SECONDS
-                with suppress(CapsaError):
+                with suppress_and_log(CapsaError, reason="The statistics of requests are saved again later."):
                     await self._context.save_usage()
 
     async def _answer_alarms(self) -> None:

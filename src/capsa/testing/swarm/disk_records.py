@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from capsa.core.store.segments import SEGMENT_HEADER_SIZE, RecordKind, decode_segment_header
-from capsa.errors import CapsaError
+from capsa.errors import FormatError
 from capsa.stores.scan import FoundRecord, scan
 from capsa.testing.world.bucket import SimBucket
 from capsa.testing.world.changes import Content
@@ -122,7 +122,7 @@ def record_at(disk: SimDisk, name: str, offset: int) -> FoundRecord | None:
     content = files.content(files.names[name]) if name in files.names else Content()
     try:
         header = decode_segment_header(content.read(0, SEGMENT_HEADER_SIZE))
-    except CapsaError:
+    except FormatError:
         return None
     records = scan(_Synced(content), header, SEGMENT_HEADER_SIZE)
     return next((found for found in records if found.offset <= offset < found.end), None)
@@ -132,7 +132,7 @@ def _continue_scan(segment: _Segment, content: Content) -> dict[bytes, bytes]:
     """Continue scanning a segment, record the ids of its new intact records, and return their payloads by id."""
     try:
         header = decode_segment_header(content.read(0, SEGMENT_HEADER_SIZE))
-    except CapsaError:
+    except FormatError:
         return {}
     whole, payloads = True, dict[bytes, bytes]()
     for found in scan(_Synced(content), header, segment.end):

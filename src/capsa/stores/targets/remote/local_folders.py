@@ -27,6 +27,7 @@ from capsa.stores.targets.directory import DirectoryBucket, in_own_thread
 from capsa.stores.targets.remote.child import Child
 from capsa.stores.targets.remote.rclone_process import rclone_environment
 from capsa.stores.targets.remote.sftp.ssh import ssh_command
+from capsa.suppression import suppress_and_log
 
 _OUTPUT_SIZE_MAX: Final = 4 * 1024 * 1024
 _LOOPBACK: Final = re.compile(r"localhost\.?|127(\.\d+){3}|::1")
@@ -69,7 +70,7 @@ def _local_path(user: str, path: str) -> Path:
 
 
 async def _has_target(folder: Path, target_id: str) -> bool:
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="A local folder without a readable descriptor is not the target."):
         if target_id and (found := await DirectoryBucket(folder, "").get(DESCRIPTOR, 0, DESCRIPTOR_SIZE_MAX)):
             return Descriptor.parse(found[0]).id == target_id
     return False

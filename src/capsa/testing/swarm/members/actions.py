@@ -11,6 +11,7 @@ from capsa.client.catalog.current import Owner
 from capsa.client.catalog.recovery import recover
 from capsa.core.messages import LIST_MAX, Sync
 from capsa.errors import CapsaError
+from capsa.suppression import log_suppressed
 from capsa.testing.swarm.members.cluster import Cluster
 from capsa.testing.swarm.members.commands import Commands
 from capsa.testing.swarm.members.files import Files
@@ -238,7 +239,6 @@ class Actions:
         for session in list(peers.pool.sessions.values()):
             try:
                 await session.call(Sync(records=blobs), timeout=5.0)
-            except CapsaError:
-                # The peer may have disconnected in the meantime.
-                continue
+            except CapsaError as error:
+                log_suppressed(error, reason="The peer may have disconnected in the meantime.")
         return True

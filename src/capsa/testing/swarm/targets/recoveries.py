@@ -21,6 +21,7 @@ from capsa.api.snapshots.point_in_time import catalog_at
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.caps import Cap
 from capsa.errors import CapsaError
+from capsa.suppression import log_suppressed
 from capsa.testing.swarm.targets.media import MediaSet, Medium
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.cluster import Cluster, Command
@@ -58,7 +59,8 @@ async def can_read(connection: CommandContext, version: VersionEntry) -> bool:
     reader, out = connection.reader(listed=True), io.BytesIO()
     try:
         await reader.read(await reader.open(version.cap), out)
-    except CapsaError:
+    except CapsaError as error:
+        log_suppressed(error, reason="The result says that the version cannot be read.")
         return False
     if blake3(out.getvalue()).digest() != version.digest:
         violated(Invariant.RIGHT_BYTES, version.key)
@@ -142,7 +144,8 @@ class Recoveries:
             try:
                 contents = await (await catalog_at(connection, snapshot, snapshot.prefix)).shown()
                 shown = [view.current async for view in contents.scan("") if view.current]
-            except CapsaError:
+            except CapsaError as error:
+                log_suppressed(error, reason="The snapshot does not count as recovered.")
                 continue
             if all([await is_readable(one) for one in shown]):
                 found.snapshots[snapshot.id] = {file_of(one): one for one in shown}

@@ -37,6 +37,7 @@ from capsa.core.ids import NodeId
 from capsa.core.schedule import RunOrder
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import CapsaError
+from capsa.suppression import suppress_and_log
 from capsa.testing.swarm.ledger import Put
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.cluster import Cluster, Command, now, slot_of
@@ -202,7 +203,7 @@ class Backups:
     async def _runs(self, connection: CommandContext, home: str) -> dict[str, Snapshot]:
         """Return the snapshots of a computer's folder by their ids: a scheduled backup does not name its own."""
         if not self._cluster.is_concurrent:
-            with suppress(CapsaError):
+            with suppress_and_log(CapsaError, reason="Injected faults may keep the snapshots from being listed."):
                 return {one.id: one for one in await list_snapshots(connection) if one.folder.startswith(f"~/{home}/")}
         return {}
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import random
-from contextlib import suppress
 from typing import Final
 
 from msgspec.structs import replace
@@ -28,6 +27,7 @@ from capsa.errors import CapsaError
 from capsa.net.rpc import REQUESTS_MAX, Answer
 from capsa.net.session import Session
 from capsa.node.settings import NodeConfig
+from capsa.suppression import suppress_and_log
 from capsa.testing.world.lying.lies import Liar
 from capsa.testing.world.sources import START
 
@@ -83,7 +83,7 @@ async def flood(session: Session, liar: Liar) -> None:
 
 
 async def _ask(session: Session, patience: float) -> None:
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="The other side may refuse a flood of requests."):
         await session.call(Inventory(), timeout=patience)
 
 

@@ -20,6 +20,7 @@ from capsa.net.rpc import Answer, Reply
 from capsa.net.session import Handler, Session
 from capsa.node.app import Node
 from capsa.node.settings import NodeConfig
+from capsa.suppression import log_suppressed
 from capsa.testing.world.lying.answers import Answers
 from capsa.testing.world.lying.drip import DrippingTransport
 from capsa.testing.world.lying.excess import flood, oversized_request
@@ -140,9 +141,8 @@ class _LyingSession(Session):
                     await flood(self, self._liar)
                 else:
                     await super().call(oversized_request(self._liar.rng), timeout=self._liar.config.timing.ask)
-            except CapsaError:
-                # The other side may refuse the request, or close the session.
-                pass
+            except CapsaError as error:
+                log_suppressed(error, reason="The other side may refuse the request, or close the session.")
 
 
 def lying(member: Member, lies: Container[Lie], rng: random.Random, on_lie: Callable[[Lie], None] = _nothing) -> Member:
