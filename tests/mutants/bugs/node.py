@@ -62,7 +62,8 @@ NODE: Final[tuple[Mutant, ...]] = (
         Edit(
             "node/copies/survey.py",
             """
-                (held if await self._holds(proof, node, block, here, nonce) else differing).append(block)
+                is_held = await self._holds(proof, node, block, here, nonce, for_deletion=for_deletion)
+                (held if is_held else differing).append(block)
 """,
             """
                 held.append(block)

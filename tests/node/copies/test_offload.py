@@ -102,10 +102,10 @@ async def test_a_file_comes_home_when_no_other_node_makes_up_for_a_lost_one(tmp_
 async def test_a_read_that_fails_at_home_spares_no_further_holder_its_proof(tmp_path, monkeypatch):
     held_by = Survey.held_by
 
-    async def unreadable_for_bob(survey, node, blocks, here):
+    async def unreadable_for_bob(survey, node, blocks, here, **options):
         if node == network.node("bob"):
             here.clear()
-        return await held_by(survey, node, blocks, here)
+        return await held_by(survey, node, blocks, here, **options)
 
     async with live(tmp_path, "ann bob cid", copies=1) as network:
         await restart(network, "ann")

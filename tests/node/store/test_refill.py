@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId, OwnerId
 from capsa.core.messages import GetPart, Inventory, Message, Parts
-from capsa.errors import NoSpaceError, ProtocolError
+from capsa.errors import NoSpaceError, OverstrainedError, ProtocolError
 from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.state.tables import REFILLING
 from capsa.node.store.refill import Refiller
@@ -65,6 +65,7 @@ class Scene:
         self.has_room = True
         self.foreign: set[str] = set()
         self.uncounted: set[bytes] = set()
+        self.tracking_errors: list[Exception] = []
 
     async def call(self, message: Message, *, timeout: float) -> Any:
         if isinstance(message, Inventory):
@@ -83,6 +84,12 @@ class Scene:
     async def fetch(self, block: BlockId, *, among: Container[NodeId] | None) -> Buffer:
         self.fetched += 1
         return dict(BLOCKS)[block]
+
+    def taking(self, part):
+        if self.tracking_errors:
+            raise self.tracking_errors.pop()
+        self.uncounted.discard(part.digest)
+        return nullcontext(enter_result=())
 
     def there(self) -> list[NodeId]:
         return [node for node in self.others if node not in self.away]
@@ -110,7 +117,7 @@ class Scene:
             inheritance=None,
             pause=SimpleNamespace(wait_until_resumed=lambda: asyncio.sleep(0)),
             claim_recovery=SimpleNamespace(
-                taking=lambda part: nullcontext(enter_result=self.uncounted.discard(part.digest) or ()),
+                taking=self.taking,
                 review=lambda: asyncio.sleep(0),
                 uncounted=lambda: asyncio.sleep(0, set(self.uncounted)),
                 under_replicated=lambda: asyncio.sleep(0, set()),
@@ -425,5 +432,22 @@ def test_a_put_at_the_end_of_a_refill_is_not_taken_for_lost() -> None:
         await scene.live(Busy(clock=scene.stage.clock), HOUR)
         assert scene.asked and not scene.stage.state.value(REFILLING)
         assert sorted(copies.known_parts()) == sorted(puts)
+
+    run(main())
+
+
+def test_a_refill_is_repeated_if_it_fails_to_track_the_copies_of_a_stored_part() -> None:
+    async def main() -> None:
+        scene = Scene()
+        store = Forgetful(scene.stage)
+        await scene.put(store)
+        await store.claim(PART)
+        scene.parts = []
+        scene.uncounted = {PART.digest}
+        scene.foreign.add("01")
+        scene.tracking_errors.append(OverstrainedError("Too many files are open."))
+        await scene.live(store, HOUR)
+        assert not scene.uncounted
+        assert not scene.stage.state.value(REFILLING)
 
     run(main())

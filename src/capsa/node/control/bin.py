@@ -103,7 +103,12 @@ class BinHandlers(Component):
         """
         me, owner_of = self._config.node, self._members.roster.owner_of
         nodes = [node for node in (me, *self._links.within_reach()) if not message.nodes or node in message.nodes]
-        told = dict(zip(nodes, await concurrently(self._ask_heads(one, message.before) for one in nodes), strict=True))
+        if nodes == [me]:
+            # No other node is asked, so a failure to read the local history must not look like an empty history.
+            answers = [await self._read_heads(me, message.before)]
+        else:
+            answers = await concurrently(self._ask_heads(one, message.before) for one in nodes)
+        told = dict(zip(nodes, answers, strict=True))
         if any(first for node, (_, first) in told.items() if owner_of(node) != self._config.owner):
             told = {node: one for node, one in told.items() if node == me or owner_of(node) != self._config.owner}
         on_targets = await self._targets.complete_heads(message.before) if self._targets and not message.nodes else ()
@@ -135,20 +140,22 @@ class BinHandlers(Component):
         return ExpiredHeadsChecked(bool(kept) and all(kept)), ()
 
     async def _ask_heads(self, node: NodeId, before: int) -> tuple[list[Head], int]:
-        """Return the owner's old catalog heads that a node keeps, and the Unix time at which its history begins.
-
-        Returns `([], 0)` if the node does not answer or does not support the request.
-        """
-        owner, now = self._config.owner, self._clock.now()
+        """Like `_read_heads`, but return `([], 0)` if the node fails or does not support the request."""
         with suppress_and_log(CapsaError, reason="Other nodes and the targets may have the catalog's history."):
-            reply: Message
-            if node == self._config.node:
-                reply = OldHeads(*await self._on_disk(self._state.old_heads.before, owner, before))
-            else:
-                reply = await self._links.ask(node, GetOldHeads(before))
-            if isinstance(reply, OldHeads):
-                heads = [Head.parse(signed, self._config.network) for signed in reply.heads]
-                return [head for head in heads if head.owner == owner], min(reply.first, max(1, int(now)))
+            return await self._read_heads(node, before)
+        return [], 0
+
+    async def _read_heads(self, node: NodeId, before: int) -> tuple[list[Head], int]:
+        """Return the owner's old catalog heads that a node keeps, and the Unix time at which its history begins."""
+        owner, now = self._config.owner, self._clock.now()
+        reply: Message
+        if node == self._config.node:
+            reply = OldHeads(*await self._on_disk(self._state.old_heads.before, owner, before))
+        else:
+            reply = await self._links.ask(node, GetOldHeads(before))
+        if isinstance(reply, OldHeads):
+            heads = [Head.parse(signed, self._config.network) for signed in reply.heads]
+            return [head for head in heads if head.owner == owner], min(reply.first, max(1, int(now)))
         return [], 0
 
     async def _holders(self, session: Session, message: BinHolders, payload: memoryview) -> Answer:

@@ -544,7 +544,7 @@ class Offloader(Component):
         held, answering = await self._on_disk(self._copies.held, part.digest), self._liveness.present()
         present = [node for node in held if node != without and node in answering]
         asked = {index: [node for node in present if held[node] >> index & 1] for index in indexes}
-        found = await self._survey.prove(part.ids, asked)
+        found = await self._survey.prove(part.ids, asked, for_deletion=True)
         computers = self._members.other_computers() if inherited else set()
 
         def count(index: int) -> int:

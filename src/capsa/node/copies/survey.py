@@ -19,7 +19,7 @@ from capsa.core.copies.redundancy import CopyStatus, Redundancy
 from capsa.core.ids import BlockId, ClaimId, NodeId, block_id
 from capsa.core.members.features import RETENTION
 from capsa.core.messages import Get, Got, Have, HaveWhole, Held, HeldWhole
-from capsa.errors import CapsaError, IntegrityError, NotFoundError, ProtocolError, UnknownKindError
+from capsa.errors import CapsaError, IntegrityError, NotFoundError, OverstrainedError, ProtocolError, UnknownKindError
 from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.blocks.placement import Placement, Preference
 from capsa.node.context import Component, NodeContext
@@ -167,6 +167,7 @@ class Survey(Component):
         *,
         here: set[BlockId] | None = None,
         deep: bool = False,
+        for_deletion: bool = False,
     ) -> Findings:
         """Ask nodes concurrently for proofs of storage. `asked` lists the nodes to ask for each index in `blocks`.
 
@@ -176,6 +177,9 @@ class Survey(Component):
         `here` is the set of blocks with a local copy, as in `held_by`. It is shared between the nodes, so after one
         failed local read, all their proofs of that block go unchecked. Therefore omit it if a deletion depends on the
         result: every block is then read locally for each node.
+
+        With `for_deletion`, a node counts as silent if a temporary failure of the local store leaves one of its proofs
+        unchecked. The local copy may then be the only intact one.
         """
         found = found or Findings()
 
@@ -189,7 +193,8 @@ class Survey(Component):
                     except UnknownKindError:
                         found.sampled.add(node)
                 if not deep or node in found.sampled:
-                    held = await self.held_by(node, ids, set(ids) if here is None else here)
+                    local = set(ids) if here is None else here
+                    held = await self.held_by(node, ids, local, for_deletion=for_deletion)
             except CapsaError as error:
                 _log.debug("node %s did not prove which blocks it holds: %s", node.hex()[:8], error.message)
                 found.silent.add(node)
@@ -254,12 +259,14 @@ class Survey(Component):
 
     # --- one node
 
-    async def held_by(self, node: NodeId, blocks: Sequence[BlockId], here: set[BlockId]) -> set[int]:
+    async def held_by(
+        self, node: NodeId, blocks: Sequence[BlockId], here: set[BlockId], *, for_deletion: bool = False
+    ) -> set[int]:
         """Return the indexes of the blocks that a node proves that it holds. Raises if the request fails.
 
         `here` is the set of blocks with a local copy to check the proof against; unreadable blocks are removed from it.
         For other blocks, the node is believed. If a sample differs, both nodes read the whole block, because either
-        copy may be damaged.
+        copy may be damaged. With `for_deletion`, a local read that fails only temporarily raises `OverstrainedError`.
         """
         nonce, asked = self._entropy.take(NONCE_SIZE), tuple(dict.fromkeys(blocks))
         reply = await self._peers.links.ask(node, Have(asked, nonce))
@@ -269,12 +276,16 @@ class Survey(Component):
         differing: list[BlockId] = []
         for block, proof in zip(asked, reply.proofs, strict=True):
             if proof:
-                (held if await self._holds(proof, node, block, here, nonce) else differing).append(block)
+                is_held = await self._holds(proof, node, block, here, nonce, for_deletion=for_deletion)
+                (held if is_held else differing).append(block)
         if differing:
-            held += [differing[place] for place in await self._read_both(node, differing, here)]
+            intact = await self._read_both(node, differing, here, for_deletion=for_deletion)
+            held += [differing[place] for place in intact]
         return _places(blocks, set(held))
 
-    async def _read_both(self, node: NodeId, blocks: Sequence[BlockId], here: set[BlockId]) -> set[int]:
+    async def _read_both(
+        self, node: NodeId, blocks: Sequence[BlockId], here: set[BlockId], *, for_deletion: bool
+    ) -> set[int]:
         """Resolve mismatching proofs by reading the whole blocks on both nodes; return the indexes that the peer has.
 
         Each store quarantines the blocks that it finds damaged, and downloads them again.
@@ -283,6 +294,8 @@ class Survey(Component):
             try:
                 await self._store.get(block)
             except CapsaError as error:
+                if for_deletion and isinstance(error, OverstrainedError):
+                    raise
                 log_suppressed(error, reason="The node's own check of the whole block decides.")
                 here.discard(block)
         try:
@@ -334,12 +347,16 @@ class Survey(Component):
             return True
         return proves(proof, nonce, node, block, data, len(data))
 
-    async def _holds(self, proof: bytes, node: NodeId, block: BlockId, here: set[BlockId], nonce: bytes) -> bool:
+    async def _holds(
+        self, proof: bytes, node: NodeId, block: BlockId, here: set[BlockId], nonce: bytes, *, for_deletion: bool
+    ) -> bool:
         if block in here:
             try:
                 sample, length = await self._store.sample(block, sample_offset(nonce, block), SAMPLE_SIZE)
                 return proves(proof, nonce, node, block, sample, length)
             except CapsaError as error:
+                if for_deletion and isinstance(error, OverstrainedError):
+                    raise
                 log_suppressed(error, reason="Without a readable local copy, the node is believed.")
                 here.discard(block)
         return True

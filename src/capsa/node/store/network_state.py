@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from contextlib import suppress
 from typing import Final
 
 from capsa.core.bucket.network_state import KEY_SIZE, NetworkState
@@ -57,9 +56,13 @@ class NetworkStateWriter(Component):
                     _log.warning("storing the list of members in the bucket postponed: %s", error.message)
                     await asyncio.sleep(_RETRY_SECONDS)
         except asyncio.CancelledError:
-            with suppress(CapsaError, TimeoutError):
+            try:
                 async with asyncio.timeout(_ENDING_SECONDS):
                     await self._update()
+            # In a task that is already cancelled, a timeout of Python 3.11.2 raises `CancelledError`.
+            except (CapsaError, TimeoutError, asyncio.CancelledError) as error:
+                reason = error.message if isinstance(error, CapsaError) else "The bucket did not answer in time."
+                _log.warning("a recovery from the bucket alone may lack the latest changes: %s", reason)
             raise
 
     async def _update(self) -> bool:

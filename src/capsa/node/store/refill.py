@@ -27,7 +27,7 @@ from capsa.node.periodic import PeriodicWorker
 from capsa.node.state.tables import REFILLING
 from capsa.node.store.owner_limits import OwnerLimits
 from capsa.stores.base import BlockStore, StoreStats
-from capsa.suppression import suppress_and_log
+from capsa.suppression import log_suppressed
 
 _log = logging.getLogger(__name__)
 _RECOVERED = "refilled after"
@@ -224,8 +224,13 @@ class Refiller(Component):
         """
         for digest in sorted(await self._claim_recovery.uncounted()):
             if (part := await self._storage.readable_part(digest)) is not None:
-                with suppress_and_log(CapsaError, reason="A part's copies are tracked before its blocks are fetched."):
+                try:
                     await self._take_part(part, lost=False)
+                except CapsaError as error:
+                    # The refill must be repeated for an untracked part, because nothing else would replicate it.
+                    if digest in await self._claim_recovery.uncounted():
+                        raise
+                    log_suppressed(error, reason="The part's copies are tracked, although its download has failed.")
 
     async def _forget_lost(self) -> None:
         """Stop tracking the copies for this node's lost block lists (claim parts) that no other node could supply.

@@ -45,6 +45,7 @@ from capsa.node.targets.stream import TargetStream
 from capsa.node.targets.update import UPKEEP_SECONDS, TargetUpdater
 from capsa.node.targets.writes import TargetWrites
 from capsa.runtime import TaskOwner, concurrently, loop_time
+from capsa.stores.bucket.base import BucketError
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import Places, create_target, read_descriptor, repair_descriptor
 from capsa.stores.targets.directory import AbsentError, FolderFullError, OutOfReachError, RemoteAbsentError
@@ -164,15 +165,29 @@ class TargetKeeper(Component, TaskOwner):
 
     async def check_states(self, connection: TargetConnection, *, use_cache: bool = False) -> None:
         """Refresh the record of a target's contents from its state files, unless a task is writing to the target."""
-        await self._locate(connection)
+        # Unlike in `_locate`, finding the target ends no warning here, because its state files may still be unreadable.
+        try:
+            await connection.locate()
+        except CapsaError as error:
+            await self._note_attempt(connection, error)
+            raise
         if not connection.write_lock.locked():
-            async with connection.write_lock:
+            await self._follow_states(connection, use_cache=use_cache)
+
+    async def _follow_states(self, connection: TargetConnection, *, use_cache: bool = False) -> None:
+        """Refresh the record of a located target's contents, and record whether its state files could be read."""
+        async with connection.write_lock:
+            try:
                 await self.locations.follow_states(connection, await connection.states(use_cache=use_cache))
+            except BucketError as error:
+                await self._note_attempt(connection, error)
+                raise
+            await self._note_attempt(connection, None)
 
     async def describe(self, record: TargetRecord, *, look: bool = False) -> TargetLine:
         connection = self.connection(record.id)
         if look and not connection.address.kind.uses_network:
-            with suppress_and_log(CapsaError, TimeoutError, reason="A failure is recorded, and slowness is no fault."):
+            with suppress_and_log(CapsaError, TimeoutError, reason="A failure of the target is in its record."):
                 async with asyncio.timeout(self._timing.hedge):
                     await self.check_states(connection, use_cache=True)
             record = self.registry.records.get(record.id, record)
@@ -533,8 +548,7 @@ class TargetKeeper(Component, TaskOwner):
                 await connection.locate()
                 # The disk may have been emptied while it was unplugged.
                 if not connection.are_states_followed:
-                    async with connection.write_lock:
-                        await self.locations.follow_states(connection, await connection.states())
+                    await self._follow_states(connection)
                     record = self.registry.get(connection.id)
             if loop_time() < connection.next_update_at or (await self.is_current(record) and not is_daily):
                 return
@@ -550,15 +564,29 @@ class TargetKeeper(Component, TaskOwner):
                 await self._scrub(connection)
 
     async def _scrub(self, connection: TargetConnection) -> None:
+        """Run the daily check of a disk, and repair any damage. A failure is recorded like that of an update."""
+        try:
+            is_damaged = await self._scrub_next_portion(connection)
+        except AbsentError:
+            # A disk may be unplugged at any time.
+            raise
+        except CapsaError as error:
+            name = self.registry.get(connection.id).name
+            await self._note_failure(connection.id, _with_target_name(error, name).message)
+            connection.next_update_at = loop_time() + REST_SECONDS_MAX
+            raise
+        if is_damaged:
+            await self.work(Task.UPDATE, connection.id, Progress())
+
+    async def _scrub_next_portion(self, connection: TargetConnection) -> bool:
+        """Verify the next portion of a disk's objects, and return whether its store has damaged blocks."""
         async with connection.write_lock, self._updater.writing(connection) as (store, _, states):
             parity = ParityUpkeep.of(connection, store, states)
             position = await self._updater.scrub(store, self.registry.get(connection.id).scrubbed, _SCRUB_SIZE, parity)
             await self.registry.change(connection.id, scrubbed=position)
             if parity:
                 await parity.complete()
-            is_damaged = bool(await store.damaged())
-        if is_damaged:
-            await self.work(Task.UPDATE, connection.id, Progress())
+            return bool(await store.damaged())
 
     # --- for the local block store
 

@@ -283,7 +283,8 @@ class Launchd:
     def _is_loaded(self) -> bool:
         try:
             _run("launchctl", "print", self._target)
-        except CapsaError:
+        except RefusedError:
+            # Only launchd's answer counts. After a timeout, the service may still be running.
             return False
         return True
 
