@@ -2,4 +2,4 @@
 
 from __future__ import annotations
 
-__version__ = "0.5.0.dev0"
+__version__ = "0.6.0.dev0"
