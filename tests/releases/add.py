@@ -150,7 +150,7 @@ def _make_network(homes: _Homes, folder: Path) -> str:
     homes.up(BEN)
     words = folder / "words"
     words.write_text(phrase)
-    homes.ask(DESKTOP, "recover", homes.ask(BEN, "card")["card"], "--phrase-file", words)
+    homes.ask(DESKTOP, "recover", homes.ask(BEN, "card")["card"], "--phrase-file", words, "--name", DESKTOP)
     homes.up(DESKTOP)
     homes.meet()
     return phrase

@@ -3,6 +3,7 @@
 Ann has no other members, and has never run a node. Her `laptop` and her `desktop` each back up one folder, with a local
 copy, to the target `shared`. In a separate network, her `netbook` backs up without a local copy to the target `sole`.
 Each folder is backed up twice, and in between one file is changed, one is removed and one is added.
+From 0.5.0 on, both targets have parity.
 
 The data directories and the targets go into `targets/VERSION.tar.xz`. `targets/VERSION.json` has these fields:
 

@@ -26,11 +26,14 @@ COMMITS: Final = {
     "0.2.0": "7a2149c98f02f2db0c9919503f7859ee7e592667",
     "0.3.0": "db8906df2965cd275ea4639ac234c35d32f55b3e",
     "0.4.0": "1e13d71b042743c68d73561f6c5a86283b9136bc",
+    "0.5.0": "b49ea53a4459a2c51c5affd50e6b625273864bb4",
 }
 """The releases: every later capsa opens their homes, and works in one network with their nodes."""
 FIRST: Final = "0.1.0"
 BEFORE_PACKS: Final = ("0.1.0", "0.2.0")
 """The releases that cannot read packs. They also lack backups, drills, S3 and port mapping."""
+BEFORE_PARITY: Final = ("0.1.0", "0.2.0", "0.3.0", "0.4.0")
+"""The releases that neither write nor use parity on targets."""
 _GIVE_UP_SECONDS: Final = 120.0
 _REPOSITORY: Final = Path(__file__).parents[2]
 

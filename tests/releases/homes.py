@@ -24,6 +24,13 @@ NETBOOK: Final = "netbook"
 FOLDERS: Final = {LAPTOP: "letters", DESKTOP: "music", NETBOOK: "scans"}
 """The folder that each computer has backed up to its target."""
 
+CLUSTERS: Final = Path(__file__).with_name("clusters")
+RELEASES_WITH_CLUSTERS: Final = sorted(path.stem for path in CLUSTERS.glob("*.json"))
+FIRST_HOST: Final = "store1"
+"""The host of a cluster that has served S3, and therefore has the access key."""
+SECOND_HOST: Final = "store2"
+CLUSTER_BUCKET: Final = "reports"
+
 
 def manifest(release: str) -> dict[str, Any]:
     """Return what must come out of a release's homes (`tests.releases.add` says what that is)."""

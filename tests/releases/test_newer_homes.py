@@ -17,6 +17,8 @@ from tests.releases.capsas import COMMITS, FIRST, TODAY, Capsa, released
 from tests.releases.homes import BEN, lay_out
 
 _LATER: Final = 99
+_WITH_CURRENT_FORMATS: Final = ("0.5.0",)
+"""The releases whose data directories today's capsa uses without migrating them."""
 
 
 def files(home: Path) -> dict[str, bytes]:
@@ -56,7 +58,7 @@ def raise_segment_version(home: Path) -> None:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("release", COMMITS)
+@pytest.mark.parametrize("release", [release for release in COMMITS if release not in _WITH_CURRENT_FORMATS])
 def test_a_release_leaves_its_home_alone_once_that_was_upgraded(tmp_path: Path, release: str) -> None:
     old = released(release)
     lay_out(release, tmp_path)
@@ -64,6 +66,20 @@ def test_a_release_leaves_its_home_alone_once_that_was_upgraded(tmp_path: Path, 
     assert old.run(home, "ls").code == Exit.DONE
     assert TODAY.run(home, "ls").code == Exit.DONE
     check_refusal(old, home)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("release", _WITH_CURRENT_FORMATS)
+def test_a_release_with_the_current_formats_reads_a_file_that_was_stored_today(tmp_path: Path, release: str) -> None:
+    lay_out(release, tmp_path)
+    home = tmp_path / BEN
+    note = tmp_path / "note.txt"
+    note.write_text("Written today.")
+    TODAY.ask(home, "put", note, "--copies", "0")
+
+    released(release).ask(home, "get", note.name, "-o", tmp_path / "out")
+
+    assert (tmp_path / "out").read_text() == "Written today."
 
 
 @pytest.mark.full

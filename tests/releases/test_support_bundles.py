@@ -8,6 +8,7 @@ import zipfile
 import pytest
 
 from tests.releases.capsas import TODAY, released
+from tests.variants import few
 
 pytestmark = pytest.mark.steady
 
@@ -32,8 +33,10 @@ def fields_of_bundle(capsa, home, bundle):
     return {field for name, document in documents.items() for field in fields_of(document, name)}
 
 
-def test_the_bundle_of_a_new_data_directory_has_all_fields_that_it_had_in_0_4(tmp_path):
-    old, home = released("0.4.0"), tmp_path / "home"
+@pytest.mark.parametrize("release", few(["0.4.0", "0.5.0"]))
+def test_the_bundle_of_a_new_data_directory_has_all_fields_that_it_had_in_a_release(tmp_path, release):
+    old = released(release)
+    home = tmp_path / "home"
     old.ask(home, "init", "--no-passphrase", "--name", "Ann")
 
     earlier = fields_of_bundle(old, home, tmp_path / "earlier.zip")

@@ -18,10 +18,12 @@ from capsa.core.control.targets import TargetAddress, TargetLine
 from capsa.core.targets.record import RecordedTarget, TargetsRecord
 from capsa.frontends.cli.exits import Exit
 from tests.frontends.cli.inprocess import run, run_well
-from tests.releases.capsas import released, unpack
+from tests.releases.capsas import BEFORE_PARITY, released, unpack
 from tests.releases.homes import DESKTOP, FOLDERS, LAPTOP, NETBOOK, RELEASES_WITH_TARGETS, SHARED, SOLE, TARGETS, tree
+from tests.stores.targets.read_errors import invert
 
-pytestmark = pytest.mark.parametrize("release", RELEASES_WITH_TARGETS)
+RELEASES_WITH_PARITY = [release for release in RELEASES_WITH_TARGETS if release not in BEFORE_PARITY]
+SECTOR_SIZE = 4096
 USERS = {SHARED: (LAPTOP, DESKTOP), SOLE: (NETBOOK,)}
 
 
@@ -60,6 +62,11 @@ class Frozen:
         self.snapshots[computer][done.last["snapshot"]["id"]] = tree(source)
 
 
+@pytest.fixture(params=RELEASES_WITH_TARGETS)
+def release(request):
+    return request.param
+
+
 @pytest.fixture
 def frozen(release, tmp_path, monkeypatch):
     monkeypatch.setattr("capsa.api.targets.addresses.disk_of", lambda path: not USERS.keys().isdisjoint(path.parts))
@@ -74,6 +81,31 @@ def test_every_snapshot_is_recovered_from_a_target_of_a_release(frozen, target):
     frozen.ask("new", *frozen.recovery(target))
     frozen.check_snapshots("new", USERS[target])
     assert tree(frozen.folder / target) == before
+
+
+@pytest.mark.gate
+@pytest.mark.parametrize("release", RELEASES_WITH_PARITY)
+def test_the_parity_of_a_release_corrects_two_bad_sectors_in_every_object(frozen):
+    for path in (frozen.folder / SOLE).glob("*/*/*/segments/*"):
+        invert(path, size=2 * SECTOR_SIZE)
+
+    frozen.ask("new", *frozen.recovery(SOLE))
+
+    frozen.check_snapshots("new", [NETBOOK])
+    assert frozen.ask("new", "target", "list").last["corrected_sectors"] > 0
+
+
+@pytest.mark.gate
+@pytest.mark.parametrize("release", RELEASES_WITH_PARITY)
+def test_the_spare_states_of_a_release_replace_damaged_states(frozen):
+    states = list((frozen.folder / SOLE).glob("*/*/states/*"))
+    assert states
+    for path in states:
+        invert(path)
+
+    frozen.ask("new", *frozen.recovery(SOLE))
+
+    frozen.check_snapshots("new", [NETBOOK])
 
 
 @pytest.mark.full

@@ -11,7 +11,7 @@ import pytest
 from capsa.api.health.warnings import KINDS, check_warnings, find_unreadable_records
 from tests.frontends.cli.commands.backing import write
 from tests.homes import stop_all
-from tests.releases.capsas import TODAY, released
+from tests.releases.capsas import BEFORE_PACKS, COMMITS, TODAY, released
 
 pytestmark = pytest.mark.full
 
@@ -49,7 +49,7 @@ def test_each_record_that_the_code_of_0_4_writes_is_read(tmp_path):
     assert [one for one in expected if one in said] == expected and "docs/accepted" not in said
 
 
-@pytest.mark.parametrize("release", ["0.3.0", "0.4.0"])
+@pytest.mark.parametrize("release", [release for release in COMMITS if release not in BEFORE_PACKS])
 def test_a_running_release_and_a_new_command_share_one_mass_change(tmp_path, release):
     old, home, docs = released(release), tmp_path / "home", tmp_path / "docs"
 
