@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 import pytest
-from hypothesis import settings
+from hypothesis import find, settings, strategies
 
 from capsa.api.home.builds import this_build
 from capsa.core.keystore import key_file
@@ -93,6 +93,9 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Generator[None, object, object]:
     """Spare the garbage collector what is there for good: while it comes, and whenever a simulated world runs it."""
+    # In its first search, Hypothesis asks the collector what refers to its random source. On Python 3.14, it warns if
+    # that object is frozen by then.
+    find(strategies.none(), lambda _: True, settings=settings(database=None))
     gc.disable()
     try:
         return (yield)

@@ -10,9 +10,11 @@ from typing import Any
 import pytest
 
 from capsa.net.transports.tcp import TcpConnection
+from capsa.platform.sockets import set_tcp_options
 from capsa.testing.world.loop import run
 
 WRITTEN = 300_000
+TCP_NOTSENT_LOWAT = getattr(socket, "TCP_NOTSENT_LOWAT", 25)  # conda-forge's Python for Linux lacks the name
 
 
 class Line(asyncio.Transport):
@@ -48,7 +50,14 @@ def test_the_queue_of_the_system_is_short_while_the_line_is_slow(rates: list[int
             connection.resume_writing()
 
     run(write())
-    assert line.options[socket.TCP_NOTSENT_LOWAT] == queued * 1024
+    assert line.options[TCP_NOTSENT_LOWAT] == queued * 1024
+
+
+def test_the_send_queue_is_limited_even_if_python_lacks_the_name_of_the_option(monkeypatch):
+    monkeypatch.delattr(socket, "TCP_NOTSENT_LOWAT", raising=False)
+    with socket.socket() as connection:
+        set_tcp_options(connection, [("TCP_NOTSENT_LOWAT", 32768)])
+        assert connection.getsockopt(socket.IPPROTO_TCP, TCP_NOTSENT_LOWAT) == 32768
 
 
 def test_silence_is_probed_as_soon_where_the_option_has_the_name_of_macos(monkeypatch):

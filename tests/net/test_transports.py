@@ -85,7 +85,7 @@ async def test_a_tcp_listener_names_its_real_port() -> None:
 async def test_who_comes_while_descriptors_have_run_out_waits(
     scheme: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """And that is told once, not as often as connections may wait."""
+    """The failure is logged once, or twice on Python 3.14, and not as often as connections may wait."""
     told: asyncio.Queue[str] = asyncio.Queue()
     asyncio.get_running_loop().set_exception_handler(lambda _, context: told.put_nowait(context["message"]))
     monkeypatch.setattr(constants, "ACCEPT_RETRY_DELAY", 0.01)
@@ -101,7 +101,7 @@ async def test_who_comes_while_descriptors_have_run_out_waits(
                 visitor.connect(where)
                 async with asyncio.timeout(10):
                     await told.get()
-                assert told.empty()
+                assert told.qsize() <= 1
             finally:
                 resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
             visitor.sendall(b"still there")

@@ -16,6 +16,7 @@ from typing import Any, Final, TypeAlias
 _ACCEPTS_AT_ONCE: Final = 1
 """The backlog that is passed to asyncio, which uses it as the number of accepts per iteration of the event loop.
 
+Python 3.14 tries one accept more than this number.
 When descriptors have run out, it logs each of these tries and schedules another for it, up to Python 3.14
 (https://github.com/python/cpython/issues/151615). `_set_backlog` tells the kernel how many may wait.
 """
@@ -23,6 +24,8 @@ _RETRY_SECONDS: Final = 1.0
 _POLL_SECONDS: Final = 5.0
 _OUTSIDE: Final = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1"}
 """Addresses that stand for any on the internet (RFC 5737, RFC 3849)."""
+_TCP_OPTION_NUMBERS: Final = {("linux", "TCP_NOTSENT_LOWAT"): 25, ("darwin", "TCP_NOTSENT_LOWAT"): 0x201}
+"""Options that Python lacks if it was built with old headers, as conda-forge's is. See each system's netinet/tcp.h."""
 
 ProtocolFactory: TypeAlias = Callable[[], asyncio.BaseProtocol]
 
@@ -52,7 +55,8 @@ def listen_tcp(
 def set_tcp_options(connection: socket.socket, options: Sequence[tuple[str, int]]) -> None:
     """Set TCP options by their names, such as `TCP_KEEPIDLE`, as far as the system supports them."""
     for name, value in options:
-        if (option := getattr(socket, name, None)) is not None:
+        option = getattr(socket, name, _TCP_OPTION_NUMBERS.get((sys.platform, name)))
+        if option is not None:
             # This fails if the running system lacks an option that Python knows, or if the connection has closed.
             with suppress(OSError):
                 connection.setsockopt(socket.IPPROTO_TCP, option, value)
