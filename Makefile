@@ -25,12 +25,15 @@ FORGET = $(if $(filter 1 yes true,$(RESUME)),:,rm -f)
 SINCE = HEAD
 DEPTH = 2
 
+# Installs the versions in the lock file, constraints.txt.
+INSTALL = .venv/bin/python tools/locked_pip.py install --quiet
+
 # Where PYTHONDONTWRITEBYTECODE is set, each command would compile all it needs: 0.4 s, and 10 s for all tests.
 COMPILE = .venv/bin/python -m compileall -q src/capsa
 export PYTHONDONTWRITEBYTECODE =
 
 .PHONY: demo test gate safety steady test-all test-changed test-costs new-journals check big big-machines big-torture big-frontends long \
-	torture mutants bench curves bench-real bench-store deb single-file program windows test-windows reference docs clean
+	torture mutants bench curves bench-real bench-store deb single-file program windows test-windows reference docs lock clean
 
 demo: .venv/.installed
 	@.venv/bin/capsa demo
@@ -94,7 +97,7 @@ big-frontends: .venv/.installed-dev
 	@.venv/bin/pytest --journal=$(JOURNAL) -m "big and not long" --ignore tests/big --ignore tests/torture $(FLAGS)
 
 long: .venv/.installed-dev
-	@.venv/bin/python -m pip install --quiet --disable-pip-version-check --only-binary atheris --editable '.[fuzz]' || \
+	@$(INSTALL) --only-binary atheris --editable '.[fuzz]' || \
 		echo "atheris has no wheel for this machine: the fuzz targets are fed by chance instead."
 	@.venv/bin/pytest -m long $(PARALLEL) $(FLAGS)
 
@@ -108,7 +111,7 @@ bench: .venv/.installed-dev
 	@.venv/bin/python -m benchmarks $(FLAGS)
 
 curves: .venv/.installed-dev
-	@.venv/bin/python -m pip install --quiet --disable-pip-version-check --editable '.[bench]'
+	@$(INSTALL) --editable '.[bench]'
 	@.venv/bin/python -m benchmarks.curves $(FLAGS)
 
 bench-real: .venv/.installed-dev
@@ -139,24 +142,34 @@ test-windows:
 program:
 	@PYTHON="$(PYTHON)" packages/program/build.sh
 
+# Renews the lock file with the newest versions that pyproject.toml allows, for all systems and versions of Python.
+# FLAGS=--no-upgrade changes only what pyproject.toml requires, and FLAGS='--upgrade-package NAME' renews one package.
+# uv's own header would repeat its command line, which can name a private index.
+lock: | .venv/bin/python
+	@$(INSTALL) uv
+	@.venv/bin/uv pip compile pyproject.toml --all-extras --group build --group windows-installer --group lock \
+		--universal --python .venv/bin/python --python-version 3.11 --custom-compile-command 'make lock' \
+		--quiet --output-file constraints.txt $(or $(FLAGS),--upgrade)
+	@$(INSTALL) uv # the lock file may now have another version of it
+
 clean:
 	rm -rf .venv .hypothesis .import_linter_cache .mypy_cache .pytest_cache .ruff_cache build dist
 
-.venv/.installed: pyproject.toml | .venv/bin/python
+.venv/.installed: pyproject.toml constraints.txt | .venv/bin/python
 	@echo "Installing capsa into .venv ..."
-	@.venv/bin/python -m pip install --quiet --disable-pip-version-check --editable .
+	@$(INSTALL) --editable .
 	@$(COMPILE)
 	@touch $@
 
-.venv/.installed-dev: pyproject.toml | .venv/bin/python
+.venv/.installed-dev: pyproject.toml constraints.txt | .venv/bin/python
 	@echo "Installing capsa and its development tools into .venv ..."
-	@.venv/bin/python -m pip install --quiet --disable-pip-version-check --editable '.[dev]'
+	@$(INSTALL) --editable '.[dev]'
 	@$(COMPILE)
 	@touch .venv/.installed $@
 
-.venv/.installed-docs: pyproject.toml | .venv/bin/python
+.venv/.installed-docs: pyproject.toml constraints.txt | .venv/bin/python
 	@echo "Installing the tools for the manual into .venv ..."
-	@.venv/bin/python -m pip install --quiet --disable-pip-version-check --editable '.[docs]'
+	@$(INSTALL) --editable '.[docs]'
 	@touch $@
 
 .venv/bin/python:

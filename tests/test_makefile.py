@@ -32,7 +32,7 @@ def test_one_sentence_says_what_the_machine_lacks(tmp_path: Path, python: str, t
     for name in NAMES:
         (fakes / name).write_text(python)
         (fakes / name).chmod(0o755)
-    for name in ("Makefile", "pyproject.toml"):
+    for name in ("Makefile", "pyproject.toml", "constraints.txt"):
         shutil.copy(ROOT / name, tmp_path)
     make = subprocess.run(
         ["make", target, f"PYTHONS={' '.join(NAMES)}"],

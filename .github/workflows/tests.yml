@@ -45,7 +45,13 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.13"
-      - run: python -m pip install ".[cloud,fsspec,keychain,test]"
+      - name: Make a virtual environment, without the packages that the runner brings
+        shell: bash
+        run: |
+          python -m venv "$RUNNER_TEMP/venv"
+          printf '%s\n' "$RUNNER_TEMP/venv/bin" "$RUNNER_TEMP/venv/Scripts" >> "$GITHUB_PATH"
+      - run: python tools/locked_pip.py install ".[cloud,fsspec,keychain,test]"
+      - run: python -m tools.lock_check
       - run: python -m pytest --refuse-skips -m "not big and not long" "@tests/portable.txt" ${{ matrix.own-tests }}
       - run: capsa doctor --self-test
         if: ${{ !cancelled() }}
@@ -68,7 +74,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - run: make deb single-file
       - run: make test-windows # which builds the installer
-      - run: .venv/bin/python -m pip wheel --no-deps --wheel-dir dist .
+      - run: .venv/bin/python tools/locked_pip.py wheel --no-deps --wheel-dir dist .
       - uses: actions/upload-artifact@v4
         with:
           name: packages

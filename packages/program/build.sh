@@ -8,9 +8,10 @@ python=${PYTHON:-/usr/bin/python3}
     echo "$python has no shared library, so it cannot be packed. Name another: make PYTHON=/path/to/python3" >&2
     exit 1
 }
-[ -x build/program/venv/bin/pip ] || "$python" -m venv --clear build/program/venv
-build/program/venv/bin/pip install --quiet --disable-pip-version-check '.[cloud,dav,fuse,grpc,iroh,keychain,lan,package,s3,ws]'
-build/program/venv/bin/pip install --quiet --disable-pip-version-check --force-reinstall --no-deps . # the newest source
+# The environment is always new, because PyInstaller could pack a library that an earlier build left there.
+"$python" -m venv --clear build/program/venv
+build/program/venv/bin/python tools/locked_pip.py install --quiet '.[cloud,dav,fuse,grpc,iroh,keychain,lan,package,s3,ws]'
+build/program/venv/bin/python -m tools.lock_check
 build/program/venv/bin/pyinstaller --noconfirm --log-level ERROR \
     --distpath build/program --workpath build/program/work packages/program/capsa.spec
 # Nothing but the program's own start reads these. numpy's libraries cannot be loaded once they have been stripped.

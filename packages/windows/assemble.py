@@ -24,6 +24,11 @@ from typing import Final
 
 from packaging.requirements import Requirement
 
+sys.path.append(str(Path(__file__).parents[2]))  # with `python -I`, the clone is not on the path
+
+from tools import locked_pip
+from tools.lock_check import locked_versions, require_locked
+
 HERE: Final = Path(__file__).parent
 ROOT: Final = HERE.parents[1]
 PROJECT: Final = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]
@@ -31,6 +36,7 @@ EXTRAS: Final = ("cloud", "dav", "grpc", "iroh", "keychain", "lan", "s3", "ws")
 """All but `fuse` (Windows has no mount), `fsspec` (for other Python programs) and `heic` (under the GPL)."""
 
 _WINDOWS: Final = {"sys_platform": "win32", "os_name": "nt", "platform_system": "Windows", "platform_machine": "AMD64"}
+_LOCKED: Final = locked_versions(_WINDOWS)
 _PATH_FILE: Final = f"python{sys.version_info.major}{sys.version_info.minor}._pth"
 """With this file, Python searches only the folders that it lists, and ignores PYTHONPATH and other installations."""
 _CONDA_FILES: Final = (
@@ -68,9 +74,9 @@ def assemble_program(conda: Path, program: Path) -> None:
     copy_python(conda, program)
     packages = program / "Lib" / "site-packages"
     with tempfile.TemporaryDirectory() as folder:
-        pip("wheel", "--no-deps", "--wheel-dir", folder, str(ROOT))
+        run_python(locked_pip.__file__, "wheel", "--quiet", "--no-deps", "--wheel-dir", folder, str(ROOT))
         [capsa] = Path(folder).iterdir()
-        pip_for_windows(packages, str(capsa), *resolve([*PROJECT["dependencies"], *requirements_of(*EXTRAS), "psutil"]))
+        install_for_windows(packages, str(capsa), *resolve([*PROJECT["dependencies"], *requirements_of(*EXTRAS), "psutil"]))
     for path in [path for pattern in _UNUSED_OF_WHEELS for path in packages.glob(pattern)]:
         shutil.rmtree(path) if path.is_dir() else path.unlink()
     [metadata] = packages.glob("capsa-*.dist-info")
@@ -89,7 +95,7 @@ def assemble_tester(program: Path, tester: Path) -> None:
     shutil.rmtree(tester, ignore_errors=True)
     shutil.copytree(program, tester, copy_function=os.link, ignore=shutil.ignore_patterns(_PATH_FILE))
     (tester / _PATH_FILE).write_text((program / _PATH_FILE).read_text() + "tools\n")
-    pip_for_windows(tester / "tools", *resolve(requirements_of("test", "fsspec")))
+    install_for_windows(tester / "tools", *resolve(requirements_of("test", "fsspec")))
     compile_modules(tester / "tools", tester)
 
 
@@ -143,7 +149,7 @@ def applicable(lines: Iterable[str], extras: Iterable[str]) -> set[str]:
 def write_launcher(program: Path) -> None:
     """Write `bin/capsa.exe` as pip would on Windows: distlib's launcher, the path of Python, and a script in a zip."""
     with tempfile.TemporaryDirectory() as folder:
-        pip_for_windows(Path(folder), "distlib>=0.3.9")
+        install_for_windows(Path(folder), "distlib")
         launcher = Path(folder, "distlib", "t64.exe").read_bytes()
         [licence] = Path(folder).glob("distlib-*.dist-info/**/LICENSE*")
         shutil.copy(licence, program / "licences" / "distlib.txt")
@@ -160,15 +166,26 @@ def compile_modules(folder: Path, root: Path) -> None:
         sys.exit(f"A module in {folder} cannot be compiled.")
 
 
+def install_for_windows(target: Path, *requirements: str) -> None:
+    """Install wheels for Windows into a folder, and exit with an error unless all have their locked versions."""
+    pip_for_windows(target, *requirements)
+    require_locked([target], _LOCKED)
+
+
 def pip_for_windows(target: Path, *words: str) -> bytes:
     """Install wheels for Windows into a folder, without their dependencies; return pip's output."""
     wheels = ("--platform", "win_amd64", "--only-binary", ":all:", "--no-deps")
-    return pip("install", *wheels, "--no-compile", "--root-user-action", "ignore", "--target", str(target), *words)
+    quiet = ("--quiet", "--disable-pip-version-check", "--root-user-action", "ignore")
+    with tempfile.TemporaryDirectory() as folder:
+        # Given the lock file itself, pip would ignore the entries whose markers apply only on Windows.
+        constraints = Path(folder, "constraints.txt")
+        constraints.write_text("".join(f"{name}=={version}\n" for name, version in _LOCKED.items()))
+        options = ("--constraint", str(constraints), "--no-compile", "--target", str(target))
+        return run_python("-m", "pip", "install", *wheels, *quiet, *options, *words)
 
 
-def pip(*words: str) -> bytes:
-    command = [sys.executable, "-I", "-m", "pip", "--quiet", "--disable-pip-version-check", *words]
-    return subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout
+def run_python(*words: str) -> bytes:
+    return subprocess.run([sys.executable, "-I", *words], stdout=subprocess.PIPE, check=True).stdout
 
 
 if __name__ == "__main__":
