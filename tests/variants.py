@@ -19,7 +19,8 @@ def leave_out(expression: str) -> None:
 def few(variants: Iterable[Any] | Mapping[str, Any], count: int = 1, *, rest: str = "full") -> list[Any]:
     """Variants of a test, by name where they have one: the first `count` as they are, and all others marked `rest`.
 
-    Those are not even made where nothing would run them: thousands take seconds.
+    Those are not even made where nothing would run them: thousands take seconds. So `make gate` and `make safety` run
+    only the first `count` variants of a test that is marked `safety`.
     """
     named = variants.items() if isinstance(variants, Mapping) else ((None, variant) for variant in variants)
     return [

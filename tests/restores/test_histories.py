@@ -8,8 +8,9 @@ from tests.restores.histories import live, load_code
 from tests.restores.options import call
 from tests.restores.oracle import describe, differences
 from tests.restores.trees import FIXED, WindowsTree, remove
+from tests.variants import few
 
-SEEDS = [pytest.param(number, marks=pytest.mark.gate if number < 3 else pytest.mark.full) for number in range(40)]
+SEEDS = few(range(40), 3)
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -17,8 +18,9 @@ def _loaded():
     load_code()
 
 
+@pytest.mark.safety
 @pytest.mark.parametrize("number", SEEDS)
-def test_a_restore_is_identical_or_names_each_difference(fresh_seed, number):
+def test_a_restored_folder_is_identical_to_the_original_or_each_difference_is_reported(fresh_seed, number):
     reached = live(fresh_seed + number)
     assert reached["over a changed folder: identical"] + reached["over a changed folder: named differences"] == 1
 

@@ -10,7 +10,7 @@ import subprocess
 import sys
 
 ROUNDS = 20
-MARKS = "steady and not full and not big and not long"
+MARKS = "steady and (safety or (not full and not big and not long))"
 BUSY = "import os, sys\nwhile os.getppid() == int(sys.argv[1]): pass"
 """Ends with its parent, even if that is killed."""
 

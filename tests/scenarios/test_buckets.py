@@ -97,8 +97,8 @@ def test_deleted_objects_come_back_from_other_holders():
     scenario(main)
 
 
-@pytest.mark.full
-def test_objects_that_expire_with_the_marker_come_back_within_minutes():
+@pytest.mark.safety
+def test_objects_that_a_bucket_has_expired_together_with_its_marker_are_stored_again():
     async def main(friends):
         expired = list(friends.bucket.objects)
         await friends.put("later")

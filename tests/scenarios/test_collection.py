@@ -12,14 +12,15 @@ from capsa.testing.world.inspection import holdings
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.short_bins import BIN, ROUND, YEAR, ShortBinNetwork
+from tests.variants import few
 
 GONE_AFTER = BIN + 3 * ROUND
 """Seconds from a release until everybody has discarded what it set free."""
 
 
-@pytest.mark.full
-@pytest.mark.parametrize("seed", range(2))
-def test_what_was_released_goes_from_everywhere_after_its_days_and_nothing_else(seed: int) -> None:
+@pytest.mark.safety
+@pytest.mark.parametrize("seed", few(range(2)))
+def test_garbage_collection_deletes_only_released_blocks_and_only_after_the_bin_period(seed: int) -> None:
     async def main(world: World) -> None:
         net = ShortBinNetwork(world, ["ann", "ben", "cat", "dan"])
         await net.grid.gather()
@@ -163,8 +164,8 @@ def test_a_holder_that_was_away_learns_of_the_release_and_collects_then() -> Non
     simulate(main, 1)
 
 
-@pytest.mark.full
-def test_emptying_the_bin_is_for_now_and_for_all_but_what_is_kept() -> None:
+@pytest.mark.safety
+def test_bin_empty_deletes_released_blocks_and_spares_claimed_and_retained_ones() -> None:
     async def main(world: World) -> None:
         net = ShortBinNetwork(world, ["ann", "ben", "cat", "dan"], copies=3)
         await net.grid.gather()
@@ -195,9 +196,9 @@ async def still_there(net: ShortBinNetwork, name: str, blocks: Sequence[BlockId]
     return found >= set(blocks)
 
 
-@pytest.mark.full
-@pytest.mark.parametrize("seed", range(3))
-def test_power_failures_during_collection_cost_nothing_that_is_kept(seed: int) -> None:
+@pytest.mark.safety
+@pytest.mark.parametrize("seed", few(range(3)))
+def test_power_failures_during_garbage_collection_lose_no_claimed_block(seed: int) -> None:
     async def main(world: World) -> None:
         net = ShortBinNetwork(world, ["ann", "ben", "cat", "dan"], copies=3)
         await net.grid.gather()

@@ -15,6 +15,7 @@ from capsa.testing.world.lying.node import lying
 from capsa.testing.world.members import Grid, SimulatedClient
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.departures import NAMES, QUICK, REPAIR_AFTER, REPAIRED_SECONDS, Members
+from tests.variants import few
 
 
 @pytest.mark.full
@@ -151,9 +152,9 @@ def test_a_put_that_a_holder_leaves_in_the_middle_has_all_its_copies_later(seed:
     simulate(main, seed)
 
 
-@pytest.mark.full
-@pytest.mark.parametrize("seed", range(2))
-def test_an_evicted_owner_loses_no_copy(seed: int) -> None:
+@pytest.mark.safety
+@pytest.mark.parametrize("seed", few(range(2)))
+def test_evict_deletes_an_owners_blocks_only_after_other_nodes_hold_them(seed: int) -> None:
     """Not at any moment: what the node deletes, others hold by then. It stores nothing for that owner again."""
 
     async def main(world: World) -> None:

@@ -11,11 +11,12 @@ from capsa.testing.world.faults import FOREVER, Operation
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.departures import NAMES, QUICK, REPAIR_AFTER, Members
 from tests.scenarios.removals import remove
+from tests.variants import few
 
 
-@pytest.mark.full
-@pytest.mark.parametrize("gone", ["ann", "eve"])
-def test_a_third_of_the_nodes_is_gone_at_once(gone: str) -> None:
+@pytest.mark.safety
+@pytest.mark.parametrize("gone", few(["ann", "eve"]))
+def test_lost_copies_are_replaced_after_a_third_of_the_nodes_fail_at_once(gone: str) -> None:
     """When they vanish, copies of a node that left before are due: that waits, since it might be us who are cut off."""
     repair_after = 600.0
     cut_off = repair_after / 12
@@ -58,8 +59,8 @@ def test_a_put_in_the_evening_gets_its_copies_as_soon_as_another_node_comes() ->
     simulate(main, 0)
 
 
-@pytest.mark.full
-def test_the_last_copy_is_on_a_dying_disk() -> None:
+@pytest.mark.safety
+def test_the_last_copy_on_a_failing_disk_is_replicated_to_other_nodes() -> None:
     """It takes no more writes, and what can be read of it goes to others before it is dead."""
 
     async def main(world: World) -> None:

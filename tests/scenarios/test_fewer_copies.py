@@ -65,8 +65,8 @@ def test_a_lower_number_completes_files_and_snapshots_that_are_stored(among, fou
         assert not (await net.at("laptop", verify_copies)).missing
 
 
-@pytest.mark.full
-def test_whoever_lowers_the_number_takes_no_copy_away_and_stops_no_repair(among):  # noqa: F811
+@pytest.mark.safety
+def test_lowering_the_number_of_copies_deletes_no_copy_and_stops_no_repair(among):  # noqa: F811
     @among("ann ben cat dan", copies=3)
     async def story(net):
         await net.switch_off("dan")
@@ -82,8 +82,8 @@ def test_whoever_lowers_the_number_takes_no_copy_away_and_stops_no_repair(among)
         assert min(await sizes(net, "ben", "cat", "dan")) > 200_000
 
 
-@pytest.mark.full
-def test_a_lower_number_does_not_cost_a_renamed_file_its_copy_at_a_full_holder(among):  # noqa: F811
+@pytest.mark.safety
+def test_lowering_the_number_of_copies_keeps_the_copy_of_a_renamed_file_at_a_full_holder(among):  # noqa: F811
     @among("ann ben cat", copies=2, capacity=14_000_000)
     async def story(net):
         await net.switch_off("cat")

@@ -15,6 +15,7 @@ from capsa.testing.world.members import TIMING
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.short_bins import BIN, ROUND, YEAR, ShortBinNetwork
+from tests.variants import few
 
 KEPT = 200.0
 OTHERS = ["ann", "cat", "dan"]
@@ -65,9 +66,9 @@ class Outcasts(ShortBinNetwork):
         return sum([await self.held(name, blocks) for name in OTHERS])
 
 
-@pytest.mark.full
-@pytest.mark.parametrize("trouble", ["clocks", "restarts"])
-def test_a_revoked_owners_files_stay_for_their_time_and_go_then(trouble: str) -> None:
+@pytest.mark.safety
+@pytest.mark.parametrize("trouble", few(["clocks", "restarts"]))
+def test_a_revoked_owners_files_are_deleted_only_after_the_grace_period_and_their_retention(trouble: str) -> None:
     async def main(world: World) -> None:
         net = Outcasts(world)
         await net.begin()

@@ -185,8 +185,8 @@ def test_the_files_of_an_incomplete_catalog_are_no_success_and_their_blocks_are_
         assert spooled and set(net.back.glob(".*/blocks/*")) == spooled
 
 
-@pytest.mark.full
-def test_during_a_wait_backups_run_and_edits_are_not_overwritten(among):
+@pytest.mark.safety
+def test_a_restore_that_waits_for_a_holder_spares_local_edits_and_does_not_block_backups(among):
     @among()
     async def story(net):
         await net.back_up_folder({"film.mov": 10 * MIB})

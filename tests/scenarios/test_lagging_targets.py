@@ -55,7 +55,8 @@ def test_a_finished_update_can_be_recovered_at_once_and_the_next_command_misses_
     tell(story)
 
 
-def test_a_very_late_listing_fails_the_update_and_costs_no_data_without_a_local_copy(tell):
+@pytest.mark.safety
+def test_a_very_late_listing_of_a_remote_target_fails_the_update_and_loses_no_data(tell):
     async def story(ann):
         ann.delay(OBJECTS, listings=1.5 * LAG_SECONDS_MAX)
         await ann.add_remote()
@@ -157,7 +158,8 @@ def test_the_late_marker_of_an_ended_command_is_not_taken_for_a_second_writer(te
     tell(story)
 
 
-def test_the_target_can_be_recovered_at_each_step_of_a_collection(tell):
+@pytest.mark.safety
+def test_an_eventually_consistent_target_is_recoverable_at_each_step_of_garbage_collection(tell):
     async def story(ann):
         await ann.back_up()
         await remove_old(ann)

@@ -30,9 +30,9 @@ async def ready(members: Members, name: str) -> None:
             await asyncio.sleep(1)
 
 
-@pytest.mark.full
+@pytest.mark.safety
 @pytest.mark.parametrize("crash", [False, True], ids=["in peace", "with a crash"])
-def test_who_leaves_takes_no_copy_along(crash: bool) -> None:
+def test_leave_hands_all_copies_to_other_nodes_first(crash: bool) -> None:
     async def main(world: World) -> None:
         members = Members(world, NAMES[:6], copies=2)
         await members.grid.gather()
@@ -82,8 +82,8 @@ def test_where_others_take_nothing_it_is_said_and_can_be_undone() -> None:
     simulate(main, 0)
 
 
-@pytest.mark.full
-def test_what_is_retained_after_its_release_is_not_lost_with_those_who_leave() -> None:
+@pytest.mark.safety
+def test_leave_hands_over_retained_data_even_if_its_claim_was_released() -> None:
     """The home is gone, and its only other holder leaves before anybody repairs that."""
 
     async def main(world: World) -> None:
@@ -125,8 +125,8 @@ def test_of_an_owners_computers_the_last_to_leave_takes_nothing_of_a_lost_one_al
     simulate(main, 0)
 
 
-@pytest.mark.full
-def test_nobody_leaves_while_the_only_other_copy_of_its_files_is_on_a_node_that_does_not_answer() -> None:
+@pytest.mark.safety
+def test_leave_waits_while_the_only_other_copy_is_on_an_offline_node() -> None:
     async def main(world: World) -> None:
         members = Members(world, NAMES[:3], copies=1, repair_after=100_000.0)
         await members.grid.gather()

@@ -277,9 +277,9 @@ class Cut:
         pass
 
 
-@pytest.mark.full
+@pytest.mark.safety
 @pytest.mark.parametrize("dies", ["command", "node"])
-def test_after_a_crash_at_any_step_the_file_has_one_name_and_a_repeat_finishes(dies):
+def test_after_a_crash_at_any_step_of_mv_the_file_has_exactly_one_name_and_all_its_versions(dies):
     async def main(world):
         grid = await gathered(world, "ann ben")
         caps = [

@@ -78,8 +78,9 @@ full = partial(pytest.param, marks=pytest.mark.full)
 # --- one definition of needed data
 
 
-@pytest.mark.parametrize("checker", ["ann", full("laptop")])
-def test_the_loss_of_a_file_that_only_a_snapshot_shows_is_found_and_named(among, monkeypatch, checker):
+@pytest.mark.safety
+@pytest.mark.parametrize("checker", ["ann", "laptop"])
+def test_the_loss_of_a_file_that_is_only_in_a_snapshot_is_detected_and_reported(among, monkeypatch, checker):
     monkeypatch.setattr(assessment, "_QUICK_ENTRIES_MAX", 1)
 
     @among()
@@ -156,8 +157,9 @@ def test_files_that_wait_for_a_friend_are_not_compared_again_and_still_lack_copi
 # --- one check before every automatic release
 
 
-@pytest.mark.parametrize(("trouble", "copies"), [("full", 1), full("full", 3), ("long gone", 1)])
-def test_no_rule_forgets_the_last_backup_that_has_copies(among, trouble, copies):
+@pytest.mark.safety
+@pytest.mark.parametrize(("trouble", "copies"), [("full", 1), ("full", 3), ("long gone", 1)])
+def test_keep_rules_spare_the_last_snapshot_that_has_remote_copies(among, trouble, copies):
     @among("ann ben", copies=copies, capacity=300_000)
     async def story(net):
         net.write(thesis=20_000)
@@ -177,8 +179,8 @@ def test_no_rule_forgets_the_last_backup_that_has_copies(among, trouble, copies)
         await net.check_restores()
 
 
-@pytest.mark.full
-def test_no_rule_forgets_the_last_whole_backup_for_one_whose_listing_has_rotted_unnoticed(among):
+@pytest.mark.safety
+def test_keep_rules_spare_the_last_intact_snapshot_if_a_newer_one_has_undetected_corruption(among):
     @among()
     async def story(net):
         for size in (3000, 4000, 5000):
@@ -192,8 +194,8 @@ def test_no_rule_forgets_the_last_whole_backup_for_one_whose_listing_has_rotted_
         assert read_tree(net.folder / "back/docs") == net.shown[whole.id]
 
 
-@pytest.mark.full
-def test_the_last_copied_version_of_a_file_stays_though_no_snapshot_ever_fitted(among):
+@pytest.mark.safety
+def test_keep_rules_spare_the_last_replicated_version_of_a_file_if_no_snapshot_fits_on_the_holder(among):
     @among(capacity=300_000)
     async def story(net):
         async def sizes(home):
@@ -214,7 +216,7 @@ def test_the_last_copied_version_of_a_file_stays_though_no_snapshot_ever_fitted(
         assert await net.at("ann", sizes) == [800_000]
 
 
-@pytest.mark.full
+@pytest.mark.safety
 def test_a_renamed_file_keeps_its_copy_at_a_full_holder(among):
     @among(capacity=14_000_000)
     async def story(net):
@@ -347,8 +349,9 @@ def test_a_full_holder_that_looks_for_surplus_copies_never_denies_the_only_ones(
         assert denied and not any(denied)
 
 
-@pytest.mark.parametrize("holder", ["full", full("asleep")])
-def test_taking_a_file_out_never_leaves_a_copied_snapshot_without_copies(among, holder):
+@pytest.mark.safety
+@pytest.mark.parametrize("holder", ["full", "asleep"])
+def test_removing_a_file_from_snapshots_never_leaves_a_replicated_snapshot_without_copies(among, holder):
     @among(capacity=3_000_000)
     async def story(net):
         net.write(thesis=30_000, secret=3000)
@@ -447,8 +450,8 @@ def test_taking_a_file_out_while_the_holder_sleeps_does_not_make_a_pause_count_f
         assert not (await net.at("ann", forget_snapshots, SnapshotChoice(), KeepRules(within=7 * DAY))).forgotten
 
 
-@pytest.mark.full
-def test_a_rewritten_snapshot_is_kept_while_only_its_finished_record_lacks_copies(among, monkeypatch):
+@pytest.mark.safety
+def test_keep_rules_spare_a_rewritten_snapshot_while_only_its_final_record_lacks_copies(among, monkeypatch):
     @among()
     async def story(net):
         net.write(thesis=30_000, note=3000)
@@ -501,8 +504,8 @@ def test_no_rule_ends_a_shared_cap(among, name):
         assert await net.at("ben", read) == shared.size
 
 
-@pytest.mark.full
-def test_a_damaged_snapshot_with_copies_does_not_give_way_to_one_without(among):
+@pytest.mark.safety
+def test_keep_rules_spare_a_damaged_snapshot_with_copies_if_the_newer_one_has_none(among):
     @among(capacity=300_000)
     async def story(net):
         net.write(thesis=20_000)
@@ -517,8 +520,8 @@ def test_a_damaged_snapshot_with_copies_does_not_give_way_to_one_without(among):
         assert await net.damaged() == [copied]
 
 
-@pytest.mark.full
-def test_a_backup_between_two_tries_of_a_restore_takes_nothing_from_it(among):
+@pytest.mark.safety
+def test_keep_rules_spare_the_snapshot_of_an_unfinished_restore(among):
     @among()
     async def story(net):
         net.write(note=3000, film=200_000)
@@ -548,7 +551,8 @@ def test_the_last_run_is_kept_though_its_clock_was_behind(among):
         assert last in await net.snapshots()
 
 
-def test_a_deleted_file_stays_while_its_snapshot_has_fewer_copies(among):
+@pytest.mark.safety
+def test_backup_keeps_a_deleted_file_in_the_catalog_while_its_snapshot_has_fewer_copies(among):
     @among()
     async def story(net):
         net.write(note=3000, photo=50_000)
@@ -560,8 +564,9 @@ def test_a_deleted_file_stays_while_its_snapshot_has_fewer_copies(among):
         assert not (await net.back_up()).left_undone and not await net.version("photo")
 
 
-@pytest.mark.parametrize("forgotten", ["after the merge", full("before the image returned")])
-def test_an_old_disk_image_costs_no_snapshot_its_files(among, forgotten):
+@pytest.mark.safety
+@pytest.mark.parametrize("forgotten", ["after the merge", "before the image returned"])
+def test_every_snapshot_still_restores_after_the_computer_starts_from_an_old_disk_image(among, forgotten):
     @among()
     async def story(net):
         ann = net.grid.host("ann")
@@ -686,9 +691,10 @@ def test_an_old_disk_image_counts_the_later_copies_at_a_full_holder(among, holde
 # --- known damage
 
 
+@pytest.mark.safety
 @pytest.mark.parametrize(
     ("local_copy", "change", "by_hand"),
-    [("yes", "none", True), ("no", "renamed", True), full("no", "none", False), full("yes", "touched", True)],
+    [("yes", "none", True), ("no", "renamed", True), ("no", "none", False), ("yes", "touched", True)],
 )
 def test_the_next_backup_stores_a_lost_pack_again_and_repairs_earlier_snapshots(among, local_copy, change, by_hand):
     @among()
@@ -1024,6 +1030,7 @@ def test_a_damaged_block_that_nothing_claims_is_no_alarm(among):
         assert not (await net.at("ann", lambda home: ask_status(home.link))).damaged
 
 
+@pytest.mark.safety
 def test_a_damaged_local_copy_is_not_counted_until_it_is_repaired(among):
     @among()
     async def story(net):
@@ -1094,8 +1101,9 @@ def test_a_deleted_file_that_never_fitted_stops_taking_space(among):
         assert not (await net.at("ann", repair_copies)).left
 
 
-@pytest.mark.parametrize("claim", ["of the catalog", "of the snapshot", full("of both")])
-def test_a_needed_claim_that_was_released_is_renewed_within_a_week(among, claim):
+@pytest.mark.safety
+@pytest.mark.parametrize("claim", ["of the catalog", "of the snapshot", "of both"])
+def test_reconciliation_renews_a_needed_claim_that_was_released(among, claim):
     @among()
     async def story(net):
         net.write(photo=100_000)
@@ -1117,8 +1125,8 @@ def test_a_needed_claim_that_was_released_is_renewed_within_a_week(among, claim)
         await net.check_restores()
 
 
-@pytest.mark.full
-def test_an_unexplained_claim_goes_after_a_week_in_which_each_member_confirmed_the_head(among):
+@pytest.mark.safety
+def test_repair_releases_an_unexplained_claim_only_after_a_week_and_an_answer_from_every_member(among):
     @among("ann ben cat", copies=2)
     async def story(net):
         async def repair(**options):
@@ -1145,7 +1153,8 @@ def test_an_unexplained_claim_goes_after_a_week_in_which_each_member_confirmed_t
         await net.check_restores()
 
 
-def test_releasing_unneeded_data_spares_open_puts_publications_and_thumbnails(among):
+@pytest.mark.safety
+def test_repair_release_unneeded_spares_running_puts_publications_and_thumbnails(among):
     @among()
     async def story(net):
         net.write(note=3000)
@@ -1178,8 +1187,8 @@ def test_a_replaced_claim_goes_at_once_though_the_goal_is_never_reached(among):
         await net.check_restores()
 
 
-@pytest.mark.full
-def test_a_weekly_pass_that_met_no_member_is_repeated_at_another_time(among):
+@pytest.mark.safety
+def test_reconciliation_keeps_an_unexplained_claim_while_no_member_answers_and_tries_again_later(among):
     @among()
     async def story(net):
         net.write(note=3000)

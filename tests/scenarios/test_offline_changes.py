@@ -97,8 +97,9 @@ async def restore(client):
     await client.files.restorer.restore([RestoreRequest(pick_removed(await view(client), None), "file")])
 
 
-@pytest.mark.parametrize("desktop", [compact, pytest.param(more_copies, marks=pytest.mark.full)])
-def test_removed_file_stays_removed_and_its_space_returns(desktop):
+@pytest.mark.safety
+@pytest.mark.parametrize("desktop", [compact, more_copies])
+def test_a_file_removed_offline_stays_removed_after_another_computer_rewrites_its_version(desktop):
     async def check(client, grid):
         assert not (await view(client)).versions and not (await grid.run("laptop", view)).versions
         [successor] = (await view(client)).implicitly_removed
@@ -169,9 +170,9 @@ def test_recording_a_rename_leaves_the_release_of_the_compacted_version_to_recon
     crossed(mv, check)
 
 
-@pytest.mark.full
+@pytest.mark.safety
 @pytest.mark.parametrize(("offline", "desktop"), [(retain, compact), (rm, retain)])
-def test_retained_file_stays(offline, desktop):
+def test_a_retained_file_survives_concurrent_compaction_or_removal_on_another_computer(offline, desktop):
     async def check(client, grid):
         await resolve_conflicts(client.files)
         await empty_bins(grid)

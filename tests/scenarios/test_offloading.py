@@ -15,6 +15,7 @@ from capsa.testing.world.inspection import lose_store
 from capsa.testing.world.members import SHAPE, Grid, SimulatedClient
 from capsa.testing.world.world import Host, World, simulate
 from tests.scenarios.offloading import QUICK, Witness, ask, offload, offload_at
+from tests.variants import few
 
 NAMES = ["ann", "ben", "cat", "dan", "eve"]
 
@@ -130,8 +131,8 @@ def lose_index(host: Host) -> None:
     host.disk.sync_folder("store")
 
 
-@pytest.mark.full
-def test_with_too_few_other_nodes_nothing_is_deleted() -> None:
+@pytest.mark.safety
+def test_offload_deletes_nothing_if_too_few_other_nodes_hold_the_file() -> None:
     async def main(world: World) -> None:
         grid = circle_of(world, NAMES[:3])
         await grid.gather()
@@ -191,11 +192,9 @@ def test_an_owner_who_is_evicted_elsewhere_loses_no_copy_of_what_is_offloaded(
     assert witness.given_up
 
 
-@pytest.mark.full
-@pytest.mark.parametrize("seed", range(8))
-def test_a_home_that_dies_while_it_offloads_loses_nothing_and_ends_it_later(
-    seed: int, monkeypatch: pytest.MonkeyPatch
-) -> None:
+@pytest.mark.safety
+@pytest.mark.parametrize("seed", few(range(8), 2))
+def test_a_power_failure_during_offload_loses_no_copy(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     Witness(monkeypatch, wanted=3)
 
     async def main(world: World) -> None:

@@ -150,14 +150,19 @@ async def command_dies(world: World, segment: int) -> bool:
     return passed >= segment
 
 
-def some_of(steps: range) -> list[Any]:
-    """Every eighth in `make test-all`, and all in `make long`."""
-    return [*steps[::8], *few((step for step in steps if step not in steps[::8]), 0, rest="long")]
+def some_of(steps: range, *, safety: bool = False) -> list[Any]:
+    """Select every eighth step for `make test-all`, and all for `make long`.
+
+    With `safety`, every 32nd step is also a safety test.
+    """
+    guarded = steps[::32] if safety else ()
+    usual = [pytest.param(step, marks=pytest.mark.safety if step in guarded else ()) for step in steps[::8]]
+    return [*usual, *few((step for step in steps if step not in steps[::8]), 0, rest="long")]
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("step", some_of(range(1, HOME_STEPS, 2)))
-def test_the_machine_of_a_home_fails(step: int) -> None:
+@pytest.mark.parametrize("step", some_of(range(1, HOME_STEPS, 2), safety=True))
+def test_a_power_failure_on_the_owners_computer_during_a_put_loses_no_acknowledged_file(step: int) -> None:
     simulate(lambda world: machine_fails(world, step), step)
 
 
@@ -168,8 +173,8 @@ def test_the_node_of_a_home_fails_and_its_command_lives(step: int) -> None:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("step", some_of(range(1, HOLDER_STEPS, 2)))
-def test_a_holder_fails(step: int) -> None:
+@pytest.mark.parametrize("step", some_of(range(1, HOLDER_STEPS, 2), safety=True))
+def test_a_put_succeeds_and_gets_all_copies_despite_a_power_failure_at_a_holder(step: int) -> None:
     simulate(lambda world: holder_fails(world, step), step)
 
 

@@ -132,8 +132,9 @@ def test_two_computers_agree_on_what_is_hidden(tmp_path):
     in_street(tmp_path, main)
 
 
+@pytest.mark.safety
 @pytest.mark.parametrize("seed", few(range(40), 2))
-def test_what_was_acknowledged_outlives_power_failures_and_the_loss_of_the_computer(tmp_path, seed):
+def test_acknowledged_s3_writes_survive_power_failures_and_the_loss_of_the_computer(tmp_path, seed):
     rng, numbers, key = random.Random(seed), count(), (KEEPER, DESTROYER)[seed % 2]
     names = [f"b/{number}" for number in range(6)]
     possible = {name: [None] for name in names}  # what was acknowledged last, and all that was tried since

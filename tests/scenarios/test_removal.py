@@ -47,9 +47,9 @@ async def released_everywhere(grid: Grid, claim: ClaimId, *names: str) -> None:
         assert claim not in await claims_at(grid, name), f"{name} was not told of the release"
 
 
-@pytest.mark.full
+@pytest.mark.safety
 @pytest.mark.parametrize("step", range(1, 42, 3))
-def test_a_power_failure_at_any_step_leaves_no_entry_without_blocks(step: int) -> None:
+def test_a_power_failure_during_rm_leaves_no_catalog_entry_without_its_blocks(step: int) -> None:
     """Ann's machine may be lost for good at that step: what the others know is all that is left."""
 
     async def main(world: World) -> None:

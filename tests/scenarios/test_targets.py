@@ -76,10 +76,17 @@ class Interruption:
         return self.left < 0
 
 
-def at_every_request(*ways):
+def at_every_request(*ways, safety=None):
+    """Parametrize a test by the ways to interrupt. One variant of the way that `safety` names is a safety test."""
+
+    def mark(how, first):
+        if how == safety and first == 1:
+            return pytest.mark.safety
+        return full if first % 4 == 1 else long
+
     return pytest.mark.parametrize(
         ("how", "first"),
-        [pytest.param(how, first, marks=full if first % 4 == 1 else long) for how in ways for first in range(STRIDE)],
+        [pytest.param(how, first, marks=mark(how, first)) for how in ways for first in range(STRIDE)],
     )
 
 
@@ -90,7 +97,8 @@ def sweep(tell, story, first, **options):
     assert request > first
 
 
-def test_the_drive_is_recoverable_before_each_write_of_an_update(tell):
+@pytest.mark.safety
+def test_a_target_is_recoverable_before_each_write_of_an_update(tell):
     @tell
     async def story(ann):
         finished, copies = ann.now, []
@@ -123,8 +131,8 @@ def test_an_update_is_interrupted(tell, how, first):
     sweep(tell, story, first)
 
 
-@at_every_request("killed", "pulled")
-def test_a_collection_is_interrupted(tell, how, first):
+@at_every_request("killed", "pulled", safety="killed")
+def test_a_target_is_recoverable_after_its_garbage_collection_is_interrupted(tell, how, first):
     async def story(ann, request):
         for path in "abcd":
             await ann.put(path, size=25_000)
@@ -170,10 +178,10 @@ def test_a_backup_without_a_local_copy_is_interrupted(tell, how, first):
 # --- bad targets
 
 
+@pytest.mark.safety
 @pytest.mark.parametrize("room", few([70_000, 0, 100, 135_000]))
 @pytest.mark.parametrize("local_copy", LOCAL_COPY)
-@full
-def test_a_full_target_keeps_its_last_update(tell, room, local_copy):
+def test_a_full_target_keeps_its_last_finished_update(tell, room, local_copy):
     @tell
     async def story(ann):
         finished, ann.usb.quota = ann.now, size_without_parity(ann.usb) + room
@@ -223,9 +231,9 @@ async def fail_to_update(ann, *days, **options):
         assert [(one.state, one.failure) for one in await ann.sync(**options)] == [("failed", "usb is full.")]
 
 
-@pytest.mark.full
+@pytest.mark.safety
 @pytest.mark.parametrize("room", few([0, 140_000]))
-def test_forgotten_snapshots_make_room_on_a_full_target_after_the_period_of_its_bin(tell, room):
+def test_a_full_target_deletes_forgotten_snapshots_only_after_the_bin_period(tell, room):
     @tell
     async def story(ann):
         await fill_up(ann, room)
@@ -387,8 +395,9 @@ def test_any_update_repairs_an_object_of_the_wrong_size(tell, rot, which, restar
         await ann.check()
 
 
+@pytest.mark.safety
 @pytest.mark.parametrize("rot", few(ROT))
-def test_the_state_before_a_damaged_one_is_used(tell, rot):
+def test_recovery_uses_the_previous_state_of_a_target_if_the_newest_is_damaged(tell, rot):
     @tell
     async def story(ann):
         before = ann.now
@@ -477,8 +486,8 @@ def test_a_node_serves_while_a_share_hangs(tell, request_number):
 # --- several computers, and several drives
 
 
-@full
-def test_two_computers_write_at_once_and_each_deletes_only_below_its_prefix(tell):
+@pytest.mark.safety
+def test_two_computers_that_share_a_target_each_delete_only_their_own_data(tell):
     @tell
     async def story(ann):
         ann.add_computer("laptop", capacity=0)
@@ -661,9 +670,12 @@ def test_an_old_copy_of_the_drive_does_not_make_the_computer_forget_the_only_cop
     tell(story, local_copy=False)
 
 
+@pytest.mark.safety
 @pytest.mark.parametrize("writes_first", few([True, False]))
 @pytest.mark.parametrize("local_copy", LOCAL_COPY)
-def test_a_computer_from_an_old_image_loses_nothing_newer(tell, writes_first, local_copy):
+def test_a_computer_started_from_an_old_disk_image_deletes_no_newer_data_from_the_target(
+    tell, writes_first, local_copy
+):
     async def story(ann):
         host = ann.grid.host("ann")
         await host.stop()
@@ -760,8 +772,8 @@ def test_retained_data_stays(tell):
     tell(story, friends=["ben"])
 
 
-@full
-def test_a_computer_that_lacks_data_deletes_nothing(tell):
+@pytest.mark.safety
+def test_a_computer_that_lacks_data_deletes_nothing_from_the_target(tell):
     @tell
     async def story(ann):
         doomed = await add_doomed(ann)

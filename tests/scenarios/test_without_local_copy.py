@@ -119,7 +119,8 @@ def test_content_stays_while_a_holder_is_off_and_then_leaves_by_itself(among):
         assert await net.is_freed()
 
 
-def test_a_receipt_of_a_holder_that_is_off_frees_nothing(among):
+@pytest.mark.safety
+def test_the_local_copy_is_not_dropped_while_its_only_holder_is_offline(among):
     @among("ann ben")
     async def story(net):
         net.write(film=FILM)

@@ -69,9 +69,9 @@ async def steps_of_a_whole_life() -> int:
     return disk.steps
 
 
-@pytest.mark.full
+@pytest.mark.safety
 @pytest.mark.parametrize("share", range(4))
-async def test_power_failure_at_every_step(share: int) -> None:
+async def test_acknowledged_blocks_survive_a_power_failure_at_every_step(share: int) -> None:
     for step in range(1 + share, await steps_of_a_whole_life() + 1, 4):
         disk, promised = sim_disk(step), Acknowledged()
         disk.power_fails_at = step
@@ -85,8 +85,9 @@ async def test_power_failure_at_every_step(share: int) -> None:
         await check_the_index_is_a_rebuilt_one(again)
 
 
+@pytest.mark.safety
 @pytest.mark.parametrize("seed", range(5))
-async def test_power_failure_while_recovering(seed: int) -> None:
+async def test_acknowledged_blocks_survive_further_power_failures_during_crash_recovery(seed: int) -> None:
     disk, promised = sim_disk(seed), Acknowledged()
     disk.power_fails_at = 150 + seed
     await live_until_the_power_fails(disk, promised)
@@ -122,8 +123,8 @@ async def test_a_rebuilt_index_is_the_same() -> None:
     await check_the_index_is_a_rebuilt_one(disk)
 
 
-@pytest.mark.gate
-async def test_what_a_killed_process_left_unsynced_is_synced_before_it_counts() -> None:
+@pytest.mark.safety
+async def test_crash_recovery_syncs_the_blocks_of_a_killed_process_before_acknowledging_them() -> None:
     blocks = make_blocks(3000, 4000)
     written = sim_disk()
     async with running(SegmentRig(written, InlineWorkers()).make()) as store:

@@ -46,7 +46,8 @@ async def test_a_folder_that_existed_before_stays(tmp_path):
     assert list(tmp_path.iterdir()) == []
 
 
-async def test_the_users_files_survive_the_removal(cluster, tmp_path):
+@pytest.mark.safety
+async def test_cluster_remove_spares_files_and_data_directories_that_the_cluster_did_not_create(cluster, tmp_path):
     await cluster.create(3)
     (cluster.folder / "film.mkv").touch()
     shutil.rmtree(cluster.folder / "1")

@@ -56,8 +56,9 @@ async def test_one_file_of_a_deleted_folder_gets_that_folder_with_its_permission
     assert sorted(path.name for path in (laptop.documents / "private").iterdir()) == ["diary", "keys"]
 
 
+@pytest.mark.safety
 @pytest.mark.parametrize("is_backed_up", [False, True])
-async def test_a_different_file_of_that_name_stays(laptop, is_backed_up):
+async def test_a_restore_from_the_web_ui_does_not_overwrite_a_different_local_file(laptop, is_backed_up):
     laptop.write(**{"photo": b"mountains", "photo (restored)": b"lake"})
     if is_backed_up:
         await laptop.night()

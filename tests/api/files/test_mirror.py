@@ -100,8 +100,10 @@ async def test_what_was_deleted_or_renamed_goes_and_comes_back_from_the_bin(ann:
     assert await put(ann, photos) == []
 
 
-@pytest.mark.gate
-async def test_what_came_from_elsewhere_stays(ann: CommandContext, photos: Path, tmp_path: Path) -> None:
+@pytest.mark.safety
+async def test_put_mirror_does_not_remove_files_that_were_stored_from_another_folder(
+    ann: CommandContext, photos: Path, tmp_path: Path
+) -> None:
     fill(other := tmp_path / "other", "more", "1")
     await put(ann, photos)
     assert await put(ann, other, path="photos") == []  # `1` has other bytes here, and is from this folder now

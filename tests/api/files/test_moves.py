@@ -124,8 +124,8 @@ def test_names_that_differ_in_case_or_begin_alike_are_others(home):
     assert stored(home) == {"A/x": b"1", "a.txt": b"3", "ab": b"2"}
 
 
-@pytest.mark.gate
-def test_other_bytes_at_the_target_are_refused_or_stay_as_a_version(home):
+@pytest.mark.safety
+def test_moving_onto_a_different_file_is_refused_or_keeps_that_file_as_a_version(home):
     fill(home, one=b"1", two=b"2", same=b"1")
     with pytest.raises(RefusedError, match="different content"):
         home.move("one", "two")

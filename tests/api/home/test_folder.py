@@ -70,7 +70,8 @@ def test_of_two_who_make_one_home_one_is_refused_and_no_keys_are_mixed(tmp_path:
     assert DataDirectory.open(tmp_path / "home") == home and home.device().node == home.node
 
 
-def test_a_second_home_in_one_folder_is_refused(tmp_path: Path) -> None:
+@pytest.mark.safety
+def test_creating_a_data_directory_over_an_existing_one_is_refused(tmp_path: Path) -> None:
     DataDirectory.create(tmp_path, NEW)
     with pytest.raises(RefusedError):
         DataDirectory.create(tmp_path, replace(NEW, name="bob"))
@@ -193,6 +194,7 @@ class Killed(BaseException):
     """`kill -9`: nothing runs any more that would tidy up."""
 
 
+@pytest.mark.safety
 @pytest.mark.parametrize(
     "failure", [OSError(errno.ENOSPC, "No space left on device"), Killed()], ids=["full", "killed"]
 )
@@ -201,7 +203,7 @@ class Killed(BaseException):
     [(0, False), (1, False), (2, True)],
     ids=["sync of the file", "replacement", "sync of the folder"],
 )
-def test_wherever_a_replacement_stops_a_keystore_is_there(
+def test_an_interrupted_passphrase_change_leaves_the_old_or_the_new_keystore(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, step: int, is_new: bool, failure: BaseException
 ) -> None:
     home, after = DataDirectory.create(tmp_path, NEW), sealed_under("open sesame")

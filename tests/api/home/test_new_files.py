@@ -26,7 +26,8 @@ def test_a_file_and_its_name_are_synced(tmp_path: Path, monkeypatch: pytest.Monk
     assert path.read_bytes() == b"words" and path.stat().st_mode & 0o777 == 0o600
 
 
-def test_a_file_replaces_no_other(tmp_path: Path) -> None:
+@pytest.mark.safety
+def test_an_output_file_never_overwrites_an_existing_file(tmp_path: Path) -> None:
     (tmp_path / "kit.txt").write_bytes(b"old")
     with pytest.raises(RefusedError):
         write_new_file(tmp_path / "kit.txt", b"new")

@@ -78,8 +78,10 @@ async def test_what_could_not_be_claimed_is_claimed_by_the_next_snapshot(
         assert await home.read(second, "one") == noise(30_000, "one")
 
 
-@pytest.mark.gate
-async def test_taking_a_file_out_of_a_snapshot_loses_no_other(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.safety
+async def test_removing_a_file_from_a_snapshot_keeps_its_other_files_even_after_a_failed_attempt(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async with archive(tmp_path) as (_, home):
         await home.put("one", "one")
         await home.put("two", "two")
@@ -245,8 +247,8 @@ async def test_a_snapshot_stays_if_its_unfinished_replacement_was_removed_meanwh
         assert await home.read(made, "one") == noise(30_000, "one")
 
 
-@pytest.mark.full
-async def test_the_snapshots_before_one_that_cannot_be_rewritten_stay_rewritten(tmp_path, monkeypatch):
+@pytest.mark.safety
+async def test_a_failure_while_removing_a_file_from_several_snapshots_loses_no_snapshot(tmp_path, monkeypatch):
     async with archive(tmp_path) as (_, home):
         await home.put("one", "one")
         await home.put("two", "two")

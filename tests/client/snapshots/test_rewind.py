@@ -40,9 +40,9 @@ BEFORE = (
 )
 
 
-@pytest.mark.gate
+@pytest.mark.safety
 @story
-async def test_a_new_computer_brings_back_every_version_and_snapshot_for_good(world):
+async def test_after_a_thief_deletes_everything_a_new_computer_restores_all_versions_and_snapshots(world):
     ann = await Story(world).begin()
     await ann.ravage()
     await ann.sign_empty_heads(20)

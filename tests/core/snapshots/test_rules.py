@@ -85,7 +85,8 @@ def test_devices_and_prefixes_are_kept_apart() -> None:
     assert kept(KeepRules(last=1), snapshots * 2) == snapshots
 
 
-def test_without_a_rule_nothing_is_forgotten() -> None:
+@pytest.mark.safety
+def test_forget_without_a_keep_rule_is_refused() -> None:
     with pytest.raises(UsageError, match="No rule"):
         apply_rules(KeepRules(), nights(3), NOW, BERLIN)
 
@@ -97,7 +98,8 @@ def test_snapshots_of_one_second_count_as_one_day() -> None:
     assert kept(KeepRules(within=1), same) == same
 
 
-def test_a_pause_or_a_clock_that_jumps_ahead_does_not_end_all_that_was_before() -> None:
+@pytest.mark.safety
+def test_keep_within_spares_earlier_snapshots_after_a_long_pause_or_a_clock_jump() -> None:
     month = [replace(one, number=number) for number, one in enumerate(nights(40))]
     later = [Snapshot(NOW + day * DAY, number=day - 460) for day in (500, 501)]
     left = kept(KeepRules(within=10 * DAY), [*month, *later], later[-1].created)

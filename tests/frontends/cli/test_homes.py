@@ -45,7 +45,8 @@ def test_init_makes_a_home_and_tells_its_phrase(capsa: Capsa) -> None:
     assert {*told} >= {"owner", "network", "node", "phrase"}
 
 
-def test_a_second_init_is_refused_and_changes_nothing(alone: Capsa) -> None:
+@pytest.mark.safety
+def test_init_on_an_existing_data_directory_is_refused_and_changes_nothing(alone: Capsa) -> None:
     before = {path: path.read_bytes() for path in alone.home.rglob("*") if path.is_file()}
     code, [told] = alone("init", "--no-passphrase")
     assert code == 7

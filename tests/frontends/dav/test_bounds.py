@@ -50,7 +50,8 @@ def test_a_key_for_all_folders_sees_nothing_of_capsas_own_and_changes_no_backup(
     drive.move(201, "a", "/copy", "COPY")
 
 
-def test_without_the_right_to_delete_nothing_is_destroyed(drive):
+@pytest.mark.safety
+def test_a_webdav_client_without_the_delete_permission_destroys_no_version(drive):
     keeper = Drive(drive.home, drive.url, "--folder", drive.folder, folder=drive.folder)
     keeper(201, "MKCOL", "d")
     for status, name, data in ((201, "d/a", b"1"), (204, "d/a", b"2"), (201, "b", b"3")):

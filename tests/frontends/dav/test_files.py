@@ -115,7 +115,8 @@ def test_a_destination_may_have_the_scheme_of_a_proxy_but_not_another_host(drive
     drive(400, "MOVE", "c")
 
 
-def test_what_is_deleted_is_in_the_bin_and_its_folder_stays(drive):
+@pytest.mark.safety
+def test_a_file_deleted_through_webdav_can_be_restored_from_the_bin(drive):
     with capsa.Client(drive.home) as client:
         for name in ("d/e/a", "f/a", "g/a"):
             client.write(f"{drive.folder}/{name}", name.encode())

@@ -79,7 +79,7 @@ def test_a_name_that_exists_is_read_and_listed_as_itself(fs, root, d):
     assert fs.glob(d / "scan[0-9].csv") == [d / "scan1.csv"]
 
 
-@pytest.mark.gate
+@pytest.mark.safety
 @pytest.mark.parametrize(
     ("name", "options", "gone"),
     [
@@ -90,7 +90,7 @@ def test_a_name_that_exists_is_read_and_listed_as_itself(fs, root, d):
         ("run*", {"recursive": True}, ["run[2]/a", "run[2]/in/b", "run2/a"]),
     ],
 )
-def test_a_name_that_exists_is_removed_and_a_repeat_takes_no_other(fs, d, name, options, gone):
+def test_fsspec_rm_of_a_name_with_glob_characters_removes_no_other_file(fs, d, name, options, gone):
     d.fill(*TWINS)
     fs.rm(d / name, **options)
     if "maxdepth" not in options:

@@ -220,7 +220,8 @@ def test_a_wrong_md5_stores_nothing(bucket):
     assert bucket.names() == []
 
 
-def test_many_are_deleted_at_once_and_a_missing_one_is_no_error(bucket):
+@pytest.mark.safety
+def test_s3_delete_objects_deletes_only_the_named_objects_and_ignores_missing_ones(bucket):
     for name in "abc":
         bucket.put(name)
     done = bucket.delete_objects(Delete={"Objects": [{"Key": name} for name in ("a", "b", "a", "none", "x//y")]})
@@ -255,7 +256,8 @@ def test_equal_bytes_make_a_new_version_and_a_marker_hides_them(program, bucket)
     assert bucket.versions("k") == [b"after", b"same", b"same"]
 
 
-def test_no_way_of_deleting_evades_a_retention(program):
+@pytest.mark.safety
+def test_an_s3_version_under_object_lock_survives_every_kind_of_deletion(program):
     bucket, until = program.bucket(ObjectLockEnabledForBucket=True), in_days(2)
     one = {
         "Key": "k",

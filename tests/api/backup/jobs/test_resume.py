@@ -149,8 +149,9 @@ async def test_a_backup_after_a_mass_change_is_offered_with_the_commands_for_the
     assert [rule.key for rule in read_settings(new.root).keep] == ["documents"]
 
 
+@pytest.mark.safety
 @pytest.mark.parametrize("watch", ["", "watch = true"])
-async def test_the_run_in_which_the_computer_was_lost_is_not_restored_and_not_lost(house, watch):
+async def test_resume_restores_the_last_complete_backup_and_keeps_the_files_of_an_interrupted_one(house, watch):
     laptop = await house.first(NIGHTLY + watch)
     laptop.write(letter=b"Monday", plan=b"Monday", note=b"Monday")
     await laptop.night()
@@ -528,7 +529,8 @@ async def test_a_computer_that_is_lost_in_its_first_night_is_covered(house, monk
         await client.resume_backup("documents")
 
 
-async def test_what_is_there_stays_and_an_older_or_emptied_file_is_no_restored_one(house):
+@pytest.mark.safety
+async def test_resume_does_not_overwrite_local_files_that_differ_from_the_backup(house):
     laptop = await house.first()
     laptop.write(edited=b"stored", older=b"stored", emptied=b"stored")
     await laptop.night()

@@ -86,8 +86,9 @@ def test_the_damaged_list_of_other_backups_is_computed_again(ann, safe):
     assert files_of(ann)["safety"] == "safe" and (ann.home / "backups.json").read_bytes()
 
 
+@pytest.mark.safety
 @pytest.mark.parametrize("file", ["changes.json", "snapshots/changed-0"])
-def test_no_space_is_freed_while_a_mass_change_cannot_be_ruled_out(ann, safe, file):
+def test_bin_empty_is_refused_while_the_record_of_mass_changes_is_damaged(ann, safe, file):
     (ann.home / file).write_bytes(b"")
     for _ in range(2):  # the first attempt writes a new record
         empty_bin(ann, Exit.REFUSED)

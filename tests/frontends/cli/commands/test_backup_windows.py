@@ -129,8 +129,8 @@ def test_placeholders_keep_their_versions_night_after_night(ann, cloud, monkeypa
     assert not cloud.downloaded
 
 
-@pytest.mark.full
-def test_a_computer_that_replaces_a_lost_one_keeps_the_versions_of_its_placeholders(ann, cloud, tmp_path):
+@pytest.mark.safety
+def test_a_replacement_computer_keeps_the_stored_content_of_cloud_placeholders(ann, cloud, tmp_path):
     (disk := tmp_path / "disk").mkdir()
     ann("kit", "-o", tmp_path / "kit")
     ann.backup("--to", disk, code=None)
@@ -196,8 +196,8 @@ def test_a_first_backup_of_placeholders_alone_says_that_nothing_is_backed_up(ann
     assert not cloud.downloaded
 
 
-@pytest.mark.full
-def test_a_renamed_placeholder_keeps_its_content_under_the_old_name(ann, cloud):
+@pytest.mark.safety
+def test_a_renamed_cloud_placeholder_keeps_its_stored_content_under_the_old_name(ann, cloud):
     ann.backup()
     cloud.evict("sub/c")
     os.utime(ann.docs / "sub/c", (rounded_up := int((ann.docs / "sub/c").stat().st_mtime) + 1, rounded_up))
@@ -316,8 +316,8 @@ def test_a_put_fails_only_for_placeholders_that_are_not_stored(ann, cloud):
     assert [one["key"] for one in ann("put", "-r", "docs", code=1).documents if "error" in one] == ["docs/d"]
 
 
-@pytest.mark.full
-def test_compaction_moves_the_stored_versions_of_placeholders(ann, cloud):
+@pytest.mark.safety
+def test_compact_keeps_the_stored_content_of_cloud_placeholders(ann, cloud):
     write(ann.docs, files := {f"photo{number}": Random(number).randbytes(40_000).hex() for number in range(12)})
     ann.backup()
     kept = {name: files.pop(name) for name in ("photo0", "photo1")}

@@ -113,8 +113,9 @@ def test_without_a_node_the_command_empties_the_bin_itself(alone: Capsa, tmp_pat
     assert alone("ls") == (0, [])
 
 
-@pytest.mark.full
-def test_at_a_terminal_it_is_asked_whether_the_bin_is_to_be_emptied(alone: Capsa, tmp_path: Path) -> None:
+@pytest.mark.safety
+@pytest.mark.steady
+def test_bin_empty_at_a_terminal_deletes_nothing_without_confirmation(alone: Capsa, tmp_path: Path) -> None:
     alone("put", write(tmp_path / "a", b"a" * 100_000))
     alone("rm", "a")
     for answer in ("", "n", "yes, but no"):
@@ -172,3 +173,20 @@ def test_a_version_can_be_restored_for_30_days_and_no_more_is_promised(alone: Ca
 def test_what_makes_no_sense_is_refused(capsa: Capsa, words: list[str]) -> None:
     code, [told] = capsa("bin", *words)
     assert (code, told["error"]["kind"]) == (2, "usage")
+
+
+@pytest.mark.safety
+def test_bin_empty_spares_removed_content_that_a_snapshot_or_another_file_needs(alone: Capsa, tmp_path: Path) -> None:
+    contents = {name: os.urandom(5_000_000) for name in ("in-snapshot", "copied", "unneeded")}
+    for name, content in contents.items():
+        run_well(alone.home, "put", write(tmp_path / name, content), "--as", f"{name}/file", "--copies", "0")
+    alone("snapshot", "in-snapshot", "--name", "kept")
+    run_well(alone.home, "cp", "copied/file", "copy")
+    run_well(alone.home, "rm", "-r", *contents)
+
+    assert run_well(alone.home, "bin", "empty", "--yes").last["bytes"] >= len(contents["unneeded"])
+
+    run_well(alone.home, "get", "in-snapshot/file", "--at", "kept", "-o", str(tmp_path / "from snapshot"))
+    run_well(alone.home, "get", "copy", "-o", str(tmp_path / "from copy"))
+    assert (tmp_path / "from snapshot").read_bytes() == contents["in-snapshot"]
+    assert (tmp_path / "from copy").read_bytes() == contents["copied"]

@@ -40,7 +40,8 @@ def test_only_the_removed_files_of_a_folder_are_written(deleted):
     ]
 
 
-def test_a_different_file_stays_and_the_command_says_how_to_get_the_restored_one(deleted):
+@pytest.mark.safety
+def test_bin_restore_does_not_overwrite_a_different_local_file(deleted):
     (deleted.docs / "a").write_text("another")
     assert "capsa get -r docs/a -o DIR" in str(deleted("bin", "restore", "docs/a", code=1))
     deleted("get", "-r", "docs/a", "-o", "out")

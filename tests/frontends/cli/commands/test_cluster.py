@@ -62,7 +62,8 @@ def test_a_refused_command_creates_nothing(folder, capsys, typed, code, said):
     assert not folder.exists()
 
 
-def test_a_cluster_is_removed_only_with_consent(folder, capsys):
+@pytest.mark.safety
+def test_cluster_remove_deletes_nothing_without_confirmation(folder, capsys):
     run_in_thread(Cluster(folder).create(1))
     assert main(["cluster", "remove"]) == 7
     assert main(["cluster", "stop", "../1"]) == 2

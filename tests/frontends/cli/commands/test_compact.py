@@ -153,8 +153,8 @@ def test_a_packed_file_is_copied_renamed_removed_and_restored_by_itself(ann):
     ann("verify", "--deep")
 
 
-@pytest.mark.gate
-def test_compact_frees_the_room_of_removed_files_and_keeps_snapshots_and_ids(ann):
+@pytest.mark.safety
+def test_compact_frees_the_space_of_removed_files_and_every_snapshot_still_restores(ann):
     first = leave_few(ann)
     write(ann.docs, {"many/0": b"changed"})
     ann.backup()
@@ -179,8 +179,8 @@ def test_compact_frees_the_room_of_removed_files_and_keeps_snapshots_and_ids(ann
     assert "docs/many/1" not in listed(ann)
 
 
-@pytest.mark.full
-def test_what_a_put_stored_is_moved_only_with_all(ann):
+@pytest.mark.safety
+def test_compact_invalidates_the_caps_from_put_only_with_the_option_all(ann):
     files = leave_few(ann, "put", "-r", "docs")
     before = listed(ann)["docs/many/1"]
     assert not before["movable"]
@@ -191,7 +191,7 @@ def test_what_a_put_stored_is_moved_only_with_all(ann):
     assert (by_cap(ann, before["cap"]), by_cap(ann, listed(ann)["docs/many/1"]["cap"])) == (None, files["many/1"])
 
 
-@pytest.mark.full
+@pytest.mark.safety
 @pytest.mark.parametrize(
     "commands",
     [
@@ -202,7 +202,7 @@ def test_what_a_put_stored_is_moved_only_with_all(ann):
     ],
     ids=["shared", "shared and renamed", "in a shared folder", "published"],
 )
-def test_what_others_may_read_is_never_moved(ann, commands):
+def test_compact_keeps_the_caps_of_shared_and_published_files_valid(ann, commands):
     files = leave_few(ann)
     cap = listed(ann)["docs/many/1"]["cap"]
     for command in commands:

@@ -40,9 +40,11 @@ def rebuild(home: Path, capfd: pytest.CaptureFixture[str]) -> tuple[int, dict[st
     return code, json.loads(capfd.readouterr().out)
 
 
-@pytest.mark.gate
+@pytest.mark.safety
 @pytest.mark.parametrize("what", ["whole", "gone", "garbage", "truncated"])
-def test_the_index_comes_back(what: str, home: Path, tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
+def test_files_are_readable_after_doctor_rebuilds_a_lost_or_damaged_index(
+    what: str, home: Path, tmp_path: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
     index = home / "store" / "index.db"
     match what:
         case "gone":

@@ -55,7 +55,8 @@ def test_a_file_that_was_stored_after_the_forgotten_snapshot_still_gets_one(ann)
     assert ann.restored("--at", extra)["draft"] == "only stored"
 
 
-def test_keep_rules_spare_the_last_intact_version(ann):
+@pytest.mark.safety
+def test_keep_rules_spare_the_last_intact_version_of_a_file_that_is_corrupt_on_the_target(ann):
     first, intact = back_up(ann, "--to", ann.usb), read(ann.docs)
     before = objects_of(ann.usb)
     write(ann.docs, {"sub/film": film("second")})

@@ -211,7 +211,9 @@ def test_a_members_data_moves_to_another_member(ann, terminal, monkeypatch):
         ann.backup()
 
 
-def test_the_last_backup_that_a_full_friend_has_is_not_given_up(ann):
+@pytest.mark.safety
+@pytest.mark.steady
+def test_free_older_spares_the_last_snapshot_that_a_full_holder_has(ann):
     with with_friends(ann, "Ben", limit="8MB"):
         ann.make("large", 6 * MB)
         copied = ann.backup().last["snapshot"]["id"]
@@ -260,7 +262,8 @@ def test_outdated_metadata_is_not_called_removed_files(ann, terminal):
 # --- what stays
 
 
-def test_nothing_is_deleted_without_a_yes(ann, terminal):
+@pytest.mark.safety
+def test_free_deletes_nothing_without_confirmation(ann, terminal):
     back_up_large(ann)
     delete(ann)
     assert "docs/large" in ann("free", "deleted", "docs", code=Exit.REFUSED).stderr
@@ -272,7 +275,8 @@ def test_nothing_is_deleted_without_a_yes(ann, terminal):
     assert terminal.suggestions().keys() == {"deleted", "local-copy"}
 
 
-def test_a_file_stays_if_its_exclusion_ends_during_the_question(ann, terminal):
+@pytest.mark.safety
+def test_free_excluded_spares_a_file_whose_exclusion_ends_during_the_confirmation_prompt(ann, terminal):
     back_up_large(ann)
     exclude(ann)
     said = terminal("free", "excluded", "docs", answer=lambda: not (ann.docs / ".capsaignore").unlink(), code=1)
@@ -316,6 +320,7 @@ def recover_without_restoring(ann):
     ann.backup("--adopt")
 
 
+@pytest.mark.safety
 @pytest.mark.parametrize(
     "change",
     [
@@ -329,7 +334,7 @@ def recover_without_restoring(ann):
         lambda ann: shutil.rmtree(ann.docs),
     ],
 )
-def test_a_file_that_is_still_wanted_is_neither_offered_nor_removed(ann, terminal, change):
+def test_free_neither_suggests_nor_removes_a_file_that_is_still_needed(ann, terminal, change):
     back_up_large(ann)
     change(ann)
     assert terminal.suggestions().keys().isdisjoint(CHANGES)
@@ -337,7 +342,8 @@ def test_a_file_that_is_still_wanted_is_neither_offered_nor_removed(ann, termina
         assert ann("free", what, "docs", "--yes").last["removed"] == 0
 
 
-def test_forgetting_earlier_versions_names_the_deleted_files_that_go_with_them(ann):
+@pytest.mark.safety
+def test_free_older_names_the_deleted_files_that_it_removes_and_refuses_if_one_is_back_on_disk(ann):
     back_up_large(ann)
     ann.make("note", 10)
     delete(ann)
@@ -346,7 +352,8 @@ def test_forgetting_earlier_versions_names_the_deleted_files_that_go_with_them(a
     assert "Back up the folder first" in ann("free", "older", "docs", "--yes", code=Exit.REFUSED).stderr
 
 
-def test_nothing_is_freed_after_a_mass_change_until_it_is_acknowledged(ann, terminal):
+@pytest.mark.safety
+def test_free_is_refused_after_a_mass_change_until_the_change_is_acknowledged(ann, terminal):
     for size in (20_000, 10):
         for number in range(30):
             ann.make(str(number), size)
@@ -357,7 +364,8 @@ def test_nothing_is_freed_after_a_mass_change_until_it_is_acknowledged(ann, term
     assert "older" in terminal.suggestions()
 
 
-def test_an_interrupted_removal_is_finished_by_a_repeat(ann, terminal, monkeypatch):
+@pytest.mark.safety
+def test_an_interrupted_free_is_completed_by_running_it_again(ann, terminal, monkeypatch):
     def die(*arguments):
         raise LostConnectionError("The node has stopped.")
 
@@ -370,7 +378,8 @@ def test_an_interrupted_removal_is_finished_by_a_repeat(ann, terminal, monkeypat
     assert ann("du").last["here"] < MB
 
 
-def test_the_only_copy_is_not_given_up(ann, terminal):
+@pytest.mark.safety
+def test_free_local_copy_is_refused_if_there_is_no_other_copy(ann, terminal):
     ann.backup(code=Exit.FEWER_COPIES)
     assert not terminal.suggestions()
     ann("free", "local-copy", "docs", "--yes", code=Exit.REFUSED)

@@ -147,8 +147,9 @@ def test_people_see_what_is_new_and_a_summary(network: Network, tree: Path, tmp_
     assert tree_of(tmp_path / "d4") == tree_of(tree / "d4")
 
 
+@pytest.mark.safety
 @pytest.mark.steady
-def test_another_file_in_place_is_refused_and_the_rest_comes(network: Network, tree: Path, tmp_path: Path) -> None:
+def test_get_overwrites_a_different_local_file_only_with_force(network: Network, tree: Path, tmp_path: Path) -> None:
     mine = tmp_path / "d5" / "f5.txt"
     mine.parent.mkdir()
     mine.write_text("mine")

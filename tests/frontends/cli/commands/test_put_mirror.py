@@ -11,8 +11,10 @@ from tests.frontends.cli.commands.putting import Capsa, capsa, fill, photos
 __all__ = ["capsa", "photos"]
 
 
-@pytest.mark.gate
-def test_what_is_gone_at_home_leaves_the_view_after_a_snapshot(capsa: Capsa, photos: Path) -> None:
+@pytest.mark.safety
+def test_put_mirror_makes_a_snapshot_before_removing_files_and_refuses_a_mass_removal(
+    capsa: Capsa, photos: Path
+) -> None:
     fill(photos, *(f"sea/{number}" for number in range(20)))
     assert capsa("put", "-r", "photos")[0] == 0
     (photos / "sea" / "1").unlink()

@@ -29,8 +29,9 @@ def read(folder):
     return {path.name: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
 
 
-@pytest.mark.full
-def test_recover_and_one_command_undo_all_that_a_thief_did(tmp_path):
+@pytest.mark.safety
+@pytest.mark.steady
+def test_recover_and_bin_restore_undo_a_ransomware_attack_that_also_emptied_the_bin(tmp_path):
     ann, ben, new, docs = (tmp_path / name for name in ("ann", "ben", "new", "docs"))
     words = run_well(ann, "init", "--name", "Ann", "--copies", "1").last["phrase"]
     nodes = [start(ann)]

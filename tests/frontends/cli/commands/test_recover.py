@@ -151,7 +151,8 @@ def test_a_typing_error_in_a_kit_is_to_be_compared_with_the_paper(tmp_path: Path
     assert (told.code, "Line 3 of" in told.stderr, "Compare it with the paper" in told.stderr) == (2, True, True)
 
 
-def test_a_kit_never_replaces_a_file(tmp_path: Path) -> None:
+@pytest.mark.safety
+def test_kit_does_not_overwrite_an_existing_file(tmp_path: Path) -> None:
     run_well(tmp_path / "ann", "init")
     (tmp_path / "kit.txt").write_text("mine")
     assert run(tmp_path / "ann", "kit", "-o", str(tmp_path / "kit.txt")).code == 7

@@ -87,8 +87,9 @@ def refusal(outcome, root):
     return " ".join(map(str, outcome.last["error"].values()))
 
 
+@pytest.mark.safety
 @pytest.mark.parametrize("gone", ["keys/network", "store/index.db"])
-def test_a_friends_data_directory_restores_the_owners_files_and_is_only_read(lost, gone):
+def test_recover_from_a_friends_data_directory_restores_the_files_and_changes_nothing_there(lost, gone):
     (lost / "ben" / gone).unlink()
     before = tree(lost / "ben")
     found = recover(lost, lost / "ben")

@@ -31,7 +31,8 @@ def listed(home):
         return [one.key for one in client.ls("lake/")]
 
 
-def test_added_files_are_counted_and_removed_only_after_confirmation(lake, monkeypatch):
+@pytest.mark.safety
+def test_bin_restore_removes_added_files_only_after_confirmation(lake, monkeypatch):
     home, good = lake
     counted = run_well(home, "bin", "restore", "--at", good)
     assert counted.documents == [{"added": 2}] and "2 files were added since. None was removed" in counted.stderr
@@ -76,7 +77,8 @@ def test_a_folder_must_be_named_and_must_not_be_backed_up(lake, tmp_path):
     assert listed(home) == ["lake/disk/file", "lake/new", "lake/table/old"]
 
 
-def test_nothing_is_removed_if_a_file_is_not_restored(lake):
+@pytest.mark.safety
+def test_bin_restore_removes_no_added_file_if_another_file_could_not_be_restored(lake):
     home, good = lake
     run_well(home, "mv", "lake/table/old", "lake/renamed")
     with capsa.Client(home) as client:

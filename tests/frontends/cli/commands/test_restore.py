@@ -41,8 +41,8 @@ def refuse(monkeypatch, name, code=errno.ENOTSUP):
     monkeypatch.setattr(os, name, refused)
 
 
-@pytest.mark.gate
-def test_an_existing_folder_gets_what_differs_and_is_overwritten_only_after_a_yes_and_a_backup(ann):
+@pytest.mark.safety
+def test_restore_overwrites_and_deletes_local_files_only_after_confirmation_and_a_backup_of_them(ann):
     (ann.docs / "b").chmod(0o600)
     ann.backup()
     stamp, inode = (ann.docs / "a").stat().st_mtime_ns, (ann.docs / "b").stat().st_ino
@@ -64,8 +64,8 @@ def test_an_existing_folder_gets_what_differs_and_is_overwritten_only_after_a_ye
     assert read("undo/docs") == {"a": "x", "later/extra": "extra"}
 
 
-@pytest.mark.full
-def test_delete_spares_what_was_excluded_or_unreadable_then(ann, monkeypatch):
+@pytest.mark.safety
+def test_restore_delete_spares_files_that_the_backup_excluded_or_could_not_read(ann, monkeypatch):
     write(
         ann.docs,
         {
@@ -94,16 +94,16 @@ def test_delete_spares_what_was_excluded_or_unreadable_then(ann, monkeypatch):
     }
 
 
-@pytest.mark.full
-def test_delete_refuses_a_snapshot_that_does_not_know_what_was_left_out(ann):
+@pytest.mark.safety
+def test_restore_delete_refuses_a_snapshot_that_does_not_record_its_exclusions(ann):
     ann("put", "-r", "docs", "--exclude", "b")
     ann("snapshot", "docs")
     ann("restore", "docs", "-o", ".", "--delete", "--yes", code=7)
     assert read(ann.docs) == AS_IT_WAS
 
 
-@pytest.mark.full
-def test_what_cannot_be_backed_up_is_neither_overwritten_nor_deleted(ann, monkeypatch):
+@pytest.mark.safety
+def test_restore_neither_overwrites_nor_deletes_a_file_that_it_cannot_back_up_first(ann, monkeypatch):
     ann.backup()
     write(ann.docs, {"a": "mine", "extra": "mine"})
     with monkeypatch.context() as patch:
@@ -129,8 +129,8 @@ def test_a_file_that_changes_after_the_question_stays_and_no_backup_runs_meanwhi
     assert (read(ann.docs), locked) == (AS_IT_WAS | {"b": "B"}, [True])
 
 
-@pytest.mark.full
-def test_nothing_is_written_or_deleted_through_a_planted_link(ann):
+@pytest.mark.safety
+def test_restore_neither_writes_nor_deletes_through_a_symbolic_link(ann):
     (ann.docs / "absolute").symlink_to("/nowhere")
     ann.backup()
     write(ann.folder, {"secret/c": "secret", "secret/d": "secret"})

@@ -135,7 +135,8 @@ def test_the_restore_of_one_file_does_not_hide_a_disk_that_is_not_mounted(ann, m
     ann("backup", "docs", code=7)
 
 
-def test_files_that_are_edited_after_they_were_saved_are_neither_replaced_nor_deleted(ann, monkeypatch):
+@pytest.mark.safety
+def test_restore_neither_overwrites_nor_deletes_a_file_that_is_edited_during_the_restore(ann, monkeypatch):
     ann.backup()
     write(ann.docs, {"a": "saved", "b": "saved", "extra": "saved", "other": "saved"})
     for name in ("b", "other"):  # removing these names changes the status of the files, but is no edit
@@ -373,8 +374,9 @@ def test_a_file_is_found_by_either_form_of_its_name_and_by_its_long_path(ann):
     assert sum(line["size"] == len("deep") for line in ann("ls").documents) == 1
 
 
+@pytest.mark.safety
 @pytest.mark.parametrize("pattern", ["sub", "/sub/", "docs/sub", "sub/*", "./docs/sub"])
-def test_patterns_limit_what_is_restored_and_what_is_deleted(ann, pattern):
+def test_restore_overwrites_and_deletes_only_files_that_its_patterns_select(ann, pattern):
     write(ann.docs, {"sub/own": "old"})
     ann.backup()
     changed = {"a": "mine", "extra": "mine", "sub/own": "mine", "sub/in/own": "mine"}

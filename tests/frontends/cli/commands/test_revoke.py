@@ -90,8 +90,10 @@ def test_a_revoked_member_is_out_and_its_invitee_stays(tmp_path: Path) -> None:
             stop_all(nodes)
 
 
-@pytest.mark.full
-def test_last_copies_are_fetched_or_named_and_yes_still_revokes(tmp_path: Path) -> None:
+@pytest.mark.safety
+def test_revoke_names_the_files_that_would_lose_their_last_copy_and_stops_if_fetching_them_fails(
+    tmp_path: Path,
+) -> None:
     with running_network(tmp_path) as network:
         ann = network.ann
         run_well(ann, "put", "-", "--as", "film", "--copies", "1", stdin=os.urandom(300_000))

@@ -56,7 +56,8 @@ def test_one_that_fails_does_not_stop_the_rest(network: Network, folder: str) ->
     assert paths_of(network, f"{folder}/") == [f"{folder}/deep/sky"]
 
 
-def test_a_folder_goes_with_all_that_is_in_it_and_nothing_beside_it(network: Network, folder: str) -> None:
+@pytest.mark.safety
+def test_rm_of_a_folder_spares_a_folder_whose_name_begins_the_same(network: Network, folder: str) -> None:
     told = run_well(network.ann, "rm", "-r", "--dry-run", folder).documents
     assert [(line["key"], line["released"], line["versions"]) for line in told] == [
         (f"{folder}/{name}", 0, 1) for name in ("deep/sky", "sea", "song")
@@ -86,7 +87,10 @@ def test_what_cannot_be_meant_is_refused(network: Network, words: tuple[str, ...
     assert run(network.ann, "rm", *words).code == 2
 
 
-def test_what_is_retained_stays_and_its_neighbours_go(network: Network, folder: str, tmp_path: Path) -> None:
+@pytest.mark.safety
+def test_rm_refuses_a_retained_file_and_removes_the_rest_of_its_folder(
+    network: Network, folder: str, tmp_path: Path
+) -> None:
     path = f"{folder}/sea"
     kept = run_well(network.ann, "put", str(tmp_path / "album" / "sea"), "--as", path, "--retain", "10y").last
     assert (kept["unchanged"], kept["new_bytes"]) == (False, 0)

@@ -63,8 +63,11 @@ def test_a_folder_is_had_as_it_was(network: Network, tmp_path: Path) -> None:
     assert run(network.ann, "get", "days/same", "--at", "today", "--version", "1").code == 2
 
 
+@pytest.mark.safety
 @pytest.mark.steady
-def test_snapshots_are_forgotten_by_name_or_by_rules(network: Network, tmp_path: Path) -> None:
+def test_forget_deletes_only_the_selected_snapshots_and_a_dry_run_deletes_none(
+    network: Network, tmp_path: Path
+) -> None:
     for number in range(4):
         put(network, tmp_path / "rules", {"file": "x" * 1000 * (number + 1)})
         run_well(network.ann, "snapshot", "rules", *(() if number else ("--name", "rule 0")))
@@ -86,9 +89,11 @@ def test_snapshots_are_forgotten_by_name_or_by_rules(network: Network, tmp_path:
     assert [line["version"] for line in run_well(network.ann, "history", "rules/file").documents] == [4, 3]
 
 
-@pytest.mark.full
+@pytest.mark.safety
 @pytest.mark.steady
-def test_only_older_versions_that_no_other_snapshot_shows_go_with_one(network: Network, tmp_path: Path) -> None:
+def test_forget_keeps_versions_that_are_current_or_retained_or_in_another_snapshot(
+    network: Network, tmp_path: Path
+) -> None:
     folder = tmp_path / "old"
     put(network, folder, {"never shown": "1", "shown twice": "1", "current": "1", "retained": "1"})
     run_well(network.ann, "put", str(folder / "retained"), "--as", "old/retained", "--retain", "1y")

@@ -23,8 +23,9 @@ __all__ = ["ann", "days"]
 pytestmark = pytest.mark.gate
 
 
-@pytest.mark.parametrize("local_copy", ["yes", pytest.param("no", marks=pytest.mark.full)])
-def test_every_snapshot_comes_back_from_a_copy_of_the_disk_with_the_words_alone(ann, local_copy):
+@pytest.mark.safety
+@pytest.mark.parametrize("local_copy", ["yes", "no"])
+def test_recover_restores_every_snapshot_from_a_copy_of_the_target_and_the_recovery_words(ann, local_copy):
     first = ann.backup("--to", ann.usb, "--local-copy", local_copy)
     assert "All backups of this computer go to the target" in first.stderr
     nights = {first.last["snapshot"]["id"]: read(ann.docs)}
@@ -43,8 +44,9 @@ def test_every_snapshot_comes_back_from_a_copy_of_the_disk_with_the_words_alone(
     assert len(list(copy.glob("*/*/segments"))) == 1
 
 
+@pytest.mark.safety
 @pytest.mark.parametrize("name", few(["renamed", "note"]))
-def test_a_restore_spares_a_file_whose_saved_copy_is_only_on_an_absent_disk(ann, name):
+def test_restore_spares_a_local_file_whose_only_stored_copy_is_on_an_unplugged_target(ann, name):
     ann.backup("--to", ann.usb, "--local-copy", "no")
     backed_up = read(ann.docs)
     (ann.docs / "sub/film").rename(ann.docs / name)
@@ -190,8 +192,8 @@ def test_its_finder_gets_no_name_content_or_secret_and_cannot_write_to_it_or_rec
     assert files_of(ann.usb) == before and not eve.home.exists()
 
 
-@pytest.mark.full
-def test_a_computer_that_has_lost_its_store_does_not_hide_the_last_state(ann):
+@pytest.mark.safety
+def test_a_computer_that_has_lost_its_store_does_not_replace_the_last_backup_on_the_target(ann):
     ann.backup("--to", ann.usb)
     good, plug_in = read(ann.docs), ann.unplug(ann.usb)
     write(ann.docs, {"note": "second"})
@@ -203,8 +205,8 @@ def test_a_computer_that_has_lost_its_store_does_not_hide_the_last_state(ann):
     assert ann.restored() == good
 
 
-@pytest.mark.full
-def test_the_local_copy_is_not_dropped_for_a_rotten_one_and_can_be_fetched_again(ann):
+@pytest.mark.safety
+def test_dropping_the_local_copy_loses_nothing_if_the_copy_on_the_target_is_corrupt(ann):
     ann.backup("--to", ann.usb)
     flip(objects_of(ann.usb)[0])
     ann.backup("--local-copy", "no")
@@ -292,8 +294,8 @@ def test_damage_on_the_disk_is_repaired(ann, damage, words):
     assert ann.restored() == read(ann.docs)
 
 
-@pytest.mark.full
-def test_space_is_freed_after_the_bins_period_but_not_while_a_mass_change_is_unacknowledged(ann, days):
+@pytest.mark.safety
+def test_a_target_deletes_no_expired_data_while_a_mass_change_is_unacknowledged(ann, days):
     ann("target", "add", ann.usb, "--bin-days", "5")
     ann.backup()
     large = objects_of(ann.usb)[0]
@@ -331,8 +333,8 @@ def test_a_recovered_computer_restores_what_ransomware_removed_before_the_last_u
     assert ann.restored() == good
 
 
-@pytest.mark.full
-def test_a_target_is_removed_only_once_nothing_is_only_there_or_by_force(ann):
+@pytest.mark.safety
+def test_target_remove_first_fetches_the_data_that_only_the_target_has_or_requires_force(ann):
     ann.backup("--to", ann.usb, "--local-copy", "no")
     name, plug_in = ann("target", "list").last["name"], ann.unplug(ann.usb)
     assert "--force" in ann("target", "remove", name, code=1).stderr
@@ -450,8 +452,8 @@ def test_an_incomplete_update_is_named_and_the_last_complete_one_is_restored(ann
     assert ann.restored("--at", when) == good
 
 
-@pytest.mark.full
-def test_a_recovery_from_a_disk_that_has_lost_an_object_is_no_success(ann):
+@pytest.mark.safety
+def test_recover_from_a_target_that_has_lost_a_segment_reports_the_loss(ann):
     ann.backup("--to", ann.usb)
     write(ann.docs, {"new": film("new"), "newer": film("newer")})
     before = objects_of(ann.usb)

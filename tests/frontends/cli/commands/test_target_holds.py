@@ -37,7 +37,8 @@ def overfill(ann, room=1000):
     return ann.backup(code=Exit.FEWER_COPIES)
 
 
-def test_a_clock_that_jumps_ahead_once_deletes_nothing_from_a_full_disk(ann):
+@pytest.mark.safety
+def test_a_full_target_deletes_nothing_when_the_clock_jumps_ahead_once(ann):
     ann.fill_disk()
     ann("target", "sync", "--drop-removed", code=1)
     for day in (100, 100, 99.9, 2):
@@ -152,7 +153,8 @@ def test_nothing_is_deleted_until_the_catalog_of_an_old_image_is_joined_with_the
     assert ann(*EMPTY, "--yes").last["bytes"] > 5 * MB
 
 
-def test_emptying_a_disk_that_lacks_earlier_snapshots_is_refused(ann):
+@pytest.mark.safety
+def test_bin_empty_is_refused_on_a_target_that_lacks_earlier_snapshots(ann):
     ann.make("early", MB)
     ann.backup("--to", ann.usb, "--local-copy", "no")
     (ann.docs / "early").unlink()

@@ -118,7 +118,8 @@ def test_emptying_frees_a_full_disk_now(ann, local_copy):
     ann.check_recovery()
 
 
-def test_without_a_yes_the_loss_is_named_and_nothing_is_written(ann, monkeypatch):
+@pytest.mark.safety
+def test_bin_empty_on_a_target_names_the_files_and_deletes_nothing_without_confirmation(ann, monkeypatch):
     ann.remove_large()
     before, questions = files_of(ann.usb), []
     assert "docs/large" in ann(*EMPTY, code=Exit.REFUSED).stderr
@@ -146,7 +147,8 @@ def test_a_program_previews_and_empties(ann):
     assert ann.stored < MB
 
 
-def test_emptying_keeps_the_last_version_of_a_changed_file_whose_new_version_does_not_fit(ann):
+@pytest.mark.safety
+def test_bin_empty_on_a_full_target_keeps_the_old_version_of_a_file_whose_new_version_does_not_fit(ann):
     ann.make("large", 3 * MB)
     ann.backup("--to", ann.usb)
     before, ann.capacity = read(ann.docs), ann.used + 1000
@@ -168,7 +170,8 @@ def test_emptying_keeps_a_file_that_was_stored_again_and_is_only_in_the_bin_of_t
     assert ann.restored() == read(ann.docs)
 
 
-def test_emptying_is_neither_done_nor_suggested_during_a_mass_change(ann):
+@pytest.mark.safety
+def test_bin_empty_on_a_target_is_refused_and_not_suggested_during_a_mass_change(ann):
     for number in range(60):
         ann.make(f"photo {number}", 50_000)
     ann.backup("--to", ann.usb)
@@ -180,7 +183,8 @@ def test_emptying_is_neither_done_nor_suggested_during_a_mass_change(ann):
     assert "mass change" in ann(*EMPTY, "--yes", code=Exit.REFUSED).stderr
 
 
-def test_nothing_is_emptied_while_this_computer_lacks_data(ann):
+@pytest.mark.safety
+def test_bin_empty_on_a_target_is_refused_while_this_computer_lacks_data(ann):
     ann.remove_large()
     ann.make("unsaved", 2 * MB)
     plug = ann.unplug(ann.usb)
@@ -195,7 +199,8 @@ def test_nothing_is_emptied_while_this_computer_lacks_data(ann):
     assert ann.stored > 6 * MB
 
 
-def test_emptying_keeps_retained_data_while_no_other_clock_confirms_the_time(ann):
+@pytest.mark.safety
+def test_bin_empty_on_a_target_keeps_retained_data_while_no_other_clock_confirms_the_time(ann):
     ann.backup("--to", ann.usb)
     (path := ann.folder / "contract").write_bytes(random.Random(0).randbytes(3 * MB))
     ann("put", path, "--retain", "1d", "--copies", 0)
@@ -205,7 +210,8 @@ def test_emptying_keeps_retained_data_while_no_other_clock_confirms_the_time(ann
     assert ann.stored > 3 * MB
 
 
-def test_emptying_leaves_the_data_of_another_computer(ann):
+@pytest.mark.safety
+def test_bin_empty_on_a_target_spares_the_data_of_another_computer(ann):
     ann.remove_large()
     ann.recover(ann.usb)
     ann(*EMPTY, "--yes")

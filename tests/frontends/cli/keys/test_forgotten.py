@@ -90,7 +90,8 @@ def test_only_the_owners_words_repair_the_keystore(ann, damage):
     assert ann.accepted() == [NEW]
 
 
-def test_wrong_words_change_nothing(ann):
+@pytest.mark.safety
+def test_a_passphrase_reset_with_wrong_recovery_words_leaves_the_keystore_unchanged(ann):
     before = ann.home.keystore_file.read_bytes()
     assert "another owner" in ann.reset(phrase_of(bytes(32))).stderr
     assert ann.reset(ann.words.partition(" ")[2]).code == 2

@@ -62,7 +62,8 @@ def test_a_wrong_method_is_told_the_right_ones(site: Site) -> None:
         assert (answer.status, answer.headers["allow"]) == (status, "DELETE, GET, HEAD, OPTIONS, PUT")
 
 
-def test_what_is_retained_or_absent_is_not_removed(site: Site) -> None:
+@pytest.mark.safety
+def test_http_delete_refuses_a_retained_or_missing_file(site: Site) -> None:
     assert site.file("PUT", "kept", b"x", "?retain=1d").status == 201
     assert site.file("DELETE", "kept").status == 409
     assert site.file("DELETE", "never stored").status == 404

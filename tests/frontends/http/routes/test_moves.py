@@ -20,7 +20,8 @@ def test_a_folder_is_copied_and_moved(site):
     assert site.file("GET", "drafts/letter").status == 404
 
 
-def test_what_would_lose_a_file_is_refused(site):
+@pytest.mark.safety
+def test_an_http_move_that_would_lose_a_file_is_refused(site):
     for path, data in (("left", b"1"), ("twin", b"1"), ("right", b"2")):
         site.file("PUT", path, data)
     for status, body in (

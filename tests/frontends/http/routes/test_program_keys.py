@@ -71,7 +71,8 @@ def test_a_key_serves_no_other_route(site):
     assert len(routes) > 50 and site.ask("GET", "/metrics", None, headers).status == 403
 
 
-def test_without_delete_a_program_only_hides(site):
+@pytest.mark.safety
+def test_an_http_client_without_the_delete_permission_destroys_no_version(site):
     mine, folder = program(site)
     for data in (b"1", b"2"):
         version = mine.file("PUT", path := f"{folder}/k", data).json["version"]

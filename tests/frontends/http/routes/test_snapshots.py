@@ -72,3 +72,19 @@ def test_an_imported_snapshot_is_listed_read_and_brought_back(site, tmp_path):
     assert site.call("POST", "/snapshots/restore", {"key": "old", "at": made["id"]}).status == 200
     assert site.call("DELETE", f"/snapshots/{made['id']}").status == 200
     assert site.file("GET", "old/a").body == b"then"
+
+
+@pytest.mark.safety
+@pytest.mark.steady
+def test_http_delete_of_a_snapshot_keeps_the_other_snapshots_and_the_current_file(site: Site) -> None:
+    ids = {}
+    for content in (b"first", b"second", b"third"):
+        site.file("PUT", "drafts/letter", content)
+        ids[content] = site.call("POST", "/snapshots", {"prefix": "drafts"}).json["id"]
+
+    assert site.call("DELETE", f"/snapshots/{ids.pop(b'second')}").status == 200
+
+    for content, snapshot in ids.items():
+        assert site.file("GET", "drafts/letter", query=f"?at={snapshot}").body == content
+        assert site.call("DELETE", f"/snapshots/{snapshot}").status == 200
+    assert site.file("GET", "drafts/letter").body == b"third"
