@@ -9,12 +9,13 @@ import pytest
 
 from capsa.client.needs.offload import FileOffloader
 from capsa.core.control.copies import Evict, Evicted
+from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep
 from capsa.errors import OverstrainedError
 from capsa.node.copies.survey import Survey
 from capsa.testing.world.world import simulate
 from tests.scenarios.household import LARGE, Household
 
-pytestmark = pytest.mark.gate
+pytestmark = pytest.mark.safety
 
 
 def fail_local_reads(patch, method):
@@ -70,5 +71,22 @@ def test_a_holder_keeps_evicted_blocks_while_the_proofs_of_other_copies_cannot_b
 
     async def find_owner(home):
         return home.home.owner
+
+    simulate(main, 0)
+
+
+def test_a_node_is_not_ready_to_leave_while_the_proofs_of_other_copies_cannot_be_checked(tmp_path, monkeypatch):
+    async def main(world):
+        ann = Household(world, tmp_path, ["ben"])
+        await ann.grid.gather()
+        await ann.put("film", wait=True)
+        await ann.invite("cid")
+        await ann.invite("dan")
+        await asyncio.sleep(60)
+        fail_local_reads(monkeypatch, "sample")
+        await ann.at("ben", lambda home: home.link.ask(Leave(LeaveStep.BEGIN), LeaveReply))
+        await asyncio.sleep(120)
+        reply = await ann.at("ben", lambda home: home.link.ask(Leave(), LeaveReply))
+        assert reply.stuck > 0
 
     simulate(main, 0)

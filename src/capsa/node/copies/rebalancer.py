@@ -259,7 +259,7 @@ class Rebalancer(Component):
         if surplus:
             order = self._survey.layout(part).order
             wanted = {i: one for i, one in wanted.items() if self._config.node not in order(i)[: one.before_drop]}
-        return await self._prove(part, layout, here, wanted, for_deletion=True)
+        return await self._prove(part, layout, here, wanted)
 
     async def _find_left_behind(self, part: ClaimPart) -> _RemoteCopies:
         """Check the remote copies of the blocks that a departing node keeps on disk until it has left.
@@ -276,25 +276,18 @@ class Rebalancer(Component):
         # A former member's blocks want no copies, because no node would accept them.
         member = self._peers.members.roster.is_member(part.owner)
         wanted = {index: Redundancy(part.blocks[index][2].copies if member else 0, at_home) for index in here}
-        # A node whose bucket cannot be read any more must still be able to leave.
-        return await self._prove(part, layout, here, wanted, for_deletion=False)
+        return await self._prove(part, layout, here, wanted)
 
     async def _prove(
-        self,
-        part: ClaimPart,
-        layout: Layout,
-        here: Sequence[int],
-        wanted: Mapping[int, Redundancy],
-        *,
-        for_deletion: bool,
+        self, part: ClaimPart, layout: Layout, here: Sequence[int], wanted: Mapping[int, Redundancy]
     ) -> _RemoteCopies:
         """Ask other nodes for proofs of storage, to decide which local blocks of a claim part may be deleted.
 
         `here` lists the indexes of all local blocks. `wanted` has the required copies of each candidate for deletion,
-        by its index. All other blocks must stay. `Survey.prove` describes `for_deletion`.
+        by its index. All other blocks must stay.
         """
         asked = {index: layout.likely_holders(index, one.before_drop) for index, one in wanted.items()}
-        holders = (await self._survey.prove(part.ids, asked, for_deletion=for_deletion)).holders
+        holders = (await self._survey.prove(part.ids, asked, for_deletion=True)).holders
         needs = {
             index: layout.need(index, one.before_drop, holders[index])
             for index, one in wanted.items()
