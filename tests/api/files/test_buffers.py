@@ -1,9 +1,10 @@
-"""A program may reuse its buffer as soon as capsa asks for the next piece or the next file."""
+"""Data passes intact between capsa and a program's own buffers and streams."""
 
 from __future__ import annotations
 
 import asyncio
 import io
+import tarfile
 from array import array
 
 import pytest
@@ -11,6 +12,7 @@ import pytest
 import capsa
 from capsa.api.files.put import NewFile
 from capsa.api.files.stream_bridge import AHEAD_MAX
+from capsa.errors import UsageError
 from tests.node.network import noise
 
 pytestmark = pytest.mark.gate
@@ -70,3 +72,36 @@ async def test_several_files_that_are_generated_in_one_buffer_keep_their_own_con
 
     await client.write_several(files())
     assert [await client.read(name) for name in ("one", "two")] == [b"one", b"two"]
+
+
+class RawStream(io.RawIOBase):
+    """An unbuffered stream that takes a limited number of bytes at a time, and keeps them without copying."""
+
+    def __init__(self, limit):
+        self.limit = limit
+        self.pieces = []
+
+    def write(self, data):
+        self.pieces.append(data[: self.limit])
+        return len(self.pieces[-1])
+
+
+@pytest.fixture
+async def film(client, tmp_path):
+    content = noise(3_000_000)
+    (tmp_path / "docs").mkdir()
+    (tmp_path / "docs" / "film").write_bytes(content)
+    await client.backup(tmp_path / "docs")
+    return content
+
+
+async def test_a_tar_archive_is_whole_in_a_stream_with_short_writes(client, film):
+    stream = RawStream(limit=65_536)
+    await client.restore_as_tar("docs", stream)
+    with tarfile.open(fileobj=io.BytesIO(b"".join(stream.pieces))) as archive:
+        assert archive.extractfile("docs/film").read() == film
+
+
+async def test_a_tar_archive_fails_in_a_stream_that_takes_nothing(client, film):
+    with pytest.raises(UsageError, match="takes no more"):
+        await client.restore_as_tar("docs", RawStream(limit=0))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 from collections.abc import Awaitable, Callable
 from operator import itemgetter
 from pathlib import Path
@@ -21,6 +22,24 @@ from capsa.errors import CapsaError, UnreachableError, UsageError
 
 if TYPE_CHECKING:
     from capsa.client.gets.tar_stream import TarStream
+
+
+class _CallersStream:
+    """Writes all bytes to a caller's stream, which may take only some of them at a time, or keep what it is given."""
+
+    def __init__(self, out: Writable) -> None:
+        self._out = out
+
+    def write(self, data: memoryview, /) -> None:
+        # The data is copied, because its buffer is reused for the next chunk.
+        left = memoryview(data.tobytes())
+        while left:
+            written = self._out.write(left)
+            if not isinstance(self._out, io.RawIOBase):
+                return
+            if not isinstance(written, int) or written <= 0:
+                raise UsageError("The stream takes no more of the tar archive.", "Pass a blocking stream.")
+            left = left[written:]
 
 
 async def restore_as_tar(
@@ -51,7 +70,7 @@ async def restore_as_tar(
         if begin is not None:
             await begin(done)
         reader = connection.reader(listed=True)
-        stream = TarStream(reader, out, connection.workers, privileged=options.get("privileged", False))
+        stream = TarStream(reader, _CallersStream(out), connection.workers, privileged=options.get("privileged", False))
         async with RestoreTally(connection, plan, report) as tally:
             for names, version in members:
                 await _add_member(stream, "/".join(names), version, tally, progress)
