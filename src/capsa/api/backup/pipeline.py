@@ -162,7 +162,9 @@ class _FinalSteps(Struct):
         """
         summary = self.summary
         try:
-            if await fetch_local_copy(self.connection, summary.key, self.request.progress):
+            if await fetch_local_copy(
+                self.connection, summary.key, self.request.progress, self.request.settings.local_copy
+            ):
                 summary.remote = 0
         except CapsaError as error:
             summary.warnings += (f"The local copy of {summary.key} is not complete. {error.message} {error.hint}",)

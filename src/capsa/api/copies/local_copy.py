@@ -83,8 +83,7 @@ def note_choice(root: Path, path: str, choice: str) -> None:
     if choice == "no":
         _write_state(root, path, _DECLINED)
     elif choice == "yes":
-        may_be_dropped = earlier != _KEEPS if earlier else bool(LOCAL_COPIES.read(root).unreadable)
-        _write_state(root, path, _FETCH_PENDING if may_be_dropped else _KEEPS)
+        _write_state(root, path, _KEEPS if earlier == _KEEPS else _FETCH_PENDING)
     elif earlier == _DECLINED:
         _write_state(root, path, _DROPS)
 
@@ -106,14 +105,16 @@ async def drop_local_copy(connection: CommandContext, path: str) -> int:
     return await connection.files().dropper.drop_folder(path)
 
 
-async def fetch_local_copy(connection: CommandContext, path: str, progress: Progress) -> bool:
+async def fetch_local_copy(connection: CommandContext, path: str, progress: Progress, choice: str = "auto") -> bool:
     """Fetch the local copy of a folder if the owner has asked for it back; return whether it was asked for.
 
     Raises `NoSpaceError` before anything is fetched if it would not fit, and the first error if a file is out of reach.
     The next call then tries again.
     """
     link, home = connection.link, connection.home
-    if _read_state(home.root, path) != _FETCH_PENDING:
+    state = _read_state(home.root, path)
+    # This backup's own choice counts even if the disk has refused to record it.
+    if state != _FETCH_PENDING and (choice != "yes" or state == _KEEPS):
         return False
     contents = await connection.contents()
     preview = FileOffloader(link, contents, home=home.node, undo=True, dry_run=True)
@@ -136,7 +137,7 @@ def _read_state(root: Path, path: str) -> bytes:
 
 
 def _write_state(root: Path, path: str, value: bytes) -> None:
-    with suppress_and_log(CapsaError, reason="A full disk must not keep the owner from dropping the local copy."):
+    with suppress_and_log(CapsaError, reason="Without the record, `auto` follows where the files are now."):
         LOCAL_COPIES.put(root, value, _record_name(path))
 
 

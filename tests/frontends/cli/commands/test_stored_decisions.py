@@ -50,10 +50,25 @@ def test_a_damaged_choice_of_the_local_copy_is_reported_and_can_be_made_again(an
     assert "whether a folder keeps a local copy" in ann("status").last["files"]["sentence"]
 
     write(ann.docs, {"old": "replaced"})
-    ann.backup("--local-copy", "yes")
     ann("acknowledge", "--unreadable-records")
+    ann.backup("--local-copy", "yes")
 
     assert ann("status").last["files"]["safety"] == "safe"
+    ann.unplug(ann.usb)
+    assert ann.restored("--at", first) == files
+
+
+@pytest.mark.gate
+def test_the_local_copy_is_fetched_back_even_if_that_choice_cannot_be_recorded(ann):
+    files = read(ann.docs)
+    first = ann.backup("--to", ann.usb, "--local-copy", "no").last["snapshot"]["id"]
+    [record] = ann.home.glob("snapshots/local-copy-*")
+    record.unlink()
+    record.mkdir()
+    write(ann.docs, {"sub/film": "replaced"})
+
+    ann.backup("--local-copy", "yes")
+
     ann.unplug(ann.usb)
     assert ann.restored("--at", first) == files
 
