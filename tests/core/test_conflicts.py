@@ -9,9 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.core.catalog.entries import Dot, RemovalEntry, VersionEntry, encode_entry, read_entry
-from capsa.core.catalog.removals import (
-    VersionVector,
-)
+from capsa.core.catalog.removals import VersionVector
 from capsa.core.catalog.view import PathView
 from capsa.core.conflicts import as_tracked, conflicting_versions, vector_for_acknowledgement, vector_for_write
 from capsa.core.files.pages import Kind

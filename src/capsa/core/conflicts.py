@@ -18,9 +18,7 @@ from msgspec.structs import replace
 
 from capsa.core.catalog.branches import writer_of
 from capsa.core.catalog.entries import Dot, VersionEntry
-from capsa.core.catalog.removals import (
-    WRITER_SIZE,
-)
+from capsa.core.catalog.removals import WRITER_SIZE
 from capsa.core.catalog.view import PathView
 from capsa.core.ids import NodeId
 

@@ -6,9 +6,7 @@ import pytest
 
 from capsa.core.catalog.branches import separate
 from capsa.core.catalog.entries import Dot, PackedVersion, Packing, RemovalEntry
-from capsa.core.catalog.removals import (
-    Tombstone,
-)
+from capsa.core.catalog.removals import Tombstone
 from capsa.core.catalog.view import PathView
 from capsa.core.files.pages import Kind
 

@@ -11,10 +11,7 @@ from msgspec.structs import replace
 from capsa.core.catalog.entries import Dot, VersionEntry, encode_entry, read_entry
 from capsa.core.catalog.lookup import PathStatus
 from capsa.core.catalog.moves import RENAMES_MAX, Route, former_roots, plan_step
-from capsa.core.catalog.removals import (
-    CapRoot,
-    Tombstone,
-)
+from capsa.core.catalog.removals import CapRoot, Tombstone
 from capsa.core.catalog.view import PathView
 from capsa.core.files.pages import Kind
 from capsa.errors import RefusedError

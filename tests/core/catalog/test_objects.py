@@ -13,12 +13,7 @@ from capsa.core.catalog.entries import Dot, RemovalEntry, read_entry
 from capsa.core.catalog.histories import Edit, VersionPolicy, delete, history_of, overwrite
 from capsa.core.catalog.labels import NO_LABELS, Labels, Versioning, labels_of, stable_version_id, with_labels
 from capsa.core.catalog.notes import as_entries, attributes_of, describe
-from capsa.core.catalog.removals import (
-    Marker,
-    Note,
-    Tombstone,
-    decode_removal,
-)
+from capsa.core.catalog.removals import Marker, Note, Tombstone, decode_removal
 from capsa.core.catalog.view import PathView
 from capsa.core.encoding import encode
 from capsa.core.files.uploads import PartRecord, UploadRecord, open_record, seal_record

@@ -9,9 +9,7 @@ from capsa.api.backup import mass_changes
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.catalog.labels import Labels, with_labels
 from capsa.core.catalog.notes import as_entries
-from capsa.core.catalog.removals import (
-    Tombstone,
-)
+from capsa.core.catalog.removals import Tombstone
 from capsa.core.catalog.view import PathView
 from capsa.core.files.pages import Kind
 from capsa.core.health.mass_changes import ChangeTally, ChangeWatch, FolderChange

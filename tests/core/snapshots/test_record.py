@@ -6,9 +6,7 @@ import pytest
 
 from capsa.core.catalog.branches import separate
 from capsa.core.catalog.entries import Dot, RemovalEntry
-from capsa.core.catalog.removals import (
-    tombstones_in,
-)
+from capsa.core.catalog.removals import tombstones_in
 from capsa.core.snapshots.record import was_forgotten
 
 MAKER, OTHER = b"m" * 32, b"o" * 32

@@ -39,7 +39,7 @@ def test_a_failed_garbage_collection_appears_in_the_debug_log_without_its_messag
 
 def test_a_failed_garbage_collection_is_a_warning_of_a_successful_backup(ann, failing_collection):
     done = ann.backup()
-    assert "Expired data could not be deleted from" in done.stderr
+    assert "Garbage collection has failed on" in done.stderr
     assert "capsa: debug" not in done.stderr
 
 

@@ -30,7 +30,7 @@ from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError, LostConnectionError, RefusedError
 from capsa.platform.processes import kill_group, start_group
 from capsa.runtime import Lane, Workers
-from capsa.suppression import log_suppressed
+from capsa.suppression import log_suppressed, printing_suppressed
 
 LOOK_S: Final = 300.0
 COMMAND_S: Final = 60.0
@@ -189,7 +189,7 @@ def main() -> None:
     """Run one health check in a worker process, with the alert destination that the node sends on stdin."""
     path, to, passed_s = msgspec.json.decode(sys.stdin.buffer.readline(), type=tuple[bytes, str | Destinations, float])
     root = Path(os.fsdecode(path))
-    with closing(ThreadWorkers()) as workers:
+    with printing_suppressed(), closing(ThreadWorkers()) as workers:
         alarms = DesktopAlarms(root, [to], workers) if isinstance(to, str) else RemoteAlarms(root, to, workers)
         try:
             asyncio.run(alarms.ask_node(passed_s))

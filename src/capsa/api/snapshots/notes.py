@@ -68,6 +68,7 @@ class StateFiles:
         with suppress(OSError):
             make_folder(self._folder, parents=False)
             write_unsynced(new, data)
+            remove_checksum(self._root, self._folder / name)
             replace_file(new, self._folder / name)
             write_checksum(self._root, self._folder / name, data)
 

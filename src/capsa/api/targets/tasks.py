@@ -57,7 +57,7 @@ from capsa.suppression import log_suppressed, suppress_and_log
 _BIN_DAYS_MAX: Final = 3650
 
 MayDelete = Callable[[], Awaitable[bool]]
-"""A callback that says whether data may be deleted from a target now. It is called at most once a day per target."""
+"""A callback that says whether data may be deleted from a target now. It is called only if a deletion is planned."""
 
 
 class AddedTarget(Struct, frozen=True):
@@ -292,7 +292,7 @@ async def _delete_expired(connection: CommandContext, line: TargetLine) -> tuple
         return (await run_task(connection, Task.COLLECT, line.id)).freed, ()
     except CapsaError as error:
         log_suppressed(error, reason="The target has been updated, and a later update collects its garbage.")
-        return 0, (f"Expired data could not be deleted from {line.name}. {error.message}",)
+        return 0, (f"Garbage collection has failed on {line.name}. {error.message}",)
 
 
 async def note_shared_disks(connection: CommandContext, source: Path) -> list[str]:

@@ -27,12 +27,7 @@ from capsa.core.catalog.folds import MERGES_MAX, MergeProgress, seen_by
 from capsa.core.catalog.heads import Head, make_head
 from capsa.core.catalog.histories import HistoryItem
 from capsa.core.catalog.pages import NewPage
-from capsa.core.catalog.removals import (
-    CapRoot,
-    Tombstone,
-    VersionVector,
-    tombstones_in,
-)
+from capsa.core.catalog.removals import CapRoot, Tombstone, VersionVector, tombstones_in
 from capsa.core.catalog.update import Update, insert
 from capsa.core.claims import RELEASE_CLAIMS_MAX, make_release, page_claim
 from capsa.core.conflicts import Vector, as_tracked, is_tracked, vector_for_write

@@ -18,9 +18,7 @@ from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.client.needs.walk import NeededData
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.moves import Identity, can_be_renewed, identity_of
-from capsa.core.catalog.removals import (
-    shared_roots,
-)
+from capsa.core.catalog.removals import shared_roots
 from capsa.core.catalog.scan import PathRange
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pack_usage import Footprint, PackUsage, PackUse, estimate_use

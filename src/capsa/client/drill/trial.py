@@ -29,9 +29,7 @@ from capsa.client.needs.walk import NeededData
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.heads import Head, Relation, compare, newest
-from capsa.core.catalog.removals import (
-    removed_by,
-)
+from capsa.core.catalog.removals import removed_by
 from capsa.core.catalog.scan import PathRange
 from capsa.core.control.catalog import DescribeDevice, DeviceReport, FetchRemoteHeads, FetchTargetHeads
 from capsa.core.control.status import Holders, Unfinished, UnfinishedReply

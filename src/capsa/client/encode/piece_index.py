@@ -23,10 +23,7 @@ from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import Inner, Leaf, PageRef, fetch_root
-from capsa.core.catalog.removals import (
-    removed_by,
-    tombstones_in,
-)
+from capsa.core.catalog.removals import removed_by, tombstones_in
 from capsa.core.control.commands import Done
 from capsa.core.control.packs import PIECE_NAME_SIZE, FindPieces, NotePieces, PiecesFound
 from capsa.core.files.caps import Cap

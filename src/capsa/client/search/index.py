@@ -16,9 +16,7 @@ from typing import Final, TypeAlias
 
 from capsa.client.catalog.contents import CatalogView
 from capsa.core.catalog.entries import StoredEntry
-from capsa.core.catalog.removals import (
-    tombstones_in,
-)
+from capsa.core.catalog.removals import tombstones_in
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView, UnionCursor
 from capsa.core.encryption import BLOCK_SIZE_MAX

@@ -15,9 +15,7 @@ from capsa.client.catalog.contents import CatalogView
 from capsa.client.commit.recorder import CatalogTransaction, Recorder
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import make_note
-from capsa.core.catalog.removals import (
-    removed_by,
-)
+from capsa.core.catalog.removals import removed_by
 from capsa.core.catalog.view import PathView
 from capsa.core.ids import NodeId
 

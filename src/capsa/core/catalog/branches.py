@@ -24,11 +24,7 @@ from capsa.core.catalog.entries import (
 )
 from capsa.core.catalog.notes import describe
 from capsa.core.catalog.pages import Inner, Page, PageRef, Place, Steps, fetch_at, fetch_root, places_in
-from capsa.core.catalog.removals import (
-    Tombstone,
-    removed_by,
-    tombstones_in,
-)
+from capsa.core.catalog.removals import Tombstone, removed_by, tombstones_in
 from capsa.core.catalog.scan import Cursor, PathRange
 from capsa.core.ids import NodeId
 from capsa.errors import IntegrityError

@@ -13,9 +13,7 @@ from collections.abc import Collection, Iterable
 from msgspec.structs import replace
 
 from capsa.core.catalog.entries import Dot, VersionEntry
-from capsa.core.catalog.removals import (
-    Tombstone,
-)
+from capsa.core.catalog.removals import Tombstone
 
 
 class Lineage:

@@ -11,9 +11,7 @@ from capsa.advice import at_terminal
 from capsa.core.catalog.entries import REMOVES_MAX, Dot, VersionEntry
 from capsa.core.catalog.lineage import Lineage
 from capsa.core.catalog.lookup import PathStatus
-from capsa.core.catalog.removals import (
-    shared_roots,
-)
+from capsa.core.catalog.removals import shared_roots
 from capsa.core.catalog.view import PathView
 from capsa.core.files.names import SEPARATOR, last_part
 from capsa.core.files.pages import Kind

@@ -12,11 +12,7 @@ from typing import Final
 from msgspec.structs import astuple, replace
 
 from capsa.core.catalog.entries import FIELDS, Dot, PackedVersion, Packing, RemovalEntry, VersionEntry
-from capsa.core.catalog.removals import (
-    MARK_SIZE,
-    Note,
-    decode_removal,
-)
+from capsa.core.catalog.removals import MARK_SIZE, Note, decode_removal
 from capsa.core.files.attributes import Attributes
 from capsa.core.ids import ClaimId
 from capsa.errors import FormatError

@@ -16,15 +16,7 @@ from capsa.core.catalog.entries import Dot, Entry, NewerEntry, RemovalEntry, Sto
 from capsa.core.catalog.lineage import Lineage
 from capsa.core.catalog.notes import pin_if_shared, with_note, with_notes
 from capsa.core.catalog.pages import Inner, PageRef, Place, Steps, fetch_at
-from capsa.core.catalog.removals import (
-    Marker,
-    Note,
-    Tombstone,
-    VersionVector,
-    decode_removal,
-    removed_by,
-    shared_roots,
-)
+from capsa.core.catalog.removals import Marker, Note, Tombstone, VersionVector, decode_removal, removed_by, shared_roots
 from capsa.core.catalog.scan import Cursor, PathRange
 from capsa.core.encoding import encode
 

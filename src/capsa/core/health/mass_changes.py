@@ -13,9 +13,7 @@ from msgspec.structs import replace
 from capsa.advice import advise
 from capsa.core.catalog.entries import Count, VersionEntry
 from capsa.core.catalog.labels import NO_LABELS, labels_of
-from capsa.core.catalog.removals import (
-    removed_by,
-)
+from capsa.core.catalog.removals import removed_by
 from capsa.core.catalog.view import PathView
 from capsa.core.files.names import SEPARATOR
 from capsa.core.health.diagnosis.findings import Finding, Level

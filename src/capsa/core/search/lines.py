@@ -18,11 +18,7 @@ from typing import Final, NamedTuple, TypeAlias, cast
 import msgspec
 
 from capsa.core.catalog.entries import Dot, NewerEntry, StoredEntry, VersionEntry
-from capsa.core.catalog.removals import (
-    Marker,
-    Tombstone,
-    decode_removal,
-)
+from capsa.core.catalog.removals import Marker, Tombstone, decode_removal
 from capsa.core.search.patterns import plain
 
 REMOVED: Final = 1

@@ -29,10 +29,7 @@ from capsa.core.catalog.pages import (
     places_in,
     seal_page,
 )
-from capsa.core.catalog.removals import (
-    Note,
-    notes_in,
-)
+from capsa.core.catalog.removals import Note, notes_in
 from capsa.core.catalog.scan import PathRange
 from capsa.core.compression import Compressor
 from capsa.core.encoding import encode

@@ -11,9 +11,7 @@ from msgspec import Meta
 
 from capsa.core.catalog.entries import Count, Device
 from capsa.core.catalog.pages import PageRef
-from capsa.core.catalog.removals import (
-    Tombstone,
-)
+from capsa.core.catalog.removals import Tombstone
 from capsa.core.encoding import decode, encode, without_added
 from capsa.core.files.names import PATH_SIZE_MAX
 from capsa.core.files.pages import INLINE_SIZE_MAX

@@ -11,9 +11,7 @@ from collections.abc import Iterable, Sequence
 from capsa.core.catalog.entries import Dot, RemovalEntry, StoredEntry
 from capsa.core.catalog.entry_copy import is_mergeable_entry
 from capsa.core.catalog.pages import PageRef, Steps
-from capsa.core.catalog.removals import (
-    tombstones_in,
-)
+from capsa.core.catalog.removals import tombstones_in
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView, UnionCursor
 

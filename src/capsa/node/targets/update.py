@@ -743,7 +743,7 @@ class TargetUpdater(Component):
                     if size is None:
                         raise
                     # The daily portion must get past an object whose requests keep failing.
-                    log_suppressed(error, reason="A full check reports an object that cannot be read.")
+                    log_suppressed(error, reason="The unreadable object is reported if the owner runs a full check.")
                 return position
             if store.outage is not None:
                 raise store.outage
