@@ -243,6 +243,28 @@ def _creations(tree: ast.AST) -> set[str]:
     return found
 
 
+def _vanishing_errors(tree):
+    """The numbers of the lines that catch every `CapsaError` or `Exception`, and neither raise nor use the error."""
+
+    def is_broad(classes):
+        return any(re.search(r"\b(CapsaError|Exception|BaseException)\b", ast.unparse(one)) for one in classes)
+
+    def passes_on(handler):
+        inside = list(ast.walk(handler))
+        uses_error = any(isinstance(node, ast.Name) and node.id == handler.name for node in inside)
+        return uses_error or any(isinstance(node, ast.Raise) for node in inside)
+
+    lines = []
+    for node in _nodes(tree):
+        if isinstance(node, ast.Call):
+            function = getattr(node.func, "attr", getattr(node.func, "id", ""))
+            if function == "suppress" and is_broad(node.args):
+                lines.append(node.lineno)
+        elif isinstance(node, ast.ExceptHandler) and is_broad([node.type]) and not passes_on(node):
+            lines.append(node.lineno)
+    return lines
+
+
 def _where(module: Path) -> str:
     return module.relative_to(SOURCE).as_posix()
 
@@ -324,6 +346,27 @@ def test_one_module_creates_the_folders_and_files_of_a_data_directory():
 )
 def test_what_creates_a_folder_or_a_file_is_seen(source):
     assert _creations(ast.parse(source))
+
+
+@pytest.mark.gate
+def test_no_module_suppresses_every_error_without_a_trace():
+    found = {_where(module): lines for module in MODULES if (lines := _vanishing_errors(_tree(module)))}
+    assert not found, "catch a specific error, report it, or log it with capsa.suppression"
+
+
+@pytest.mark.parametrize(
+    ("source", "vanishes"),
+    [
+        ("with suppress(OSError, CapsaError): work()", True),
+        ("with contextlib.suppress(Exception): work()", True),
+        ("try: work()\nexcept errors.CapsaError: result = None", True),
+        ("with suppress(NotFoundError): work()", False),
+        ("try: work()\nexcept CapsaError as error: report(error)", False),
+        ("try: work()\nexcept BaseException: clean_up(); raise", False),
+    ],
+)
+def test_a_vanishing_error_is_told_from_a_handled_one(source, vanishes):
+    assert bool(_vanishing_errors(ast.parse(source))) is vanishes
 
 
 def test_the_scripts_of_the_web_ui_have_no_import_cycle():

@@ -55,7 +55,9 @@ def _run(words: Sequence[str], screen: Screen) -> int:
         # argparse raises `SystemExit` after it has printed the help.
         return Exit.DONE if ended.code in (0, None) else Exit.USAGE
     screen.json, screen.quiet = options.json, options.quiet
-    # Imported lazily, because help needs no logging.
+    if not os.environ.get("CAPSA_DEBUG"):
+        return _run_command(options, screen)
+    # Imported lazily, because help and completion need no logging.
     from capsa.suppression import printing_suppressed
 
     with printing_suppressed():

@@ -46,6 +46,7 @@ def damage_largest(objects):
     remove_parity(path)
 
 
+@pytest.mark.safety
 def test_keep_rules_spare_the_last_intact_version_if_listing_the_newer_blocks_fails_once(ann, monkeypatch):
     first = ann.backup("--to", ann.usb, "--local-copy", "no").last["snapshot"]["id"]
     intact = read(ann.docs)
@@ -63,6 +64,7 @@ def test_keep_rules_spare_the_last_intact_version_if_listing_the_newer_blocks_fa
     assert ann.restored("--at", first) == intact
 
 
+@pytest.mark.safety
 def test_status_reports_a_mass_change_that_a_full_disk_cannot_record(ann, monkeypatch):
     write(ann.docs, {str(number): "good" for number in range(30)})
     ann.backup("--to", ann.usb)
