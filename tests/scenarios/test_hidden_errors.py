@@ -72,7 +72,7 @@ def test_a_disk_that_returns_with_unreadable_state_files_is_recorded_without_a_c
         assert line.condition is Condition.UNREADABLE
 
 
-def test_a_failed_daily_check_of_a_disk_shows_in_the_status_until_the_next_update(tell):
+def test_a_failed_daily_check_of_a_disk_shows_in_the_status_until_it_succeeds(tell):
     @tell
     async def story(ann):
         await fail_daily_check(ann, BucketError("The target does not answer."))
@@ -82,6 +82,16 @@ def test_a_failed_daily_check_of_a_disk_shows_in_the_status_until_the_next_updat
 
         await asyncio.sleep(REST_SECONDS_MAX + LOOK_SECONDS)
         assert await is_green(ann)
+
+
+def test_a_daily_check_that_keeps_failing_is_repeated_and_stays_in_the_status(tell):
+    @tell
+    async def story(ann):
+        failure = BucketError("The target does not answer.")
+        await fail_daily_check(ann, failure)
+        with mock.patch.object(TargetStore, "scrub", side_effect=failure):
+            await asyncio.sleep(REST_SECONDS_MAX + 4 * LOOK_SECONDS)
+            assert not await is_green(ann)
 
 
 def test_a_disk_that_is_unplugged_during_its_daily_check_appears_only_in_the_debug_log(tell, caplog):

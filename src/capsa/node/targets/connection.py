@@ -104,6 +104,8 @@ class TargetConnection(Component):
 
         That blocks garbage collection until a further update has run.
         """
+        self.has_failed_check = False
+        """Whether the last daily check has failed. The check is then repeated after each automatic update."""
         self.next_update_at = -math.inf
         """The event loop time before which the target is not updated automatically.
 

@@ -543,7 +543,7 @@ class TargetKeeper(Component, TaskOwner):
             return
         with suppress_and_log(CapsaError, reason="The status shows a target that is absent, outdated or failing."):
             record = self.registry.get(connection.id)
-            is_daily = not 0 <= self._clock.now() - record.upkeep < UPKEEP_SECONDS
+            is_daily = connection.has_failed_check or not 0 <= self._clock.now() - record.upkeep < UPKEEP_SECONDS
             if connection.address.kind.is_removable:
                 await connection.locate()
                 # The disk may have been emptied while it was unplugged.
@@ -574,7 +574,9 @@ class TargetKeeper(Component, TaskOwner):
             name = self.registry.get(connection.id).name
             await self._note_failure(connection.id, _with_target_name(error, name).message)
             connection.next_update_at = loop_time() + REST_SECONDS_MAX
+            connection.has_failed_check = True
             raise
+        connection.has_failed_check = False
         if is_damaged:
             await self.work(Task.UPDATE, connection.id, Progress())
 
