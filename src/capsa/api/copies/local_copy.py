@@ -24,7 +24,7 @@ from capsa.core.health.targets import protecting
 from capsa.core.text.quantities import show_size
 from capsa.errors import CapsaError, NoSpaceError
 from capsa.stores.health_records import Codec, RecordKind
-from capsa.suppression import suppress_and_log
+from capsa.suppression import log_suppressed, suppress_and_log
 
 _SAMPLE: Final = 64
 """The number of files that are sampled to see whether a folder has a local copy. A backup treats all alike."""
@@ -50,7 +50,7 @@ LOCAL_COPIES: Final = RecordKind(
     "whether a folder keeps a local copy",
     "snapshots/local-copy-*",
     Codec[bytes](bytes, _decode),
-    "If you had made that choice yourself, make it again.",
+    "If you had chosen that, choose it again; discarding the damaged record keeps the new choice.",
     holds_warnings=False,
 )
 
@@ -70,7 +70,10 @@ async def wants_local_copy(
         return False
     wants = await _choose(connection, sources, size, earlier) if choice == "auto" else choice == "yes"
     for path in sources.stored_paths:
-        if choice != "auto":
+        if choice == "yes" and not any(earlier) and not await _is_stored(await connection.contents(), path):
+            # A first backup has nothing to fetch back.
+            _write_state(root, path, _KEEPS)
+        elif choice != "auto":
             note_choice(root, path, choice)
         elif not (wants and _FETCH_PENDING in earlier):
             _write_state(root, path, _KEEPS if wants else _DROPS)
@@ -137,8 +140,19 @@ def _read_state(root: Path, path: str) -> bytes:
 
 
 def _write_state(root: Path, path: str, value: bytes) -> None:
-    with suppress_and_log(CapsaError, reason="Without the record, `auto` follows where the files are now."):
+    try:
         LOCAL_COPIES.put(root, value, _record_name(path))
+    except CapsaError as error:
+        log_suppressed(error, reason="The choice of a local copy applies to this command even if it cannot be saved.")
+        # An outdated record would mislead later backups. Without a record, they look at where the files are.
+        with suppress_and_log(CapsaError, reason="The health status reports a record that cannot be read."):
+            LOCAL_COPIES.put(root, None, _record_name(path))
+
+
+async def _is_stored(contents: CatalogView, path: str) -> bool:
+    async for _ in contents.scan_folder(path):
+        return True
+    return False
 
 
 def _record_name(path: str) -> str:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import errno
 import os
+from unittest import mock
 
 import pytest
 
@@ -25,7 +27,7 @@ def flip_first_bit(path):
 
 
 @pytest.mark.safety
-def test_a_damaged_record_of_forgotten_files_costs_no_other_file_its_snapshot(ann):
+def test_backup_puts_a_deleted_file_into_a_snapshot_if_the_record_of_forgotten_files_is_damaged(ann):
     ann("forget", ann.backup("--to", ann.usb).last["snapshot"]["id"])
     [record] = ann.home.glob("snapshots/given up *")
     flip_first_bit(record)
@@ -71,6 +73,23 @@ def test_the_local_copy_is_fetched_back_even_if_that_choice_cannot_be_recorded(a
 
     ann.unplug(ann.usb)
     assert ann.restored("--at", first) == files
+
+
+@pytest.mark.gate
+def test_a_local_copy_that_was_dropped_on_a_full_disk_can_be_fetched_back(ann):
+    ann.backup("--to", ann.usb, "--local-copy", "yes")
+    with mock.patch("capsa.stores.health_records.write_file", side_effect=OSError(errno.ENOSPC, "full")):
+        ann.backup("--local-copy", "no")
+    ann.backup("--local-copy", "yes")
+    ann.unplug(ann.usb)
+    assert ann.restored() == read(ann.docs)
+
+
+@pytest.mark.gate
+def test_a_first_backup_does_not_search_for_a_local_copy_to_fetch_back(ann):
+    with mock.patch("capsa.api.copies.local_copy.FileOffloader") as fetcher:
+        ann.backup("--to", ann.usb, "--local-copy", "yes")
+    fetcher.assert_not_called()
 
 
 def test_a_damaged_cache_reads_as_empty(tmp_path):
