@@ -6,6 +6,7 @@ one. Every `Reading` therefore lists the unreadable records, and no writer repla
 - A *damaged* record is renamed to `NAME.damaged` before a new one is written. So backups go on and can record new
   warnings, while the renamed file counts as unreadable until the owner discards it.
 - A record that the system refuses to read may be intact, so it is left alone, and the write fails.
+- If a warning cannot be written and the work goes on, an empty `NAME.damaged` keeps the health status from being green.
 
 Each kind keeps the file names and the encoding with which it was released. A node of an earlier release may still run
 after an upgrade. It reads the same files, and would delete data that a warning protects if they had been moved.
@@ -35,12 +36,14 @@ from capsa.platform.durable_files import remove_file, replace_file, retry_while_
 from capsa.platform.files import open_file
 from capsa.platform.locks import folder_locked
 from capsa.stores.checksums import fails_checksum, remove_checksum, write_checksum
-from capsa.stores.ownership import make_folder, write_file
+from capsa.stores.ownership import make_folder, open_or_create, write_file
+from capsa.suppression import suppress_and_log
 
 T = TypeVar("T")
 
 _SET_ASIDE: Final = ".damaged"
 _DAMAGED: Final = "it is damaged"
+_EARLIER_LOST: Final = "it was damaged, or could not be saved"
 _SIZE_MAX: Final = 1024**3
 """The size limit of a record in bytes. The largest ones list all files that a backup could not read."""
 
@@ -127,7 +130,7 @@ class RecordKind(Struct, Generic[T], frozen=True):
                 except OSError as error:
                     reasons[path] = reason_of(error)
             # These are listed last, so that a record which a writer sets aside meanwhile is seen in one of its places.
-            reasons |= {self._path(root, name): _DAMAGED for name in self._list(root, _SET_ASIDE)}
+            reasons |= {self._path(root, name): _EARLIER_LOST for name in self._list(root, _SET_ASIDE)}
         except OSError as error:
             reasons[(root / self.file).parent] = reason_of(error)
         unreadable = (
@@ -177,6 +180,16 @@ class RecordKind(Struct, Generic[T], frozen=True):
                 write_file(path, content)
                 write_checksum(root, path, content)
             return after
+
+    def note_unsaved(self, root: Path, name: str = "") -> None:
+        """Report a record as unreadable because a warning could not be written into it. This raises no error.
+
+        The note is an empty file, for which even a full disk usually has space.
+        """
+        path = self._path(root, name)
+        with suppress_and_log(OSError, reason="The disk takes nothing, so only the command can show the warning."):
+            os.close(open_or_create(_aside(path)))
+            sync_folder(path.parent)
 
     @contextmanager
     def discarding(self, root: Path) -> Iterator[None]:

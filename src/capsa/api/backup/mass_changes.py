@@ -22,7 +22,7 @@ from capsa.core.messages import OldHeads
 from capsa.errors import CapsaError, UnknownKindError
 from capsa.runtime import Lane
 from capsa.stores.health_records import RecordKind, as_json, as_msgpack, name_for
-from capsa.suppression import suppress_and_log
+from capsa.suppression import log_suppressed, suppress_and_log
 
 _PRECAUTION: Final = "Meanwhile, no space is freed on targets."
 WATCH: Final = RecordKind("mass changes", "changes.json", as_json(ChangeWatch, "since", "hit"), _PRECAUTION)
@@ -51,8 +51,11 @@ def check_changes(root: Path) -> list[Finding]:
 def note_folder_change(root: Path, change: FolderChange) -> None:
     """Remember a mass change that a backup has noticed, if it hit most files and none is noted for the folder yet."""
     if change.is_most:
-        with suppress_and_log(CapsaError, reason="The last good snapshot must be pinned even if the disk is full."):
+        try:
             FOLDER_CHANGES.update(root, lambda earlier: earlier or change, name_for(change.key))
+        except CapsaError as error:
+            log_suppressed(error, reason="The last good snapshot must be pinned even if the disk is full.")
+            FOLDER_CHANGES.note_unsaved(root, name_for(change.key))
 
 
 def was_compared(root: Path, heads: bytes) -> bool:

@@ -8,7 +8,7 @@ from functools import partial
 
 import msgspec
 
-from capsa.api.drill.record import change_drills, read_drills
+from capsa.api.drill.record import DRILLS, change_drills, read_drills
 from capsa.api.home.connection import CommandContext
 from capsa.api.keystore.kit import check_words, try_printed_card
 from capsa.api.members.lost_catalogs import find_lost_catalogs, record_lost_catalogs
@@ -22,7 +22,7 @@ from capsa.core.control.commands import Done
 from capsa.core.drill import SAMPLE_SIZE, SEED_SIZE, Drill, DrillHistory, Miss, Outcome, with_targets
 from capsa.errors import CapsaError, LostConnectionError, UnreachableError
 from capsa.runtime import Lane
-from capsa.suppression import suppress_and_log
+from capsa.suppression import log_suppressed, suppress_and_log
 
 
 async def drill(
@@ -63,8 +63,12 @@ async def try_and_record(connection: CommandContext, order: DrillOptions) -> Dri
         overtaken = latest.problem and latest.failed != history.failed
         return latest if overtaken and not has_lost_files else latest.after(done, suspects, now)
 
-    with suppress_and_log(CapsaError, reason="The drill's result is returned even if it cannot be recorded."):
+    try:
         await connection.workers.run(Lane.DISK, change_drills, root, record)
+    except CapsaError as error:
+        log_suppressed(error, reason="The drill's result is returned even if it cannot be recorded.")
+        if done.outcome is Outcome.LOST:
+            await connection.workers.run(Lane.DISK, DRILLS.note_unsaved, root)
     return done
 
 

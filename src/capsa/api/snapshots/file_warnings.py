@@ -17,7 +17,7 @@ from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.ids import NodeId
 from capsa.errors import CapsaError
 from capsa.stores.health_records import RecordKind, as_msgpack, name_for
-from capsa.suppression import suppress_and_log
+from capsa.suppression import log_suppressed
 
 _CHANGING: Final = "changed during the last backup, so the stored content may be inconsistent."
 _FAILED: Final = "could not be stored by the last backup."
@@ -137,8 +137,12 @@ def _read_own(root: Path, path: str) -> FileWarnings:
 
 
 def _update(root: Path, name: str, change: Callable[[FileWarnings | None], FileWarnings | None]) -> None:
-    with suppress_and_log(CapsaError, reason="The backup's summary and its snapshot still name the files."):
+    try:
         FILE_WARNINGS.update(root, change, name)
+    except CapsaError as error:
+        log_suppressed(error, reason="The backup's summary and its snapshot still name the files.")
+        if (unsaved := change(FILE_WARNINGS.get(root, name))) and unsaved.findings():
+            FILE_WARNINGS.note_unsaved(root, name)
 
 
 def _name_of(path: str, *, elsewhere: bool) -> str:

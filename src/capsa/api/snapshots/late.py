@@ -131,6 +131,8 @@ async def find_late_backups(
         if must_note:
             raise
         log_suppressed(error, reason="A full disk must not prevent the keep rules from freeing space.")
+        if late:
+            LINEAGE.note_unsaved(root)
     return late
 
 

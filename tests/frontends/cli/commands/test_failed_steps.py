@@ -15,6 +15,8 @@ import pytest
 
 from capsa.api.backup.stages import upkeep
 from capsa.api.health import alarms, assessment
+from capsa.api.health.warnings import find_unreadable_records
+from capsa.api.snapshots.file_warnings import note_file_warnings
 from capsa.api.targets import other_stores
 from capsa.client.commit.recorder import Recorder
 from capsa.client.snapshots import read_back
@@ -22,6 +24,7 @@ from capsa.errors import BusyError, DiskError
 from capsa.stores import health_records
 from tests.frontends.cli.commands.backing import read, write
 from tests.frontends.cli.commands.target_owner import ann, objects_of
+from tests.frontends.cli.inprocess import run
 from tests.stores.targets.parity_files import remove_parity
 
 __all__ = ["ann"]
@@ -79,6 +82,43 @@ def test_status_reports_a_mass_change_that_a_full_disk_cannot_record(ann, monkey
 
     monkeypatch.undo()
     assert health_of(ann)["sentence"].count("were removed or changed") == 1
+
+
+def full_disk():
+    return mock.patch.object(health_records, "write_file", side_effect=OSError(errno.ENOSPC, "full"))
+
+
+def test_status_is_not_green_after_a_full_disk_has_lost_the_warning_about_one_folder(ann):
+    write(ann.docs, {str(number): "good" for number in range(30)})
+    write(ann.folder / "larger", {str(number): "good" for number in range(100)})
+    ann.backup("--to", ann.usb)
+    ann("backup", ann.folder / "larger")
+    write(ann.docs, {str(number): "garbled" for number in range(30)})
+    with full_disk():
+        ann.backup()
+    ann.backup()
+
+    health = health_of(ann)
+    assert health["safety"] == "risk"
+    assert "a mass change in a folder" in health["sentence"]
+    ann("acknowledge", "--unreadable-records")
+    assert health_of(ann)["safety"] == "safe"
+
+
+@pytest.mark.parametrize(("failed", "safety"), [(["docs/note"], "risk"), ([], "safe")])
+def test_status_reports_an_unsaved_record_of_missed_files_only_if_it_had_any(ann, failed, safety):
+    ann.backup("--to", ann.usb)
+    with full_disk():
+        note_file_warnings(ann.home, "docs", changing=[], failed=failed)
+    assert health_of(ann)["safety"] == safety
+
+
+def test_a_failed_drill_that_cannot_be_saved_is_reported_as_an_unreadable_record(ann):
+    ann.backup("--to", ann.usb)
+    damage_largest(objects_of(ann.usb))
+    with full_disk():
+        assert run(ann.home, "drill").code != 0
+    assert [record.file for record in find_unreadable_records(ann.home)] == ["drill.json"]
 
 
 @pytest.mark.parametrize("check", ["check_unsaved_changes", "refresh_backups"])
