@@ -61,4 +61,4 @@ def test_an_error_that_is_its_own_cause_is_logged_in_one_short_line(caplog):
     error = DiskError("It failed.")
     error.__cause__ = error
     log_suppressed(error, reason="It is tried again.")
-    assert caplog.text.count("DiskError") == 4
+    assert caplog.text.count("DiskError") == 1

@@ -89,7 +89,7 @@ def _describe_with_causes(error: BaseException) -> str:
     chain = [_leaves(error)[0]]
     while len(chain) < _CAUSES_MAX and (cause := chain[-1].__cause__ or chain[-1].__context__) is not None:
         chain.append(_leaves(cause)[0])
-    return ", after ".join(_describe(one) for one in chain)
+    return ", after ".join(dict.fromkeys(_describe(one) for one in chain))
 
 
 def _describe(error: BaseException) -> str:

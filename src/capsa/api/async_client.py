@@ -241,7 +241,10 @@ class AsyncClient(OpenHome):
         progress: Progress = ignore_progress,
         **options: Unpack[ArchiveArguments],
     ) -> RestoreSummary:
-        """Write a folder or a file from a backup to a blocking binary stream, as a tar archive."""
+        """Write a folder or a file from a backup to a blocking binary stream, as a tar archive.
+
+        Unless the stream is an `io.RawIOBase`, its `write` must take all the bytes that it is given.
+        """
         return await restore_as_tar(await self._unlocked(), os.fspath(key), out, options, progress=progress)
 
     async def dismiss_restore(self, key: str | os.PathLike[str]) -> None:

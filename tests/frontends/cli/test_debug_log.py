@@ -48,3 +48,10 @@ def test_a_target_on_the_disk_of_the_files_is_named_even_if_the_node_cannot_reco
     monkeypatch.setattr(tasks, "is_on_same_disk", mock.AsyncMock(return_value=True))
     monkeypatch.setattr(tasks, "AddTarget", mock.Mock(side_effect=DiskError("The disk has failed.")))
     assert "is on the same disk as docs" in ann.backup().stderr
+
+
+def test_a_healthy_first_backup_and_its_status_suppress_no_error(ann):
+    for words in (["backup", str(ann.docs), "--to", str(ann.usb)], ["status"]):
+        done = run(ann.home, *words, environment={"CAPSA_DEBUG": "1"})
+        assert done.code == 0
+        assert "capsa: debug" not in done.stderr

@@ -116,7 +116,7 @@ def _refusal(readiness: Readiness, reply: LeaveReply) -> RefusedError:
         )
     return RefusedError(
         f"No other node accepts {show_size(reply.stuck)} of the data that this node holds for others.",
-        "Invite another person, or ask others for more space."
+        "Invite another person, or ask others for more space. Also check that this node can read its disk or bucket."
         + at_terminal("Or leave with --now: there will be fewer copies than wanted."),
     )
 

@@ -19,7 +19,7 @@
     kept.json        when the scheduled backups ran
     invited.until    when the last invite that was made here expires
     drill.json       the results of the last drills
-    checksums/       the checksums of the records of warnings
+    checksums/       the checksums of warnings, choices and cached state
     http.token       the token for the HTTP API
     http.address     the address of the HTTP server; likewise s3.address and dav.address
 

@@ -35,6 +35,7 @@ class _CallersStream:
         left = memoryview(data.tobytes())
         while left:
             written = self._out.write(left)
+            # Other streams take everything, and may return None or a compressed size.
             if not isinstance(self._out, io.RawIOBase):
                 return
             if not isinstance(written, int) or written <= 0:

@@ -49,7 +49,9 @@ class LastCopyHandlers(Component):
         with suppress(TimeoutError):
             async with asyncio.timeout(self._timing.ask):
                 for node in map(NodeId, message.nodes):
-                    with suppress_and_log(CapsaError, reason="The reply says that the count is incomplete."):
+                    with suppress_and_log(
+                        CapsaError, reason="A computer that is gone cannot list the copies that it holds."
+                    ):
                         async for part in self._parts_at(node):
                             if part.owner in owners and (last := await self._find_last(part, node, message.nodes)):
                                 found[part.owner] |= last

@@ -74,6 +74,9 @@ class LossAlarm:
             await self._checked.wait()
 
     async def _save(self, value: bytes) -> None:
-        # The table may not be open yet, and a full disk must not make the lease's renewal fail.
+        # A new store contacts its bucket before it creates the table.
+        if not self._context.table.is_open:
+            return
+        # A full disk must not make the lease's renewal fail.
         with suppress_and_log(CapsaError, reason="The alarm's state is still kept in memory."):
             await self._context.run(Lane.DISK, self._context.table.note, {_FACT: value})

@@ -194,6 +194,10 @@ class ObjectTable:
             return self._db.execute(sql, values).fetchall()
 
     @property
+    def is_open(self) -> bool:
+        return self._connection is not None
+
+    @property
     def _db(self) -> apsw.Connection:
         if self._connection is None:
             raise closed_error()

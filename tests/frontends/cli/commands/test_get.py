@@ -74,7 +74,8 @@ def run_killed(
     """Run a command that is killed once it has written `size` bytes, or when the disk is to take the nth batch."""
     given = command(network.ann, *words)
     limits = [str(int(limit)) for limit in (number, size, batches)]
-    done = subprocess.run([given[0], "-c", KILLED, *limits, *given[3:]], stdout=subprocess.DEVNULL, check=False)
+    arguments = given[given.index("--home") :]
+    done = subprocess.run([given[0], "-c", KILLED, *limits, *arguments], stdout=subprocess.DEVNULL, check=False)
     return done.returncode
 
 

@@ -132,6 +132,8 @@ def job_histories(root: Path, now: float) -> list[tuple[BackupSettings, FolderHi
     try:
         jobs = read_settings(root).scheduled
         written = (root / SETTINGS_FILE).stat().st_mtime
+    except FileNotFoundError:
+        return []
     except (CapsaError, OSError) as error:
         log_suppressed(error, reason="`capsa up` and `capsa doctor` report unreadable settings.")
         return []

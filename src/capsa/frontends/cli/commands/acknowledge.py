@@ -69,7 +69,7 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("prefix", nargs="?", default="", metavar="FOLDER", help="a stored folder (default: everything)")
     instead = parser.add_mutually_exclusive_group().add_argument
     instead("--lost-catalogs", action="store_true", help="accept that revoked computers' catalogs are lost")
-    instead("--unreadable-records", action="store_true", help="discard the records of warnings that cannot be read")
+    instead("--unreadable-records", action="store_true", help="discard the unreadable records of warnings and choices")
     instead("--bad-sectors", action="store_true", help="keep using targets on which parity has corrected bad sectors")
     parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
     add_passphrase_options(parser)
