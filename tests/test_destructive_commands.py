@@ -12,7 +12,7 @@ from capsa.frontends.cli.commands import SUMMARIES
 GUARDS = {
     "backup": (
         "scenarios/test_needed_data.py",
-        "test_backup_keeps_a_deleted_file_in_the_catalog_while_its_snapshot_has_fewer_copies",
+        "test_backup_keeps_a_deleted_file_in_the_catalog_until_its_snapshot_has_as_many_copies",
     ),
     "bin": (
         "frontends/cli/commands/test_bin.py",

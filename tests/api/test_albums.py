@@ -75,7 +75,7 @@ async def test_a_search_goes_on_through_the_albums_of_others(ann, bob):
 
 
 @pytest.mark.safety
-async def test_saving_an_album_overwrites_no_file_and_survives_the_deletion_of_the_album(house, ann, bob):
+async def test_saving_an_album_overwrites_no_file_and_the_saved_files_outlive_the_album(house, ann, bob):
     film = random.Random(1).randbytes(17 * 2**20)
     await ann.write("trips/Rome/film", film)
     await ann.publish("trips/Rome")

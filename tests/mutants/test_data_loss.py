@@ -40,7 +40,7 @@ BUGS = {
     "invariant 2: any live claim replaces one with more copies": Bug(
         Edit("client/copies/replication.py", "found[new].can_replace(found[old])", "found[new].claimed"),
         "scenarios/test_needed_data.py",
-        "test_backup_keeps_a_deleted_file_in_the_catalog_while_its_snapshot_has_fewer_copies",
+        "test_backup_keeps_a_deleted_file_in_the_catalog_until_its_snapshot_has_as_many_copies",
     ),
     "invariant 3: a damaged local copy is counted": Bug(
         Edit("node/copies/damage.py", "claims, statuses, damaged, ", "claims, statuses, {}, "),
@@ -98,7 +98,7 @@ BUGS = {
             "version.packing is not None",
         ),
         "frontends/cli/commands/test_compact.py",
-        "test_compact_invalidates_the_caps_from_put_only_with_the_option_all",
+        "test_compact_keeps_the_caps_from_put_valid_unless_all_files_are_compacted",
     ),
     "compact: a shared file is repacked": Bug(
         Edit("core/catalog/removals.py", "cap_roots if root.is_share}", "cap_roots if False}"),

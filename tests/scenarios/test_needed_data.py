@@ -552,7 +552,7 @@ def test_the_last_run_is_kept_though_its_clock_was_behind(among):
 
 
 @pytest.mark.safety
-def test_backup_keeps_a_deleted_file_in_the_catalog_while_its_snapshot_has_fewer_copies(among):
+def test_backup_keeps_a_deleted_file_in_the_catalog_until_its_snapshot_has_as_many_copies(among):
     @among()
     async def story(net):
         net.write(note=3000, photo=50_000)

@@ -87,7 +87,7 @@ def test_the_first_update_of_a_target_that_is_added_again_succeeds(tmp_path):
 
 @pytest.mark.safety
 @pytest.mark.parametrize("locked", [False, True])
-def test_a_target_update_fails_if_a_returned_catalog_needs_data_that_is_out_of_reach(tmp_path, locked):
+def test_a_target_update_fails_if_a_lost_catalog_reappears_and_needs_unreachable_data(tmp_path, locked):
     async def main(world):
         ann, second = await strand(world, tmp_path)
         places = ann.grid.places("new")

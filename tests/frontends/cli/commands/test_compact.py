@@ -180,7 +180,7 @@ def test_compact_frees_the_space_of_removed_files_and_every_snapshot_still_resto
 
 
 @pytest.mark.safety
-def test_compact_invalidates_the_caps_from_put_only_with_the_option_all(ann):
+def test_compact_keeps_the_caps_from_put_valid_unless_all_files_are_compacted(ann):
     files = leave_few(ann, "put", "-r", "docs")
     before = listed(ann)["docs/many/1"]
     assert not before["movable"]
