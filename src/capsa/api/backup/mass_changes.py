@@ -7,7 +7,6 @@ can report it without the keys.
 
 from __future__ import annotations
 
-from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -19,7 +18,7 @@ from capsa.core.control.catalog import FindOldHeads
 from capsa.core.health.diagnosis.findings import Finding
 from capsa.core.health.mass_changes import ChangeTally, ChangeWatch, FolderChange
 from capsa.core.messages import OldHeads
-from capsa.errors import CapsaError, UnknownKindError
+from capsa.errors import CapsaError, DiskError, IntegrityError, UnknownKindError
 from capsa.runtime import Lane
 from capsa.stores.health_records import RecordKind, as_json, as_msgpack, name_for
 from capsa.suppression import log_suppressed, suppress_and_log
@@ -123,10 +122,17 @@ async def _first_watch(connection: CommandContext, contents: CurrentContents) ->
 
     The baseline is the catalog as it was when the node began to keep old catalog heads.
     """
-    link, here, since = connection.link, (connection.home.node,), contents.lamport
-    with suppress(UnknownKindError):
+    link = connection.link
+    here = (connection.home.node,)
+    try:
         first = (await link.ask(FindOldHeads(0, here), OldHeads)).first
         heads = (await link.ask(FindOldHeads(first + 1, here), OldHeads)).heads
-        found = [Head.parse(head, connection.home.network) for head in heads]
-        since = max((head.lamport for head in found if head.created < first - _FRESH_SECONDS), default=0)
+    except UnknownKindError:
+        # A node of an earlier release keeps no history.
+        return ChangeWatch(contents.lamport, contents.lamport)
+    except (IntegrityError, DiskError) as error:
+        log_suppressed(error, reason="Without a readable history, every change since the first backup is counted.")
+        return ChangeWatch(0, 0)
+    found = [Head.parse(head, connection.home.network) for head in heads]
+    since = max((head.lamport for head in found if head.created < first - _FRESH_SECONDS), default=0)
     return ChangeWatch(since, since)

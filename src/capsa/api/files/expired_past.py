@@ -18,7 +18,7 @@ from capsa.core.members.features import latest_features
 from capsa.core.members.roster import Roster
 from capsa.core.messages import OldHeads
 from capsa.core.text.times import show_moment
-from capsa.errors import NotFoundError, UnknownKindError
+from capsa.errors import DiskError, IntegrityError, NotFoundError, UnknownKindError
 
 _DAY_SECONDS: Final = 86400
 
@@ -35,9 +35,15 @@ async def find_expired(
     added = roster.devices_added(connection.home.owner)
     errors: dict[NodeId, NotFoundError] = {}
     if before <= ripe:
-        # The local node's catalog heads include those of the computers whose catalogs it has taken over.
-        current += await _find_heads_here(connection, connection.clock.now() + _DAY_SECONDS)
-        own = [head for head in await _find_heads_here(connection, before) if head.device == connection.home.node]
+        try:
+            # The local node's catalog heads include those of the computers whose catalogs it has taken over.
+            current += await _find_heads_here(connection, connection.clock.now() + _DAY_SECONDS)
+            own = [head for head in await _find_heads_here(connection, before) if head.device == connection.home.node]
+        except (IntegrityError, DiskError) as error:
+            own = []
+            errors[connection.home.node] = NotFoundError(
+                f"capsa cannot tell whether a later catalog has expired. {error.message}", "Check the restored files."
+            )
         replaced = [head for head in find_replaced(past.heads, current) if head not in own]
         for head in replaced if replaced and not await _is_kept(connection, before, ripe, nodes) else ():
             errors[head.device] = NotFoundError(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 from typing import Final, TypeAlias
 from weakref import WeakValueDictionary
 
@@ -33,7 +34,7 @@ from capsa.node.members.node_lists import name_silent
 from capsa.node.peer_stack import PeerStack
 from capsa.node.targets.keeper import TargetKeeper
 from capsa.runtime import concurrently, flat_task_group
-from capsa.suppression import suppress_and_log
+from capsa.suppression import log_suppressed
 
 _RECENT_SECONDS: Final = 1.0
 _RECENT_MAX: Final = 8
@@ -47,6 +48,16 @@ class _LoadedBlock(Struct, frozen=True):
 
 
 _Outcome: TypeAlias = _LoadedBlock | NotFoundError | UnreachableError
+
+
+class _History(Struct, frozen=True):
+    """One node's answer to a request for the owner's old catalog heads."""
+
+    heads: Sequence[Head] = ()
+    first: int = 0
+    """The Unix time at which the node's history begins; 0 if it has none."""
+    failure: CapsaError | None = None
+    """Why the node's history could not be read."""
 
 
 class BinHandlers(Component):
@@ -100,20 +111,19 @@ class BinHandlers(Component):
         """Collect the owner's catalog heads from before a given time, from reachable nodes and targets.
 
         The owner's other computers are believed only if no other member has any history, because one may be stolen.
+        If no head is found, and the local history is unreadable, this fails instead of reporting an empty history.
         """
         me, owner_of = self._config.node, self._members.roster.owner_of
         nodes = [node for node in (me, *self._links.within_reach()) if not message.nodes or node in message.nodes]
-        if nodes == [me]:
-            # No other node is asked, so a failure to read the local history must not look like an empty history.
-            answers = [await self._read_heads(me, message.before)]
-        else:
-            answers = await concurrently(self._ask_heads(one, message.before) for one in nodes)
+        answers = await concurrently(self._ask_heads(one, message.before) for one in nodes)
         told = dict(zip(nodes, answers, strict=True))
-        if any(first for node, (_, first) in told.items() if owner_of(node) != self._config.owner):
+        if any(one.first for node, one in told.items() if owner_of(node) != self._config.owner):
             told = {node: one for node, one in told.items() if node == me or owner_of(node) != self._config.owner}
         on_targets = await self._targets.complete_heads(message.before) if self._targets and not message.nodes else ()
-        devices = by_device([*on_targets, *(head for heads, _ in told.values() for head in heads)])
-        first = min((first for _, first in told.values() if first), default=0)
+        devices = by_device([*on_targets, *(head for one in told.values() for head in one.heads)])
+        if not devices and me in told and (failure := told[me].failure):
+            raise _unreadable_history(failure)
+        first = min((one.first for one in told.values() if one.first), default=0)
         return OldHeads(fit_into_reply([head.signed for head in heads] for heads in devices), first), ()
 
     async def _check_past(self, session: Session, message: CheckExpiredHeads, payload: memoryview) -> Answer:
@@ -126,9 +136,9 @@ class BinHandlers(Component):
         nodes = [me, *(node for node in self._links.within_reach() if not message.nodes or node in message.nodes)]
         answers = await concurrently(self._ask_heads(node, message.before) for node in nodes)
         known = {
-            node: {head.device for head in heads}
-            for node, (heads, first) in zip(nodes, answers, strict=True)
-            if 0 < first <= message.ripe
+            node: {head.device for head in history.heads}
+            for node, history in zip(nodes, answers, strict=True)
+            if 0 < history.first <= message.ripe
         }
         devices = set[NodeId]().union(*known.values())
         # A node that knows fewer devices than another has already discarded some catalog heads of that time.
@@ -139,24 +149,22 @@ class BinHandlers(Component):
             kept += await self._targets.check_history_reaches(message.before, message.ripe)
         return ExpiredHeadsChecked(bool(kept) and all(kept)), ()
 
-    async def _ask_heads(self, node: NodeId, before: int) -> tuple[list[Head], int]:
-        """Like `_read_heads`, but return `([], 0)` if the node fails or does not support the request."""
-        with suppress_and_log(CapsaError, reason="Other nodes and the targets may have the catalog's history."):
-            return await self._read_heads(node, before)
-        return [], 0
-
-    async def _read_heads(self, node: NodeId, before: int) -> tuple[list[Head], int]:
-        """Return the owner's old catalog heads that a node keeps, and the Unix time at which its history begins."""
+    async def _ask_heads(self, node: NodeId, before: int) -> _History:
+        """Return the owner's old catalog heads that a node keeps; none if it fails or does not support the request."""
         owner, now = self._config.owner, self._clock.now()
-        reply: Message
-        if node == self._config.node:
-            reply = OldHeads(*await self._on_disk(self._state.old_heads.before, owner, before))
-        else:
-            reply = await self._links.ask(node, GetOldHeads(before))
-        if isinstance(reply, OldHeads):
+        try:
+            reply: Message
+            if node == self._config.node:
+                reply = OldHeads(*await self._on_disk(self._state.old_heads.before, owner, before))
+            else:
+                reply = await self._links.ask(node, GetOldHeads(before))
+            if not isinstance(reply, OldHeads):
+                return _History()
             heads = [Head.parse(signed, self._config.network) for signed in reply.heads]
-            return [head for head in heads if head.owner == owner], min(reply.first, max(1, int(now)))
-        return [], 0
+        except CapsaError as error:
+            log_suppressed(error, reason="Other nodes and the targets may have the catalog's history.")
+            return _History(failure=error)
+        return _History([head for head in heads if head.owner == owner], min(reply.first, max(1, int(now))))
 
     async def _holders(self, session: Session, message: BinHolders, payload: memoryview) -> Answer:
         """Report which nodes have the given deleted blocks.
@@ -210,3 +218,13 @@ class BinHandlers(Component):
             return _LoadedBlock(await self._fetcher.fetch_remote(block), fetched=True)
         except (NotFoundError, UnreachableError) as error:
             return error
+
+
+def _unreadable_history(failure: CapsaError) -> CapsaError:
+    """Return the error that tells the owner why this computer's history of the catalog cannot be used."""
+    if not isinstance(failure, IntegrityError):
+        return failure
+    return IntegrityError(
+        "This computer's history of the catalog is damaged.",
+        "Check its disk, and try another time or a snapshot. If you have other computers, switch them on.",
+    )

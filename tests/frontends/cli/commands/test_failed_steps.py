@@ -8,12 +8,16 @@ import logging
 import os
 import random
 import shutil
+import sqlite3
+from contextlib import closing
+from datetime import UTC, datetime, timedelta
 from unittest import mock
 
 import msgspec
 import pytest
 
 from capsa.api.backup.stages import upkeep
+from capsa.api.files import expired_past
 from capsa.api.health import alarms, assessment
 from capsa.api.health.warnings import find_unreadable_records
 from capsa.api.snapshots.file_warnings import note_file_warnings
@@ -21,13 +25,14 @@ from capsa.api.targets import other_stores
 from capsa.client.commit.recorder import Recorder
 from capsa.client.snapshots import read_back
 from capsa.errors import BusyError, DiskError
+from capsa.frontends.cli.exits import Exit
 from capsa.stores import health_records
 from tests.frontends.cli.commands.backing import read, write
-from tests.frontends.cli.commands.target_owner import ann, objects_of
+from tests.frontends.cli.commands.target_owner import ann, days, objects_of
 from tests.frontends.cli.inprocess import run
 from tests.stores.targets.parity_files import remove_parity
 
-__all__ = ["ann"]
+__all__ = ["ann", "days"]
 pytestmark = pytest.mark.gate
 
 FAILURE = "The disk failed at private.txt."
@@ -193,3 +198,53 @@ def test_failed_health_check_for_alerts_is_logged_as_a_warning_unless_the_node_h
     monkeypatch.setattr(alarms.Alarms, "ask_node", failing())
     [warning] = check_health()
     assert FAILURE in warning
+
+
+def damage_history(ann):
+    """Flip a bit in each of the catalog's earlier heads."""
+    [path] = ann.home.rglob("state.db")
+    with closing(sqlite3.connect(path)) as database, database:
+        for key, head in database.execute("SELECT key, value FROM meta WHERE key LIKE 'old head %'").fetchall():
+            damaged = head[:-1] + bytes([head[-1] ^ 1])
+            database.execute("UPDATE meta SET value = ? WHERE key = ?", (damaged, key))
+
+
+def test_a_damaged_history_of_the_catalog_does_not_block_acknowledging_a_damaged_record(ann):
+    ann.backup("--to", ann.usb)
+    damage_history(ann)
+    (ann.home / "changes.json").write_text("damaged")
+    assert health_of(ann)["safety"] == "risk"
+
+    ann("acknowledge", "--unreadable-records", "--yes")
+
+    assert health_of(ann)["safety"] == "safe"
+
+
+def test_a_mass_change_is_noticed_although_the_history_of_the_catalog_is_damaged(ann):
+    write(ann.docs, {str(number): "good" for number in range(30)})
+    ann.backup("--to", ann.usb)
+    ann("rm", "-r", "docs")
+    damage_history(ann)
+    (ann.home / "changes.json").unlink(missing_ok=True)
+    assert health_of(ann)["safety"] == "risk"
+
+
+def test_restoring_an_earlier_state_says_that_the_history_of_the_catalog_is_damaged(ann):
+    ann.backup("--to", ann.usb)
+    damage_history(ann)
+    soon = datetime.now(UTC) + timedelta(seconds=5)
+    failed = ann("bin", "restore", "--at", soon.isoformat(timespec="seconds"), code=Exit.INTEGRITY)
+    assert "history of the catalog is damaged" in f"{failed.stderr} {failed.documents}"
+
+
+def test_an_expired_state_is_restored_with_a_failure_if_the_local_history_cannot_confirm_it(ann, days, monkeypatch):
+    ann.backup("--to", ann.usb)
+    soon = datetime.now(UTC) + timedelta(seconds=5)
+    days(60)
+    ann("rm", "docs/note")
+    monkeypatch.setattr(expired_past, "_find_heads_here", failing())
+
+    failed = ann("bin", "restore", "--at", soon.isoformat(timespec="seconds"), code=Exit.FAILED)
+
+    assert "cannot tell whether a later catalog has expired" in failed.stderr
+    assert "docs/note" in [file["key"] for file in ann("ls", "docs").documents]
