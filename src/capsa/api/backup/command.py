@@ -157,7 +157,7 @@ async def backup(
         )
     # The choice is saved after the backup, because the disk may have been too full for that before.
     if "local_copy" in options and not dry_run:
-        await choose_local_copy(connection, stored_path, options["local_copy"])
+        done.warnings += await choose_local_copy(connection, stored_path, options["local_copy"])
     if request.acknowledged and not dry_run:
         # Pinned snapshots stay pinned, because an earlier change may have been unintended.
         await accept_changes(connection, stored_path)

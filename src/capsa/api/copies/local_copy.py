@@ -50,7 +50,7 @@ LOCAL_COPIES: Final = RecordKind(
     "whether a folder keeps a local copy",
     "snapshots/local-copy-*",
     Codec[bytes](bytes, _decode),
-    "If you had chosen that, choose it again; discarding the damaged record keeps the new choice.",
+    "If you had switched the local copy of a folder on or off, repeat that choice with its next backup.",
     holds_warnings=False,
 )
 
@@ -80,15 +80,17 @@ async def wants_local_copy(
     return wants
 
 
-def note_choice(root: Path, path: str, choice: str) -> None:
-    """Remember that the owner has chosen auto, yes or no for the local copy of a folder."""
+def note_choice(root: Path, path: str, choice: str) -> CapsaError | None:
+    """Remember that the owner has chosen auto, yes or no for the local copy of a folder.
+
+    Returns the error if the choice cannot be saved. It is not raised, because a full disk must not stop the command.
+    """
     earlier = _read_state(root, path)
     if choice == "no":
-        _write_state(root, path, _DECLINED)
-    elif choice == "yes":
-        _write_state(root, path, _KEEPS if earlier == _KEEPS else _FETCH_PENDING)
-    elif earlier == _DECLINED:
-        _write_state(root, path, _DROPS)
+        return _write_state(root, path, _DECLINED)
+    if choice == "yes":
+        return _write_state(root, path, _KEEPS if earlier == _KEEPS else _FETCH_PENDING)
+    return _write_state(root, path, _DROPS) if earlier == _DECLINED else None
 
 
 def keeps_local_copy(root: Path, path: str, choice: str) -> bool:
@@ -139,14 +141,17 @@ def _read_state(root: Path, path: str) -> bytes:
     return LOCAL_COPIES.get(root, _record_name(path)) or b""
 
 
-def _write_state(root: Path, path: str, value: bytes) -> None:
+def _write_state(root: Path, path: str, value: bytes) -> CapsaError | None:
+    """Record the decision on a folder's local copy, and return the error if that fails."""
     try:
         LOCAL_COPIES.put(root, value, _record_name(path))
     except CapsaError as error:
         log_suppressed(error, reason="The choice of a local copy applies to this command even if it cannot be saved.")
         # An outdated record would mislead later backups. Without a record, they look at where the files are.
-        with suppress_and_log(CapsaError, reason="The health status reports a record that cannot be read."):
+        with suppress_and_log(CapsaError, reason="The disk refuses every change, so the earlier choice stays."):
             LOCAL_COPIES.put(root, None, _record_name(path))
+        return error
+    return None
 
 
 async def _is_stored(contents: CatalogView, path: str) -> bool:

@@ -86,6 +86,15 @@ def test_a_local_copy_that_was_dropped_on_a_full_disk_can_be_fetched_back(ann):
 
 
 @pytest.mark.gate
+@pytest.mark.parametrize("command", ["backup", "free"])
+def test_a_command_warns_if_it_cannot_save_the_choice_of_the_local_copy(ann, command):
+    assert "could not be saved" not in ann.backup("--to", ann.usb, "--local-copy", "yes").stderr
+    with mock.patch("capsa.stores.health_records.write_file", side_effect=OSError(errno.ENOSPC, "full")):
+        done = ann.backup("--local-copy", "no") if command == "backup" else ann("free", "local-copy", "docs", "--yes")
+    assert "Your choice for the local copy of docs could not be saved" in done.stderr
+
+
+@pytest.mark.gate
 def test_a_first_backup_does_not_search_for_a_local_copy_to_fetch_back(ann):
     with mock.patch("capsa.api.copies.local_copy.FileOffloader") as fetcher:
         ann.backup("--to", ann.usb, "--local-copy", "yes")

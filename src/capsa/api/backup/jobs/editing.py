@@ -64,15 +64,26 @@ async def schedule_local_copy(
     await change_job(connection, stored_path, {"local_copy": choice})
 
 
-async def choose_local_copy(connection: CommandContext, stored_path: str, choice: Literal["auto", "yes", "no"]) -> None:
-    """Save whether a folder keeps a local copy, for all its later backups, both manual and scheduled."""
-    note_choice(connection.home.root, stored_path, choice)
+async def choose_local_copy(
+    connection: CommandContext, stored_path: str, choice: Literal["auto", "yes", "no"]
+) -> tuple[str, ...]:
+    """Save whether a folder keeps a local copy, for all its later backups, both manual and scheduled.
+
+    Returns a warning if the choice cannot be saved.
+    """
+    failure = note_choice(connection.home.root, stored_path, choice)
     # A schedule with `auto` follows the choice that was just saved, so it need not be changed.
     if any(
         job.key == stored_path and job.local_copy not in (choice, "auto")
         for job in read_schedules(connection.home.root)
     ):
         await schedule_local_copy(connection, stored_path, choice)
+    if failure is None:
+        return ()
+    return (
+        f"Your choice for the local copy of {stored_path} could not be saved, so repeat it with the next backup. "
+        f"{failure.message}",
+    )
 
 
 def find_job(root: Path, text: str, stored_path: str | None) -> tuple[Path, str, BackupSettings | None]:

@@ -167,7 +167,8 @@ async def _free_local_copy(connection: CommandContext, typed: str, options: Name
     await _confirm(connection, effect, "Delete the local copy?", options, screen)
     staying = await drop_local_copy(connection, path)
     # The choice is saved last, because the disk may have been too full to write it before.
-    await choose_local_copy(connection, path, "no")
+    for warning in await choose_local_copy(connection, path, "no"):
+        screen.warn(warning)
     screen.document({"key": path, "staying": staying})
     if staying:
         screen.warn(
