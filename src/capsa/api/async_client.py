@@ -697,7 +697,8 @@ class AsyncClient(OpenHome):
         moves to the bin. If `preview` is set, nothing is deleted.
         """
         choice = SnapshotChoice(ids=[one.id if isinstance(one, Snapshot) else one for one in chosen])
-        return (await forget_snapshots(await self._unlocked(), choice, keep, preview=preview)).forgotten
+        result = await forget_snapshots(await self._unlocked(), choice, keep, preview=preview, check_copies=True)
+        return result.forgotten
 
     # --- backups
 

@@ -14,7 +14,7 @@ from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.given_up import note_given_up
 from capsa.api.snapshots.late import find_all_late_backups, find_late_backups
-from capsa.api.snapshots.listing import Snapshot, find_snapshots, find_unreadable
+from capsa.api.snapshots.listing import Snapshot, describe_snapshots, find_snapshots, find_unreadable
 from capsa.api.snapshots.notes import StateFiles
 from capsa.api.snapshots.restores import read_all_unfinished
 from capsa.api.targets.listing import ask_targets
@@ -36,7 +36,8 @@ from capsa.core.snapshots.record import BATCH_SIZE, VERSION, SnapshotRecord
 from capsa.core.snapshots.rules import COMPLETE, KeepRules, KeptSnapshot, apply_rules, pair_with_successors
 from capsa.core.snapshots.runs import RunRecord
 from capsa.core.snapshots.selector import ID_SHOWN, find_exactly
-from capsa.errors import NotFoundError, UnreachableError, UsageError
+from capsa.errors import CapsaError, NotFoundError, UnreachableError, UsageError
+from capsa.suppression import suppress_and_log
 
 _LATE: Final = "never restored"
 UNREPLACED: Final = "newer data cannot be read"
@@ -78,12 +79,14 @@ async def forget_snapshots(
     *,
     preview: bool = False,
     measure: bool = False,
+    check_copies: bool = False,
     with_versions: bool = True,
 ) -> ForgetResult:
     """Forget the selected snapshots, except those that the keep rules retain.
 
     `preview` makes this a dry run. `with_versions` also moves to the bin the old file versions that only the forgotten
-    snapshots contain. `measure` computes the freed space. Raises `NotFoundError` for an unknown id or name.
+    snapshots contain. `measure` computes the freed space. `check_copies` describes the snapshots in the result as
+    `list_snapshots` does, which may read their file lists. Raises `NotFoundError` for an unknown id or name.
     """
     if not choice.ids and not choice.names and keep is None:
         raise UsageError("No snapshots were chosen.", "Name some, or give rules that say which to keep.")
@@ -106,11 +109,15 @@ async def forget_snapshots(
     kept = {one.snapshot.id for one in judged if one.reasons}
     going = [one.snapshot for one in judged if one.snapshot.id not in kept]
     freed = await _size_to_free(connection, going, [one for one in found if one not in going]) if measure else 0
+    described = [Snapshot.of(one.snapshot) for one in judged]
+    if check_copies:
+        with suppress_and_log(CapsaError, reason="The snapshots are described by their records alone."):
+            described = await describe_snapshots(connection, [one.snapshot for one in judged])
     if going and not preview:
         await _forget(connection, {one.id for one in going}, by_rules=keep is not None, with_versions=with_versions)
         # Update the saved list of late backups, so that the status does not warn of a forgotten snapshot.
         await find_late_backups(connection, [one for one in found if one not in going])
-    return ForgetResult([(Snapshot.of(one.snapshot), one.reasons) for one in judged], freed)
+    return ForgetResult([(snapshot, one.reasons) for snapshot, one in zip(described, judged, strict=True)], freed)
 
 
 async def predict_forgotten(

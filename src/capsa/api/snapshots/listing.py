@@ -164,9 +164,15 @@ async def find_candidates(connection: CommandContext, when: str) -> list[StoredS
 
 async def list_snapshots(connection: CommandContext, folder: Spellings = ()) -> list[Snapshot]:
     """Return all snapshots, or those that may show a `folder`, the oldest first."""
-    link, without_listing = connection.link, set[str]()
     found = [*await find_snapshots(connection), *await find_unreadable(connection)]
     found = [one for one in found if not folder or any(shows(one, path) for path in folder)]
+    return sorted(await describe_snapshots(connection, found), key=lambda one: (not one.imported, one.created))
+
+
+async def describe_snapshots(connection: CommandContext, found: Sequence[StoredSnapshot]) -> list[Snapshot]:
+    """Describe snapshots in the given order, with their known damage and their copies on nodes and targets."""
+    link = connection.link
+    without_listing: set[str] = set()
     listed = [Snapshot.of(one) for one in found]
     with suppress(UnknownKindError):
         summary = await ask_summary(link)
@@ -175,8 +181,7 @@ async def list_snapshots(connection: CommandContext, folder: Spellings = ()) -> 
             grading = await grade_snapshots(link, await connection.contents(), found, with_targets=True)
             without_listing = {one.id for one in grading.without_listing}
             listed = await _apply_grades(connection, listed, grading, summary.targets)
-    listed = await allow_for_targets(connection, listed, without_listing)
-    return sorted(listed, key=lambda one: (not one.imported, one.created))
+    return await allow_for_targets(connection, listed, without_listing)
 
 
 async def _apply_grades(

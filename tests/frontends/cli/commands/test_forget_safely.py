@@ -132,3 +132,17 @@ def test_the_newest_snapshot_is_not_read_back_if_the_next_kept_one_is_intact(ann
     ann("forget", "--keep-last", 2)
     assert first not in listed(ann)
     assert len(compared) == 1 and compared[0].startswith(following)
+
+
+@pytest.mark.parametrize("options", [["--dry-run"], []])
+def test_forget_describes_snapshots_on_a_disk_as_their_listing_does(ann, options):
+    ann.backup("--to", ann.usb)
+    write(ann.docs, {"note": "second"})
+    ann.backup()
+    listed = ann("snapshots").documents
+    assert [snapshot["complete"] for snapshot in listed] == [True, True]
+
+    older, newer, *_ = ann("forget", "--keep-last", 1, *options).documents
+
+    assert older == {**listed[0], "forgotten": True, "kept_by": []}
+    assert newer == {**listed[1], "forgotten": False, "kept_by": ["last"]}

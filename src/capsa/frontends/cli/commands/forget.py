@@ -76,7 +76,9 @@ async def main(options: Namespace, screen: Screen) -> None:
     rules, dry_run = _rules_of(options), options.dry_run
     async with connect_command(options, keys=True, members=True) as context:
         choice = SnapshotChoice(names=options.snapshots, folder=_folder_of(options.prefix))
-        result = await forget_snapshots(context, choice, rules or None, preview=dry_run, measure=dry_run)
+        result = await forget_snapshots(
+            context, choice, rules or None, preview=dry_run, measure=dry_run, check_copies=True
+        )
         names = {} if screen.json else await names_of_devices(context)
     gone, count = "would be forgotten" if dry_run else "forgotten", len(result.forgotten)
     for snapshot, kept_by in result.judged:
