@@ -6,6 +6,7 @@ import asyncio
 import errno
 import logging
 import re
+from importlib.machinery import ModuleSpec
 
 import pytest
 
@@ -62,3 +63,10 @@ def test_an_error_that_is_its_own_cause_is_logged_in_one_short_line(caplog):
     error.__cause__ = error
     log_suppressed(error, reason="It is tried again.")
     assert caplog.text.count("DiskError") == 1
+
+
+def test_the_main_module_of_a_worker_process_is_logged_by_its_real_name(caplog):
+    module = {"__name__": "__main__", "__spec__": ModuleSpec("capsa.api.schedule.run", None)}
+    with suppress_and_log(ValueError, reason="It is tried again."):
+        exec("raise ValueError", module)
+    assert "suppressed in capsa.api.schedule.run:1" in caplog.text

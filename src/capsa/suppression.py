@@ -105,7 +105,8 @@ def _lines_in_capsa(error: BaseException) -> list[str]:
     """Return capsa's lines in an error's traceback as `module:line`, from where it was caught to where it arose."""
     lines = []
     for frame, line_number in traceback.walk_tb(error.__traceback__):
-        module = str(frame.f_globals.get("__name__"))
+        # In a worker process, the module that was started is called `__main__`, and only its spec has its real name.
+        module = getattr(frame.f_globals.get("__spec__"), "name", "")
         if module.startswith("capsa."):
             lines.append(f"{module}:{line_number}")
     return lines

@@ -17,6 +17,7 @@ from blake3 import blake3
 from capsa.platform.durable_files import remove_file
 from capsa.platform.files import open_file
 from capsa.stores.ownership import make_folder, write_unsynced
+from capsa.suppression import suppress_and_log
 
 _FOLDER: Final = "checksums"
 _HASH_SIZE: Final = 16
@@ -24,7 +25,7 @@ _HASH_SIZE: Final = 16
 
 def write_checksum(root: Path, path: Path, content: bytes) -> None:
     """Record the content that was just written to a file. If the disk refuses, the file stays without a checksum."""
-    with suppress(OSError):
+    with suppress_and_log(OSError, reason="The file is saved, and only lacks its checksum."):
         make_folder(root / _FOLDER, parents=False)
         write_unsynced(_checksum_path(root, path), _version_of(path.stat()) + _hash(content))
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from unittest import mock
 
 import pytest
@@ -50,8 +51,17 @@ def test_a_target_on_the_disk_of_the_files_is_named_even_if_the_node_cannot_reco
     assert "is on the same disk as docs" in ann.backup().stderr
 
 
-def test_a_healthy_first_backup_and_its_status_suppress_no_error(ann):
-    for words in (["backup", str(ann.docs), "--to", str(ann.usb)], ["status"]):
+def test_a_healthy_first_backup_and_its_checks_suppress_no_error(ann):
+    for words in (["backup", str(ann.docs), "--to", str(ann.usb)], ["status"], ["doctor"]):
         done = run(ann.home, *words, environment={"CAPSA_DEBUG": "1"})
         assert done.code == 0
         assert "capsa: debug" not in done.stderr
+
+
+def test_a_checksum_that_cannot_be_written_appears_in_the_debug_log(ann):
+    ann.backup("--to", ann.usb)
+    shutil.rmtree(ann.home / "checksums")
+    (ann.home / "checksums").touch()
+    done = run(ann.home, "backup", str(ann.docs), "--local-copy", "no", environment={"CAPSA_DEBUG": "1"})
+    assert done.code == 0
+    assert "suppressed in capsa.stores.checksums:" in done.stderr

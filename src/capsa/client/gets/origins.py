@@ -56,7 +56,8 @@ class RestoredOrigins:
         versions = selected(self._current, self._order.selection)
         wanted = (one.key async for one in versions if self._counts(one) and self._order.wanted(one))
         with suppress_and_log(
-            CapsaError, reason="The restore must go on, although its missing files seem deleted if it is interrupted."
+            CapsaError,
+            reason="Files that were missing before the restore still count as deleted until they are restored.",
         ):
             async for paths in abatched(wanted, LIST_MAX):
                 files: list[tuple[VersionEntry, RestorePath]] = []

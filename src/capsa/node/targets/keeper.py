@@ -187,7 +187,7 @@ class TargetKeeper(Component, TaskOwner):
     async def describe(self, record: TargetRecord, *, look: bool = False) -> TargetLine:
         connection = self.connection(record.id)
         if look and not connection.address.kind.uses_network:
-            with suppress_and_log(CapsaError, TimeoutError, reason="A failure of the target is in its record."):
+            with suppress_and_log(CapsaError, TimeoutError, reason="The status shows a target that cannot be read."):
                 async with asyncio.timeout(self._timing.hedge):
                     await self.check_states(connection, use_cache=True)
             record = self.registry.records.get(record.id, record)

@@ -33,6 +33,7 @@ from capsa.stores.targets.parity import ParityBucket
 from capsa.stores.targets.reserve import fill_reserve, free_reserve
 from capsa.stores.targets.states import States
 from capsa.stores.targets.store import TargetStore
+from capsa.suppression import log_suppressed
 
 _CATCH_UP_SIZE: Final = 64 * 1024 * 1024
 """The most bytes that an update reads to add missing parity files, for example after an interruption."""
@@ -263,3 +264,4 @@ def _postponing() -> Iterator[None]:
         yield
     except (BucketError, NoSpaceError) as error:
         _log.info("the upkeep of parity is postponed: %s", error.message)
+        log_suppressed(error, reason="A later update adds or repairs the parity.")

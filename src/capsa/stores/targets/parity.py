@@ -33,6 +33,7 @@ from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.correction import CorrectingReader, NoteCorrected, Spawn
 from capsa.stores.targets.directory import FolderFullError
 from capsa.stores.targets.states import list_unauthenticated_prefixes
+from capsa.suppression import log_suppressed
 
 _PARITY_SECONDS: Final = 5.0
 """How much longer writing a parity file may take than its original. `Requests` gives small requests six seconds."""
@@ -126,6 +127,7 @@ class ParityBucket:
             self.context.lacks_space = True
         except (BucketError, TimeoutError) as error:
             _log.info("the parity of %s is postponed: %s", name, str(error) or "the target is slow")
+            log_suppressed(error, reason="The file is on the target, and a later update adds its parity.")
 
     async def _put_in_place_of_parity(self, name: str, pieces: Sequence[bytes]) -> str:
         """Delete parity files until a file fits. Raises `NoSpaceError` if it does not fit without any of them."""

@@ -66,8 +66,10 @@ async def inspect_process(home: DataDirectory) -> Process:
             async with asyncio.timeout(ANSWER_SECONDS):
                 facts = await link.ask(c.Greet(), c.Greeted)
         except (CapsaError, TimeoutError) as error:
-            log_suppressed(error, reason="The result says that no node answers.")
             holder = _describe_lock_holder(home)
+            # Without a process in the data directory, no answer is the expected result.
+            if holder is not None:
+                log_suppressed(error, reason="The result says that no node answers.")
             return Process(held=holder is not None, answers=False, holder=holder or "")
     return Process(held=True, answers=True, serving=facts.serving)
 
