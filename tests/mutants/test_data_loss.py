@@ -55,7 +55,7 @@ BUGS = {
     "invariant 5: compaction changes the identity of a version": Bug(
         Edit("core/catalog/lineage.py", "(new.id == old.id or has_more_copies)", "has_more_copies"),
         "scenarios/test_offline_changes.py",
-        "test_a_file_removed_offline_stays_removed_after_another_computer_rewrites_its_version",
+        "test_a_file_removed_offline_stays_removed_after_another_computer_repacks_it_or_adds_copies",
     ),
     "free: a file that is back on the disk counts as deleted": Bug(
         Edit("api/space/survey.py", "elif is_passed_over and folder.has_on_disk(sample):", "elif False:"),

@@ -451,7 +451,9 @@ def test_taking_a_file_out_while_the_holder_sleeps_does_not_make_a_pause_count_f
 
 
 @pytest.mark.safety
-def test_keep_rules_spare_a_rewritten_snapshot_while_only_its_final_record_lacks_copies(among, monkeypatch):
+def test_keep_rules_spare_a_snapshot_from_which_a_file_was_removed_until_that_change_has_remote_copies(
+    among, monkeypatch
+):
     @among()
     async def story(net):
         net.write(thesis=30_000, note=3000)

@@ -99,7 +99,7 @@ async def restore(client):
 
 @pytest.mark.safety
 @pytest.mark.parametrize("desktop", [compact, more_copies])
-def test_a_file_removed_offline_stays_removed_after_another_computer_rewrites_its_version(desktop):
+def test_a_file_removed_offline_stays_removed_after_another_computer_repacks_it_or_adds_copies(desktop):
     async def check(client, grid):
         assert not (await view(client)).versions and not (await grid.run("laptop", view)).versions
         [successor] = (await view(client)).implicitly_removed

@@ -200,7 +200,7 @@ def test_bin_empty_on_a_target_is_refused_while_this_computer_lacks_data(ann):
 
 
 @pytest.mark.safety
-def test_bin_empty_on_a_target_keeps_retained_data_while_no_other_clock_confirms_the_time(ann):
+def test_bin_empty_on_a_target_keeps_retained_data_while_no_other_computer_confirms_the_time(ann):
     ann.backup("--to", ann.usb)
     (path := ann.folder / "contract").write_bytes(random.Random(0).randbytes(3 * MB))
     ann("put", path, "--retain", "1d", "--copies", 0)
