@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from contextlib import suppress
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from msgspec.structs import replace
@@ -25,7 +25,7 @@ from capsa.core.control.commands import BinEmptied, EmptyBin, Greet, Greeted, Op
 from capsa.core.copies.grades import Grade, GradeClaims, Grades
 from capsa.core.members.statements import revoke
 from capsa.core.messages import Find, GetPart, Have
-from capsa.errors import DiskError, UnknownKindError
+from capsa.errors import DiskError, LockedError, UnknownKindError
 from capsa.node.control.grades import GradeHandlers
 from capsa.node.copies.census import Census
 from capsa.node.gossip.gossiper import Gossiper
@@ -95,6 +95,9 @@ class Household:
 @pytest.fixture
 def story(tmp_path, monkeypatch):
     monkeypatch.setitem(Upload.__init__.__kwdefaults__, "part_blocks", 8)
+    # The simulated computers have no keystore, so their keys stay locked unless a test passes them in.
+    locked = AsyncMock(side_effect=LockedError("The keys are locked."))
+    monkeypatch.setattr("capsa.api.keystore.unattended.open_unattended", locked)
 
     def tell(main, names="ann ben", copies=1):
         async def whole(world):

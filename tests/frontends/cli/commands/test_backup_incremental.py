@@ -182,7 +182,7 @@ def test_changed_exclusions_take_effect_in_folders_that_did_not_change(ann, comp
 
 @pytest.mark.parametrize("damage", few([b"", None, b"x" * 200]))
 def test_without_a_usable_cache_every_file_is_compared(ann, compared, damage):
-    [cache] = ann.home.rglob("scan-*")
+    [cache] = ann.home.glob("snapshots/scan-*")
     assert b"docs" not in cache.read_bytes()
     cache.unlink() if damage is None else cache.write_bytes(damage)
     assert ann.backup()["stored"] == 0

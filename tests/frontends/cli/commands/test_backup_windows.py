@@ -111,7 +111,7 @@ def test_placeholders_keep_their_versions_night_after_night(ann, cloud, monkeypa
     not_backed_up = evict(ann, cloud)
 
     def delete_cache():
-        caches = list(ann.home.rglob("scan-*"))
+        caches = list(ann.home.glob("snapshots/scan-*"))
         assert caches
         for cache in caches:
             cache.unlink()
