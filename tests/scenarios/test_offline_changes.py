@@ -16,7 +16,7 @@ from capsa.client.copies.replication import ask_replication, wait_for_census
 from capsa.client.needs.unneeded import ClaimSweeper
 from capsa.client.search.index import NameIndex
 from capsa.core.catalog.moves import Route
-from capsa.core.search.lines import REMOVED, UNKNOWN
+from capsa.core.search.lines import REMOVED
 from capsa.core.snapshots.record import SHARED
 from capsa.testing.world.members import Grid
 from capsa.testing.world.world import simulate
@@ -125,7 +125,7 @@ def test_search_index_knows_that_the_file_is_removed(tmp_path, is_built_before):
         assert not is_built_before or 0 in await states(client)
 
     async def check(client, grid):
-        assert await states(client) == {REMOVED, UNKNOWN}
+        assert await states(client) == {REMOVED}
 
     crossed(rm, check, desktop)
 
