@@ -62,11 +62,10 @@ NODE: Final[tuple[Mutant, ...]] = (
         Edit(
             "node/copies/survey.py",
             """
-                is_held = await self._holds(proof, node, block, here, nonce, for_deletion=for_deletion)
-                (held if is_held else differing).append(block)
+                matches = block not in here or await self._proves_sample(proof, node, block, nonce)
 """,
             """
-                held.append(block)
+                matches = True
 """,
         ),
         needs=any_of(Lie.FALSE_HAVE),

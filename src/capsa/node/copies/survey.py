@@ -178,8 +178,8 @@ class Survey(Component):
         failed local read, all their proofs of that block go unchecked. Therefore omit it if a deletion depends on the
         result: every block is then read locally for each node.
 
-        With `for_deletion`, a node counts as silent if a temporary failure of the local store leaves one of its proofs
-        unchecked. The local copy may then be the only intact one.
+        With `for_deletion`, no node is believed about a block whose local copy cannot be read, because that copy may
+        be the only intact one. The node must send the block, or counts as silent if the local failure is temporary.
         """
         found = found or Findings()
 
@@ -266,7 +266,7 @@ class Survey(Component):
 
         `here` is the set of blocks with a local copy to check the proof against; unreadable blocks are removed from it.
         For other blocks, the node is believed. If a sample differs, both nodes read the whole block, because either
-        copy may be damaged. With `for_deletion`, a local read that fails only temporarily raises `OverstrainedError`.
+        copy may be damaged. `for_deletion` has the same meaning as in `prove`.
         """
         nonce, asked = self._entropy.take(NONCE_SIZE), tuple(dict.fromkeys(blocks))
         reply = await self._peers.links.ask(node, Have(asked, nonce))
@@ -275,9 +275,16 @@ class Survey(Component):
         held: list[BlockId] = []
         differing: list[BlockId] = []
         for block, proof in zip(asked, reply.proofs, strict=True):
-            if proof:
-                is_held = await self._holds(proof, node, block, here, nonce, for_deletion=for_deletion)
-                (held if is_held else differing).append(block)
+            if not proof:
+                continue
+            try:
+                matches = block not in here or await self._proves_sample(proof, node, block, nonce)
+            except CapsaError as error:
+                here.discard(block)
+                if await self._counts_unchecked(node, block, error, for_deletion=for_deletion):
+                    held.append(block)
+            else:
+                (held if matches else differing).append(block)
         if differing:
             intact = await self._read_both(node, differing, here, for_deletion=for_deletion)
             held += [differing[place] for place in intact]
@@ -290,21 +297,31 @@ class Survey(Component):
 
         Each store quarantines the blocks that it finds damaged, and downloads them again.
         """
-        for block in blocks:
+        refuted = set[int]()
+        for index, block in enumerate(blocks):
             try:
                 await self._store.get(block)
             except CapsaError as error:
-                if for_deletion and isinstance(error, OverstrainedError):
-                    raise
-                log_suppressed(error, reason="The node's own check of the whole block decides.")
                 here.discard(block)
+                if not await self._counts_unchecked(node, block, error, for_deletion=for_deletion):
+                    refuted.add(index)
         try:
             held, _ = await self._read_by(node, blocks)
         except CapsaError as error:
             log_suppressed(error, reason="A differing copy is not counted if the local copy is intact.")
             # The node may be too old for this request. It is then believed only where the local copy was at fault.
-            return {index for index, block in enumerate(blocks) if block not in here}
-        return held
+            held = {index for index, block in enumerate(blocks) if block not in here}
+        return held - refuted
+
+    async def _counts_unchecked(self, node: NodeId, block: BlockId, error: CapsaError, *, for_deletion: bool) -> bool:
+        """Whether a node counts as a block's holder, although `error` kept its proof from being checked locally."""
+        if not for_deletion or isinstance(error, NotFoundError):
+            log_suppressed(error, reason="Without a readable local copy, the node is believed.")
+            return True
+        if isinstance(error, OverstrainedError):
+            raise error
+        log_suppressed(error, reason="The node must send the block instead.")
+        return await self.sends(node, block)
 
     async def _read_by(self, node: NodeId, blocks: Sequence[BlockId]) -> tuple[set[int], set[int]]:
         """Ask a node for proofs over whole blocks; return the indexes of its intact blocks and of its damaged blocks.
@@ -347,19 +364,9 @@ class Survey(Component):
             return True
         return proves(proof, nonce, node, block, data, len(data))
 
-    async def _holds(
-        self, proof: bytes, node: NodeId, block: BlockId, here: set[BlockId], nonce: bytes, *, for_deletion: bool
-    ) -> bool:
-        if block in here:
-            try:
-                sample, length = await self._store.sample(block, sample_offset(nonce, block), SAMPLE_SIZE)
-                return proves(proof, nonce, node, block, sample, length)
-            except CapsaError as error:
-                if for_deletion and isinstance(error, OverstrainedError):
-                    raise
-                log_suppressed(error, reason="Without a readable local copy, the node is believed.")
-                here.discard(block)
-        return True
+    async def _proves_sample(self, proof: bytes, node: NodeId, block: BlockId, nonce: bytes) -> bool:
+        sample, length = await self._store.sample(block, sample_offset(nonce, block), SAMPLE_SIZE)
+        return proves(proof, nonce, node, block, sample, length)
 
 
 async def iterate_cooperatively(indexes: Iterable[int]) -> AsyncIterator[int]:
