@@ -106,7 +106,7 @@ BUGS = {
         "test_compact_keeps_the_caps_of_shared_and_published_files_valid",
     ),
     "restore --delete: the exclusions of the backup are ignored": Bug(
-        Edit("api/restore/comparison.py", "rules = Rules.of(decode_texts(run.exclude))", "rules = NO_RULES"),
+        Edit("client/scan/evaluator.py", "Rules.of(policy.patterns)", "NO_RULES"),
         "frontends/cli/commands/test_restore.py",
         "test_restore_delete_spares_files_that_the_backup_excluded_or_could_not_read",
     ),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Sequence
+from collections.abc import Container, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
 from operator import attrgetter
@@ -25,6 +25,7 @@ from capsa.client.catalog.contents import CatalogView
 from capsa.client.files.disk_paths import name_of, status_of
 from capsa.client.listings.patch import current_of
 from capsa.client.listings.snapshots import StoredSnapshot
+from capsa.client.scan.evaluator import FoundTag
 from capsa.client.scan.exclusions import Rules, rooted
 from capsa.client.scan.jobs import Job, Stored
 from capsa.client.scan.mounts import CACHE_TAG, Mounts, ScanLimits
@@ -38,6 +39,7 @@ from capsa.core.catalog.scan import PathRange, PathRanges
 from capsa.core.catalog.view import PathView
 from capsa.core.files.names import SEPARATOR, overlap
 from capsa.core.files.pages import Kind
+from capsa.core.snapshots.exclusions import ExclusionPolicy, has_same_exclusions
 from capsa.core.snapshots.listing import LISTING
 from capsa.core.snapshots.runs import (
     CHANGING_SIZE_MAX,
@@ -193,7 +195,7 @@ class RunSnapshot:
         """
         rules, scan_limits = self._sources.exclusions.of(self._path), self._sources.scan_limits
         if with_excluded:
-            rules, scan_limits = Rules(reads_ignore_files=False), replace(scan_limits, tags=(), size_max=None)
+            rules, scan_limits = Rules(reads_ignore_files=False), scan_limits.without_exclusions()
         return await self._connection.workers.run(
             Lane.SEAL, self._count_in, rules, scan_limits, most, with_folders=with_folders
         )
@@ -285,18 +287,8 @@ class RunSnapshot:
 
         `owns` says that the run is a backup, which owns its stored folder, rather than just a put.
         """
-        findings, prefix = self._findings, self.stored_path + SEPARATOR
-
-        def within(stored_paths: set[str]) -> list[str]:
-            return sorted(stored_path for stored_path in stored_paths if f"{stored_path}{SEPARATOR}".startswith(prefix))
-
-        patterns = self._sources.exclusions.patterns_of(self._path)
+        findings, within = self._findings, self._within
         unread = within(findings.failed | findings.passed | findings.placeholders.not_backed_up)
-        # Mount points come first, because the list may be truncated. A folder that is skipped for its content, such as
-        # a cache, can be recognised again without this list.
-        skipped = sorted(
-            within(set(findings.skipped)), key=lambda stored_path: findings.skipped[stored_path] != "mount"
-        )
         entered = (
             stored_path
             for stored_path in self._disks(findings.mounts[self._path])
@@ -309,32 +301,49 @@ class RunSnapshot:
             for stored_path in marked
             if any(overlap(stored_path, other) for other in findings.placeholders.found)
         }
-        scan_limits, listed = self._sources.scan_limits, self._sources.exclusions.listed
-        tags = [tag for tag in scan_limits.tags if tag != CACHE_TAG]
-        top, has_filters = rooted(str(absolute(self._path))), bool(listed or tags or scan_limits.size_max is not None)
-        filters = RunFilters(
-            os.fsencode(top), encode_texts(listed), tuple(map(_encode_tag, tags)), scan_limits.size_max
-        )
-        fits = truncate_to_size(texts := (*patterns, *listed, *tags, top)) == texts
-        if any(SEPARATOR in tag.partition(":")[0] for tag in tags):
-            # A marker in a subfolder is not stored, so only a complete list shows which folders it has excluded.
-            fits &= len(truncate_to_size(skipped)) == len(skipped)
-        return RunRecord(
+        record = RunRecord(
             b"" if self._sources.streams else portable(self._path),
             self._lamport,
             owns,
             failed=len(within(findings.failed)),
             unread=covering(unread),
-            exclude=encode_texts(truncate_to_size(patterns)),
-            skipped=truncate_to_size(skipped),
             disks=truncate_to_size(sorted({*self.away, *entered})),
-            whole=fits and not has_filters,
             changing=covering(within(findings.changing | still_marked), CHANGING_SIZE_MAX),
-            filters=filters if fits and has_filters else None,
             interim=self._is_interim,
             in_cloud=bool(within(findings.placeholders.not_backed_up)),
             continues=self._continues,
         )
+        recognisable = set(filter(self._has_stored_marker, findings.skipped))
+        return self._policy(recognisable).recorded_in(record, recognisable)
+
+    def _policy(self, recognisable: Container[str]) -> ExclusionPolicy:
+        """Return this run's exclusions. `recognisable` are the skipped folders that the snapshot need not name."""
+        scan_limits, exclusions, reasons = self._sources.scan_limits, self._sources.exclusions, self._findings.skipped
+        filters = RunFilters(
+            top=os.fsencode(rooted(str(absolute(self._path)))),
+            listed=encode_texts(exclusions.listed),
+            tags=tuple(_encode_tag(tag) for tag in scan_limits.tags if tag != CACHE_TAG),
+            size_max=scan_limits.size_max,
+        )
+        skipped = sorted(self._within(reasons), key=lambda path: (reasons[path] != "mount", path in recognisable))
+        return ExclusionPolicy(
+            patterns=tuple(exclusions.patterns_of(self._path)),
+            filters=filters,
+            excludes_caches=CACHE_TAG in scan_limits.tags,
+            other_options=tuple(name for name in scan_limits.exclusions if name not in ("tags", "size_max")),
+            skipped=tuple(skipped),
+            unknown=tuple(self._within(self._findings.folders.with_unstored_rules)),
+        )
+
+    def _has_stored_marker(self, skipped: str) -> bool:
+        """Whether a skipped path is a folder whose marker file, which is the reason, is in the snapshot."""
+        reason, tags = self._findings.skipped[skipped], self._sources.scan_limits.tags
+        markers = [marker.name for marker in map(FoundTag.of, tags) if marker.reason == reason]
+        return any(self._findings.has(f"{skipped}{SEPARATOR}{name}") for name in markers)
+
+    def _within(self, stored_paths: Iterable[str]) -> list[str]:
+        """Return those of the stored paths that are this run's folder or are below it, sorted."""
+        return sorted(path for path in stored_paths if f"{path}{SEPARATOR}".startswith(self.stored_path + SEPARATOR))
 
     def _included_versions(self, view: PathView) -> Sequence[VersionEntry]:
         """Return a path's versions for the snapshot: the versions that this run read, even if newer ones exist."""
@@ -396,8 +405,12 @@ class RunSnapshot:
             # Without a new snapshot, a restore would add the files that the watched folder has stored since the last
             # snapshot, although these changes were undone later.
             return False
-        looks = attrgetter("folder", "failed", "unread", "changing", "exclude", "filters", "in_cloud", "continues")
-        return before.device == self._connection.home.node and looks(before.run) == looks(self.record(owns=True))
+        looks, now = (
+            attrgetter("folder", "failed", "unread", "changing", "in_cloud", "continues"),
+            self.record(owns=True),
+        )
+        is_alike = looks(before.run) == looks(now) and has_same_exclusions(before.run, now)
+        return before.device == self._connection.home.node and is_alike
 
     def _disks(self, mounts: Mounts) -> dict[str, str]:
         return {f"{self.stored_path}{SEPARATOR}{stored_path}": name for stored_path, name in mounts.disks.items()}

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import io
 import os
 import stat
 import unicodedata
@@ -19,6 +18,7 @@ from msgspec.structs import replace
 from capsa.api.files.sources import make_sources
 from capsa.api.home.connection import CommandContext
 from capsa.api.restore.deletions import find_freed, without_occupied_folders
+from capsa.api.restore.exclusions import SnapshotExclusions
 from capsa.api.restore.kept_folders import EnclosingFolder, KeptFolders, find_kept_folders
 from capsa.api.restore.plan import RestorePlan
 from capsa.api.snapshots.restores import read_created_folders
@@ -27,21 +27,20 @@ from capsa.client.files.disk_paths import encode_path, part_of, status_of
 from capsa.client.gets.order import hard_link_identity
 from capsa.client.gets.target_tree import Existence, ExistingFile, Look, OnlineOnlyError, TargetTree, compare_existing
 from capsa.client.scan.attributes import AttributeReader
-from capsa.client.scan.exclusions import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES, Rules
+from capsa.client.scan.evaluator import Verdict
+from capsa.client.scan.exclusions import Rules
 from capsa.client.scan.jobs import Job, Stored
-from capsa.client.scan.mounts import CACHE_TAG, Mounts
-from capsa.client.scan.walk import Skipped, find_tag, job_at, shown, walk
+from capsa.client.scan.mounts import Mounts
+from capsa.client.scan.walk import Skipped, job_at, shown, walk
 from capsa.core.catalog.disk_names import full_path, is_within
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import read_attributes
-from capsa.core.catalog.scan import PathRange
-from capsa.core.files.filenames import escape_link_target, plain
+from capsa.core.files.filenames import escape_link_target
 from capsa.core.files.long_paths import is_shortened, shorten
 from capsa.core.files.names import SEPARATOR, folders_of
 from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import RestorePath
 from capsa.core.hash_set import HashSet
-from capsa.core.snapshots.runs import decode_texts
 from capsa.errors import CapsaError, RefusedError
 from capsa.platform.folders import join_device, read_link
 from capsa.platform.status import Status, is_placeholder, is_same_file, read_status
@@ -82,19 +81,11 @@ class DiskComparison:
         self._order = plan.order
         self._tree = TargetTree(self._order.target)
         self._run = snapshot.run if snapshot else None
-        self._top = snapshot.prefix if snapshot else plan.summary.key
-        self._filters = self._run.filters if self._run else None
-        self._tags = [CACHE_TAG, *map(os.fsdecode, self._filters.tags if self._filters else ())]
-        self._tag_names = {tag.partition(":")[0] for tag in self._tags}
-        self._tagged: list[tuple[str, Path]] = []
-        """The marker files in the backup, such as CACHEDIR.TAG.
-
-        Each pair has the stored path of the marked folder and the local path of the file.
-        """
+        top = snapshot.prefix if snapshot else plan.summary.key
+        self._exclusions = SnapshotExclusions(connection, self._contents, top, self._run)
         self._flaws = {*plan.summary.unread, *plan.summary.changing}
         self._wanted = HashSet()
         """All paths that are restored, each with whether it is a folder."""
-        self._rules: dict[str, Rules | None] = {}
         self._linked: dict[tuple[int, int], object] = {}
         """The identity of the stored file that each unchanged, hard-linked file matches, by device and inode."""
         self._different_inodes: dict[str, tuple[int, int]] = {}
@@ -191,8 +182,6 @@ class DiskComparison:
         with suppress(RefusedError):
             path = str(self._tree.path_of(self._order.place(version)))
             self._wanted.add((path, version.kind is Kind.FOLDER))
-            if path.rpartition(os.sep)[2] in self._tag_names:
-                self._tagged.append((version.key.rpartition(SEPARATOR)[0], Path(path)))
             while (path := path.rpartition(os.sep)[0]) and not self.is_restored_folder(path):
                 self._wanted.add((path, True))
 
@@ -302,20 +291,10 @@ class DiskComparison:
 
     async def _find_extra(self, folder: str, stored_path: str, on_enter: Callable[[str], None]) -> None:
         run, mounted = self._run, {f"{stored_path}{SEPARATOR}{inner}" for inner in Mounts(folder).disks}
-        spared = {*run.unread, *run.skipped, *mounted.difference(run.disks)} if run else mounted
-        for tagged, tag in (one for one in self._tagged if one[0] != self._top and one[0] not in spared):
-            if len(await self._contents.views(PathRange.under(tagged + SEPARATOR), 2)) == 1:
-                # A folder that was stored with nothing but its marker was skipped. The snapshot's record may not say
-                # so, because it names only the first few skipped folders.
-                spared.add(tagged)
-            elif CACHE_TAG in self._tags and find_tag(str(tag.parent), [tag.name], [CACHE_TAG]):
-                # A cache folder was stored with its content, which shows that this backup did not exclude caches.
-                self._tags.remove(CACHE_TAG)
+        spared = mounted.difference(run.disks) if run else mounted
+        today = make_sources([folder], stored_path, homes=[self._connection.home.root]).scan_limits
         scan_limits = replace(
-            make_sources([folder], stored_path, homes=[self._connection.home.root]).scan_limits,
-            specials=True,
-            tags=self._tags,
-            size_max=self._filters.size_max if self._filters else None,
+            self._exclusions.scan_limits, homes=today.homes, made_up=today.made_up, mounted=today.mounted
         )
         rules = Rules(notice=self._plan.filter.notice if self._plan.filter.name else None)
         found = walk(folder, stored_path, rules, scan_limits=scan_limits, on_enter=on_enter)
@@ -333,6 +312,7 @@ class DiskComparison:
                         self.read_only.append(one.local_path)
                 elif not await self._is_left_out(self._full_path(one), spared, is_folder=one.is_folder):
                     self.extra.append(one)
+        self.unlisted.update(self._exclusions.unclear)
 
     def _full_path(self, job: Job) -> str:
         if not is_shortened(job.path):
@@ -357,47 +337,12 @@ class DiskComparison:
         return False
 
     async def _is_left_out(self, stored_path: str, spared: set[str], *, is_folder: bool) -> bool:
-        """Whether a path is excluded by the restore's patterns, or by the exclusion rules that the backup used."""
-        if not (
+        """Whether a path is excluded by the restore's patterns, or was not certainly included by the backup."""
+        return not (
             spared.isdisjoint((stored_path, shorten(stored_path), *folders_of(stored_path)))
             and self._plan.filter.admits(stored_path, is_folder=is_folder)
-        ):
-            return True
-        rules: Rules | None = NO_RULES
-        for folder in (one for one in ("", *folders_of(stored_path)) if len(one) >= len(self._top)):
-            if folder not in self._rules:
-                self._rules[folder] = rules and await self._rules_in(folder, rules)
-            rules = self._rules[folder]
-        return rules is None or rules.exclude(self._within(stored_path), is_folder=is_folder)
-
-    async def _rules_in(self, folder: str, rules: Rules) -> Rules | None:
-        """Return the exclusion rules that the backup applied in a folder, given the rules of its parent.
-
-        Returns None if nothing in the folder may be deleted, because the folder was excluded or its rules are unknown.
-        """
-        within, run = self._within(folder), self._run
-        if folder == self._top and run:
-            rules = Rules.of(decode_texts(run.exclude))
-            if run.filters:
-                rules = rules.with_listed(decode_texts(run.filters.listed), os.fsdecode(run.filters.top))
-        elif rules.exclude(within, is_folder=True):
-            return None
-        stored_path = f"{folder}{SEPARATOR}{IGNORE_FILE}" if folder else IGNORE_FILE
-        file = (await self._contents.look_up(shorten(stored_path))).current
-        if file and file.kind is Kind.LINK:
-            self.unlisted[folder] = RefusedError(
-                f"Its {IGNORE_FILE} was a link, so the backup does not tell which files were excluded.",
-                "Nothing in this folder was deleted.",
-            )
-            return None
-        if file and file.kind is Kind.FILE and file.size <= IGNORE_SIZE_MAX:
-            reader, content = self._connection.reader(listed=True), io.BytesIO()
-            await reader.read(await reader.open(file.cap), content)
-            return rules.within(within, content.getvalue(), stored_path)
-        return rules
-
-    def _within(self, stored_path: str) -> str:
-        return plain(stored_path[len(self._top) + bool(self._top) :])
+            and await self._exclusions.judge(stored_path, is_folder=is_folder) is Verdict.INCLUDED
+        )
 
 
 def _type_of(version: VersionEntry) -> tuple[int, int]:

@@ -28,6 +28,7 @@ from capsa.core.files.filenames import plain
 from capsa.core.files.names import is_under, nothing_under
 from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import Selection
+from capsa.core.snapshots.exclusions import knows_exclusions
 from capsa.core.snapshots.listing import LISTING
 from capsa.core.snapshots.record import SnapshotRecord
 from capsa.core.snapshots.runs import PINNED
@@ -244,7 +245,7 @@ async def plan_restore(
             else nothing_under(stored_path)
         )
     if options.get("delete") and (
-        backup.is_truncated or not (snapshot and snapshot.run and snapshot.run.knows_exclusions)
+        backup.is_truncated or not (snapshot and snapshot.run and knows_exclusions(snapshot.run))
     ):
         raise RefusedError(
             f"It is not known which files were excluded when {stored_path} was stored, so nothing is deleted.",

@@ -22,10 +22,10 @@ from capsa.api.backup.sources import sources_of
 from capsa.api.home.places import local
 from capsa.client.files.disk_paths import status_of
 from capsa.client.scan.exclude_files import ExcludeFiles
-from capsa.client.scan.exclusions import IGNORE_FILE
 from capsa.client.scan.jobs import Stored
 from capsa.client.scan.walk import walk
 from capsa.core.backup.settings import BackupSettings
+from capsa.core.files.gitignore import IGNORE_FILE
 from capsa.platform.status import read_status
 from capsa.platform.watches import HAS_FOLDER_WATCHES, LIMITS, FolderWatches, open_watches, watch_tree
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import stat
 from pathlib import Path
 
@@ -10,12 +9,13 @@ from capsa.api.backup.sources import ExcludeFiles, sources_of
 from capsa.api.home.places import local
 from capsa.api.home.settings import read_settings
 from capsa.client.files.disk_paths import name_of, status_of
-from capsa.client.scan.exclusions import Rules
-from capsa.client.scan.mounts import CACHE_TAG, ScanLimits
+from capsa.client.scan.evaluator import Evaluator, Verdict
 from capsa.client.scan.walk import find_tag, open_folder
 from capsa.core.files.filenames import plain
-from capsa.core.files.names import SEPARATOR, folders_of
-from capsa.core.snapshots.runs import RunRecord, decode_texts
+from capsa.core.files.gitignore import IGNORE_FILE
+from capsa.core.files.names import SEPARATOR, folders_of, last_part
+from capsa.core.snapshots.exclusions import ExclusionPolicy
+from capsa.core.snapshots.runs import RunRecord
 from capsa.errors import CapsaError, NotFoundError
 from capsa.suppression import log_suppressed
 
@@ -23,65 +23,66 @@ from capsa.suppression import log_suppressed
 class SourceFolder:
     """A folder that this computer backs up, with its exclusions. Its methods take stored paths relative to it."""
 
-    def __init__(self, path: Path, rules: Rules | None, scan_limits: ScanLimits) -> None:
-        """Describe a source folder. If `rules` is None, its exclusions are unknown, and nothing counts as excluded."""
+    def __init__(self, path: Path, evaluator: Evaluator) -> None:
         self._path = path
-        self._rules = rules
-        self._scan_limits = scan_limits
-        self._subfolders: dict[str, Rules | bool] = {}
+        self._outermost = evaluator
+        self._evaluators: dict[str, Evaluator] = {}
+        self._had_ignore_file = set[str]()
 
     @classmethod
     def of(cls, root: Path, stored_path: str, last_run: RunRecord) -> SourceFolder:
         """Describe a backup's source folder, with the exclusions of its schedule or else of its last run."""
-        path, filters = local(last_run.folder), last_run.filters
         try:
             for job in read_settings(root).keep or ():
                 if job.key == stored_path:
                     sources = sources_of(root, job, ExcludeFiles())
-                    return cls(Path(job.folder), sources.exclusions.of(job.folder), sources.scan_limits)
+                    return cls(Path(job.folder), Evaluator(sources.exclusions.of(job.folder), sources.scan_limits))
         except CapsaError as error:
             log_suppressed(error, reason="No file counts as excluded while the exclusions are unknown.")
-            return cls(path, None, ScanLimits())
-        rules = Rules.of(decode_texts(last_run.exclude))
-        if filters is None:
-            return cls(path, rules if last_run.knows_exclusions else None, ScanLimits(tags=(CACHE_TAG,)))
-        scan_limits = ScanLimits(tags=(CACHE_TAG, *map(os.fsdecode, filters.tags)), size_max=filters.size_max)
-        return cls(path, rules.with_listed(decode_texts(filters.listed), os.fsdecode(filters.top)), scan_limits)
+            return cls(local(last_run.folder), Evaluator.of(None))
+        return cls(local(last_run.folder), Evaluator.of(ExclusionPolicy.of(last_run)))
+
+    def note_ignore_file(self, within: str) -> None:
+        """Note that a `.capsaignore` is stored at this path. Do so for all of them before calling `excludes`."""
+        self._had_ignore_file.add(within.rpartition(SEPARATOR)[0])
 
     def has_file(self, within: str) -> bool:
         """Whether anything but a folder is at a path now."""
-        status = status_of(self._path / name_of(within), follow=False)
+        status = status_of(self._local_path(within), follow=False)
         return status is not None and not stat.S_ISDIR(status.st_mode)
 
     def excludes(self, within: str) -> bool:
-        """Whether the next backup would leave out a file on purpose. The file need not exist."""
-        if self._rules is None or not within:
+        """Whether it is certain that the next backup would leave out a file on purpose. The file need not exist."""
+        if not within:
             return False
-        rules = self._rules
+        evaluator = self._outermost
         for folder in ("", *folders_of(within)):
-            if folder not in self._subfolders:
-                self._subfolders[folder] = self._enter(folder, rules)
-            if isinstance(entered := self._subfolders[folder], bool):
-                return entered
-            rules = entered
-        return rules.exclude(plain(within), is_folder=False) or self._is_too_large(within)
+            if folder not in self._evaluators:
+                self._evaluators[folder] = self._enter(folder, evaluator)
+            evaluator = self._evaluators[folder]
+        status = status_of(self._local_path(within), follow=False)
+        return evaluator.judge(plain(last_part(within)), is_folder=False, status=status) is Verdict.EXCLUDED
 
-    def _enter(self, folder: str, rules: Rules) -> Rules | bool:
-        """Return the rules that apply in a subfolder; True if all of it is excluded, False if it cannot be read."""
-        if folder and rules.exclude(plain(folder), is_folder=True):
-            return True
-        path = str(self._path.joinpath(*map(name_of, folder.split(SEPARATOR))))
+    def _enter(self, folder: str, above: Evaluator) -> Evaluator:
+        evaluator = above.enter(plain(last_part(folder))) if folder else above
+        if evaluator.settled:
+            return evaluator
+        path, has_ignore_file = str(self._local_path(folder)), False
         try:
-            with open_folder(path, rules, plain(folder), self._scan_limits, follow=not folder) as (entries, inner, _):
-                return True if folder and find_tag(path, entries, self._scan_limits.tags) else inner
-        except NotFoundError:
-            return rules
+            with open_folder(
+                path, evaluator.rules, evaluator.folder, evaluator.scan_limits, follow=not folder
+            ) as listing:
+                entries, rules, _ = listing
+                has_ignore_file = IGNORE_FILE in entries
+                evaluator = evaluator.with_findings(rules, find_tag(path, entries, evaluator.tags))
+        except NotFoundError as error:
+            log_suppressed(error, reason="The files of a deleted folder are judged by their paths.")
         except CapsaError as error:
             log_suppressed(error, reason="No file of an unreadable folder counts as excluded.")
-            return False
+            return evaluator.with_all_unknown()
+        if folder in self._had_ignore_file and not has_ignore_file:
+            return evaluator.with_lost_ignore_file()
+        return evaluator
 
-    def _is_too_large(self, within: str) -> bool:
-        if self._scan_limits.size_max is None:
-            return False
-        status = status_of(self._path / name_of(within), follow=False)
-        return status is not None and status.st_size > self._scan_limits.size_max
+    def _local_path(self, within: str) -> Path:
+        return self._path.joinpath(*map(name_of, within.split(SEPARATOR)))

@@ -7,7 +7,7 @@ folder shows, nor the current version of a file unless the folder's backup exclu
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable
+from collections.abc import AsyncIterator, Collection, Iterable
 
 from msgspec import Struct
 
@@ -27,7 +27,8 @@ from capsa.core.catalog.moves import is_shared
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView
 from capsa.core.copies.holder_status import bits_of
-from capsa.core.files.names import SEPARATOR, folders_of
+from capsa.core.files.gitignore import IGNORE_FILE
+from capsa.core.files.names import SEPARATOR, folders_of, last_part
 from capsa.core.hash_set import HashSet
 from capsa.core.health.space import Use
 from capsa.core.ids import NodeId
@@ -75,6 +76,11 @@ class SurveyedFolder(Struct):
     def has_on_disk(self, version: VersionEntry) -> bool:
         """Whether the folder on the disk has a file at the path of a version."""
         return self.source is not None and self.source.has_file(self._within(version))
+
+    def note_if_ignore_file(self, version: VersionEntry) -> None:
+        """Remember a stored `.capsaignore`, so that its absence from the disk is noticed."""
+        if self.source is not None and last_part(version.key) == IGNORE_FILE:
+            self.source.note_ignore_file(self._within(version))
 
     def _within(self, version: VersionEntry) -> str:
         return full_path(version)[len(self.path) + 1 :]
@@ -170,6 +176,7 @@ class SpaceSurvey:
             if not view.versions:
                 continue
             folder = self._folder_of(view.path)
+            folder.note_if_ignore_file(view.versions[0])
             if len(view.versions) == 1 and (folder.source is None or view.path in backed_up):
                 self._count(folder, Use.CURRENT, view.versions[0])
             else:
@@ -177,18 +184,21 @@ class SpaceSurvey:
 
     async def _read_snapshots(self) -> None:
         """Add the snapshots' file versions to the version histories, except content that a current file also has."""
-        shown = (
-            version.key
-            async for version, _ in self.needed.pages.versions()
-            if not version.is_folder_metadata and version.key not in self._histories
-            if version.digest not in self._counted
-        )
-        async for paths in abatched(shown, LIST_MAX):
+        async for paths in abatched(self._find_paths_of_uncounted_versions(), LIST_MAX):
             for view in (await self.needed.contents.look_up_all(paths)).values():
                 self._note_history(view)
         async for version, snapshots in self.needed.pages.versions(map(PathRange.only, self._histories)):
             if not version.is_folder_metadata:
                 self._histories[version.key].add(version, snapshots)
+
+    async def _find_paths_of_uncounted_versions(self) -> AsyncIterator[str]:
+        """Yield the paths whose snapshots have content that is not counted yet, and note ignore files on the way."""
+        async for version, _ in self.needed.pages.versions():
+            if version.key.endswith(IGNORE_FILE):
+                self._folder_of(version.key).note_if_ignore_file(version)
+            is_new = version.key not in self._histories and version.digest not in self._counted
+            if is_new and not version.is_folder_metadata:
+                yield version.key
 
     def _note_history(self, view: PathView) -> None:
         history = self._histories.setdefault(view.path, _History(view))

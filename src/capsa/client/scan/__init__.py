@@ -1,7 +1,8 @@
 """The first stage of a backup: find the files of a folder.
 
-`walk` lists the files, `jobs` defines the items of a put, and `mounts` and `exclusions` decide what is left out.
-`scanner` selects the files whose metadata has changed since the last backup. `sources` opens and reads them.
+`walk` lists the files, `jobs` defines the items of a put, and `evaluator` decides what is left out, from the patterns
+in `exclusions` and the limits in `mounts`. `scanner` selects the files whose metadata has changed since the last
+backup. `sources` opens and reads them.
 
 May use, of the packages beside it: `copies`, `files`.
 """

@@ -30,7 +30,6 @@ _NOT: Final = "!"
 _HERE: Final = "./"
 _SPECIAL: Final = re.compile(r"[\\*?\[\]]| \Z")
 """Characters with a meaning in patterns, to be escaped in the name of an existing file."""
-IGNORE_FILE: Final = ".capsaignore"
 IGNORE_SIZE_MAX: Final = 1024 * 1024
 """The maximum size of a `.capsaignore` or other exclude file, in bytes."""
 
@@ -136,6 +135,10 @@ class Rules(Struct, frozen=True):
         """
         level = _Level.of(len(_encoded(folder)) + 1 if folder else 0, _parse_file(content, where, self.warn))
         return replace(self, levels=(*self.levels[: self.given], level, *self.levels[self.given :]))
+
+    def only_given(self) -> Rules:
+        """Return these rules with only the patterns of the command line, which take precedence over all others."""
+        return replace(self, levels=self.levels[: self.given], listed=None)
 
     def fits(self, path: str, *, is_folder: bool) -> bool:
         """Whether any pattern matches this path, including negated patterns."""

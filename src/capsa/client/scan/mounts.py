@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Final, TypeAlias
 
 from msgspec import Struct
+from msgspec.structs import fields
 
 from capsa.client.files.disk_paths import part_of, status_of
 from capsa.platform.machine.mounts import OWN_KIND, devices_of, name_file_systems, real_path
@@ -29,6 +30,8 @@ _VIRTUAL_FILE_SYSTEMS: Final = frozenset(
     )
 )
 """File systems whose files the kernel generates as they are read: statfs(2), proc(5), sysfs(5)."""
+_NOT_EXCLUDING: Final = ("homes", "made_up", "mounted", "device", "specials", "downloads")
+"""The fields of `ScanLimits` that describe the computer or the kind of walk. All other fields are exclusions."""
 
 
 class ScanLimits(Struct, frozen=True):
@@ -50,6 +53,22 @@ class ScanLimits(Struct, frozen=True):
     """The size in bytes above which files are skipped; None for no limit."""
     downloads: bool = False
     """Whether cloud placeholders are read, which downloads them."""
+
+    @property
+    def exclusions(self) -> list[str]:
+        """The names of the excluding fields that are set."""
+        changed = (field.name for field in fields(self) if getattr(self, field.name) != field.default)
+        return [name for name in changed if name not in _NOT_EXCLUDING]
+
+    def without_exclusions(self) -> ScanLimits:
+        """Return these limits with all excluding fields reset."""
+        return ScanLimits(**{name: getattr(self, name) for name in _NOT_EXCLUDING})
+
+    def reason_to_exclude(self, file: Status) -> str | None:
+        """Return why an option excludes an entry that is not a folder, or None. The reason is `large` for its size."""
+        if self.size_max is not None and stat.S_ISREG(file.st_mode) and file.st_size > self.size_max:
+            return "large"
+        return None
 
     def spares(self, status: Status) -> bool:
         """Whether a file or folder is a cloud placeholder that must not be opened, because that would download it."""

@@ -21,12 +21,14 @@ from msgspec.structs import replace
 from capsa.advice import advise
 from capsa.client.files.disk_paths import encode_name, encode_path, is_unfinished, name_of, part_of, status_of
 from capsa.client.scan.attributes import AttributeReader
-from capsa.client.scan.exclusions import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES, Rules
+from capsa.client.scan.evaluator import Evaluator, FoundTag, Verdict
+from capsa.client.scan.exclusions import IGNORE_SIZE_MAX, NO_RULES, Rules
 from capsa.client.scan.jobs import Job, Stored, check_put_path
-from capsa.client.scan.mounts import CACHE_TAG, NO_SCAN_LIMITS, FolderId, FolderPlace, Mounts, ScanLimits
+from capsa.client.scan.mounts import NO_SCAN_LIMITS, FolderId, FolderPlace, Mounts, ScanLimits
 from capsa.client.scan.sources import FileSource, FolderSource, LinkSource, Source, SpecialSource
 from capsa.core.files.attributes import SPECIAL_KINDS, with_name
 from capsa.core.files.filenames import escape_non_ascii, plain
+from capsa.core.files.gitignore import IGNORE_FILE
 from capsa.core.files.long_paths import anchor_of, is_deep, shorten
 from capsa.core.files.names import PATH_SIZE_MAX, SEPARATOR, last_part
 from capsa.core.files.pages import NAME_SIZE_MAX
@@ -107,11 +109,11 @@ class _DirEntry(NamedTuple):
 
 
 class _Folder(Struct):
-    """A folder that is being walked, with its exclusion rules and the entries that have yet to be visited."""
+    """A folder that is being walked, with its exclusions and the entries that have yet to be visited."""
 
     path: str
     stored_path: str
-    rules: Rules
+    evaluator: Evaluator
     place: FolderPlace
     rest: Iterator[_DirEntry]
 
@@ -134,6 +136,8 @@ class ListedFolders:
     def __init__(self) -> None:
         self._stamps: dict[str, tuple[int, int] | None] = {}
         self._unchanged = set[str]()
+        self.with_unstored_rules = set[str]()
+        """The stored paths of the folders whose `.capsaignore` applies, but is a link or is itself left out."""
 
     def note(self, path: str, status: Status) -> None:
         """Note the status that a folder had before it was listed."""
@@ -181,7 +185,7 @@ def walk(
     start = len(prefix) + 1 if prefix else 0
     attributes = AttributeReader(rules.warn)
     begun = _Walk(scan_limits, Mounts(folder), start, listed, on_enter, select, only_folders, attributes)
-    return begun.run(folder, prefix, rules)
+    return begun.run(folder, prefix, Evaluator(rules, scan_limits))
 
 
 class _Walk:
@@ -208,8 +212,8 @@ class _Walk:
         # An explicit stack replaces recursion, because a tree may be deeper than Python's stack.
         self._open: list[_Folder] = []
 
-    def run(self, path: str, stored_path: str, rules: Rules) -> Iterator[Found]:
-        yield from self._enter(path, stored_path, rules, None)
+    def run(self, path: str, stored_path: str, evaluator: Evaluator) -> Iterator[Found]:
+        yield from self._enter(path, stored_path, evaluator, None)
         while self._open:
             here = self._open[-1]
             entry = next(here.rest, None)
@@ -226,7 +230,8 @@ class _Walk:
                     continue
                 place = self._mounts.place(here.place, part, path, entry.status.st_dev)
                 mounted = entry.status if self._scan_limits.stores_as_empty(entry.status) else None
-                yield from self._enter(path, stored_path, here.rules, place, here.place.text_of(part), mounted)
+                evaluator = here.evaluator.enter(plain(part))
+                yield from self._enter(path, stored_path, evaluator, place, here.place.text_of(part), mounted)
             else:
                 job = _job(
                     here.path_of(entry.name), stored_path, entry.status, self._attributes, here.place.text_of(part)
@@ -237,7 +242,7 @@ class _Walk:
         self,
         path: str,
         stored_path: str,
-        rules: Rules,
+        evaluator: Evaluator,
         place: FolderPlace | None,
         found_at: str = "",
         mounted: Status | None = None,
@@ -246,7 +251,7 @@ class _Walk:
 
         `mounted` is the status of a mount point that is stored as an empty folder, and is therefore not opened.
         """
-        here, is_top = _Folder(path, stored_path, rules, place or self._mounts.top, iter(())), place is None
+        here, is_top = _Folder(path, stored_path, evaluator, place or self._mounts.top, iter(())), place is None
         reported: list[Skipped | Stored] = []
         try:
             status, by_name = (mounted, {}) if mounted else self._listed(here, reported, follow=is_top)
@@ -280,27 +285,23 @@ class _Walk:
     ) -> tuple[Status, dict[str, Status]]:
         """Return the status of a folder, and those of its entries to store; `CapsaError` if it cannot be listed."""
         self._on_enter(here.path)
-        within = plain(here.stored_path[self._start :])
-        with open_folder(here.path, here.rules, within, self._scan_limits, follow=follow) as listing:
-            entries, here.rules, status = listing
+        outer = here.evaluator
+        with open_folder(here.path, outer.rules, outer.folder, self._scan_limits, follow=follow) as listing:
+            entries, rules, status = listing
             if self._known:
                 self._known.note(here.path, status)
-            # Cache folders are skipped only by default, so a cache folder that the user has named is stored.
-            tags = [tag for tag in self._scan_limits.tags if not (follow and tag == CACHE_TAG)]
-            if tag := find_tag(here.path, entries, tags):
+            if tag := find_tag(here.path, entries, outer.tags):
                 reported.append(Skipped(here.stored_path, tag.reason))
-                entries, here.rules = {tag.name: entries[tag.name]} if tag.name in entries else {}, NO_RULES
+            here.evaluator = outer.with_findings(rules, tag)
             if self._only_folders:
                 entries = {name: entry for name, entry in entries.items() if entry.is_dir(follow_symlinks=False)}
-            if here.rules.has_patterns:
-                entries = {name: entry for name, entry in entries.items() if not self._is_excluded(here, name, entry)}
-            return status, self._statuses(here, entries, reported)
-
-    def _is_excluded(self, here: _Folder, name: str, entry: Entry) -> bool:
-        within = plain(here.stored_path_of(part_of(name))[self._start :])
-        # A backup always stores `.capsaignore`, because a restore needs it to leave the excluded files alone.
-        is_needed = self._scan_limits.specials and name == IGNORE_FILE
-        return here.rules.exclude(within, is_folder=entry.is_dir(follow_symlinks=False)) and not is_needed
+            if not here.evaluator.includes_all_names:
+                entries = {name: entry for name, entry in entries.items() if _is_included(here, name, entry)}
+            statuses = self._statuses(here, entries, reported)
+        stores_rules = IGNORE_FILE in statuses and stat.S_ISREG(statuses[IGNORE_FILE].st_mode)
+        if self._known and rules is not outer.rules and not (tag or stores_rules):
+            self._known.with_unstored_rules.add(here.stored_path)
+        return status, statuses
 
     def _statuses(
         self, here: _Folder, entries: Mapping[str, Entry], reported: list[Skipped | Stored]
@@ -335,6 +336,11 @@ class _Walk:
         return statuses
 
 
+def _is_included(folder: _Folder, name: str, entry: Entry) -> bool:
+    is_folder = entry.is_dir(follow_symlinks=False)
+    return folder.evaluator.judge(plain(part_of(name)), is_folder=is_folder) is Verdict.INCLUDED
+
+
 def reason_to_skip(name: str, status: Status, scan_limits: ScanLimits, path_of: Callable[[str], str]) -> str | None:
     """Return why an entry of a folder is skipped; None if it is not."""
     if name.startswith(".") and name.endswith(PART_SUFFIX):
@@ -344,8 +350,8 @@ def reason_to_skip(name: str, status: Status, scan_limits: ScanLimits, path_of: 
     if stat.S_ISDIR(status.st_mode):
         may_be_target = name == layout.FOLDER and not is_placeholder(status)
         return "target" if may_be_target and _is_target(Path(path_of(name))) else scan_limits.reason(status)
-    if scan_limits.size_max is not None and stat.S_ISREG(status.st_mode) and status.st_size > scan_limits.size_max:
-        return "large"
+    if reason := scan_limits.reason_to_exclude(status):
+        return reason
     return None if scan_limits.specials else SPECIAL_KINDS.get(stat.S_IFMT(status.st_mode))
 
 
@@ -365,12 +371,6 @@ def _is_target(folder: Path) -> bool:
     return False
 
 
-class FoundTag(NamedTuple):
-    name: str
-    reason: str
-    """Why the marker file excludes the other contents of its folder: "cache" or "tagged"."""
-
-
 def find_tag(folder: str, names: Container[str], tags: Iterable[str]) -> FoundTag | None:
     """Return the first marker file in `tags`, such as `CACHEDIR.TAG`, that a folder with these entries contains."""
     for tag in tags:
@@ -378,7 +378,7 @@ def find_tag(folder: str, names: Container[str], tags: Iterable[str]) -> FoundTa
         first, _, inner = name.partition("/")
         is_there = first in names and (not inner or os.path.lexists(Path(folder, name)))
         if is_there and (not header or _begins_with(Path(folder, name), os.fsencode(header))):
-            return FoundTag(name, "cache" if tag == CACHE_TAG else "tagged")
+            return FoundTag.of(tag)
     return None
 
 

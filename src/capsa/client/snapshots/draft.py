@@ -25,6 +25,7 @@ from capsa.core.catalog.notes import attributes_of, describe
 from capsa.core.catalog.pages import Child, PageRef, Place
 from capsa.core.catalog.scan import PathRange, PathRanges
 from capsa.core.claims import counted_claims
+from capsa.core.files.names import SEPARATOR
 from capsa.core.ids import ClaimId
 from capsa.core.snapshots.listing import UNCLAIMED, LeafEnds, ListingWriter, versions_on
 from capsa.core.snapshots.record import (
@@ -49,6 +50,11 @@ class Revision(Struct, frozen=True):
 
     If this is set, the snapshot keeps its id.
     """
+
+    @property
+    def removed_paths(self) -> list[str]:
+        """The files and folders that `without` names."""
+        return [paths.low.removesuffix(SEPARATOR) for paths in self.without.ranges()] if self.without else []
 
     def apply(self, entries: Iterable[VersionEntry]) -> list[VersionEntry]:
         """Return a snapshot's entries without the omitted paths, and with moved versions at their new locations."""

@@ -36,6 +36,7 @@ from capsa.core.catalog.moves import Identity
 from capsa.core.catalog.scan import PathRange, PathRanges
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import NodeId
+from capsa.core.snapshots.exclusions import with_removed
 from capsa.core.snapshots.listing import pages_of
 from capsa.core.snapshots.record import (
     BATCH_SIZE,
@@ -282,7 +283,7 @@ class SnapshotService:
         for olds in batched(in_order, _SWITCHED_MAX):
             finished: list[tuple[StoredSnapshot, StoredSnapshot]] = []
             try:
-                for old, begun in zip(olds, await self._begin_again(olds, numbered, revision), strict=True):
+                for old, begun in zip(olds, await self._begin_again(olds, numbered, rewrite), strict=True):
                     if old.id not in rewrite.spared and (new := await self._replace(old, begun, rewrite)):
                         finished.append((new, old))
             except UnreachableError:
@@ -315,7 +316,7 @@ class SnapshotService:
         return new
 
     async def _begin_again(
-        self, olds: Sequence[StoredSnapshot], numbered: list[SnapshotRecord], revision: Revision
+        self, olds: Sequence[StoredSnapshot], numbered: list[SnapshotRecord], rewrite: _Rewrite
     ) -> list[StoredSnapshot]:
         """Start rewriting snapshots: record an unfinished replacement for each in the catalog, and return these.
 
@@ -324,8 +325,10 @@ class SnapshotService:
         records = []
         for old in olds:
             record = replace(self._begin(old.prefix, old.name, numbered), created=old.created)
-            if revision.moved is not None:
+            if rewrite.revision.moved is not None:
                 record = RepackedRecord(**asdict(record), maker=old.maker, run=old.run, first=bytes.fromhex(old.id))
+            elif old.run and old.id in rewrite.showing:
+                record = record.made_by(old.maker, with_removed(old.run, old.prefix, rewrite.revision.removed_paths))
             else:
                 record = record.made_by(old.maker, old.run)
             records.append((record, None))

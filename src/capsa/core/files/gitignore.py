@@ -9,6 +9,8 @@ from typing import Final
 
 from msgspec import Struct
 
+IGNORE_FILE: Final = ".capsaignore"
+"""The name of the file with a folder's own patterns."""
 _WILD: Final = re.compile(rb"[*?\[\\]")
 _TOKEN: Final = re.compile(rb"\*+|\\.?|[^*?\[\\/]+|.", re.DOTALL)
 _CLASS: Final = re.compile(rb"\[:([a-z]*):\]")

@@ -22,8 +22,8 @@ from capsa.errors import FormatError
 
 VERSION: Final = 1
 BATCH_SIZE: Final = 8
-_ADDED_TO_RUNS: Final = (1, 2, 6)
-"""How many of the last fields of a `RunRecord` earlier versions lack; capsa 0.3.0 lacks six."""
+_ADDED_TO_RUNS: Final = (1, 2, 3, 7)
+"""How many of the last fields of a `RunRecord` earlier versions lack; capsa 0.3.0 lacks seven."""
 SHARED: Final = "shared"
 """The name of a snapshot that is made to share a folder. Rewriting its record invalidates the shared cap."""
 

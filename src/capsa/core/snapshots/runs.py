@@ -11,7 +11,8 @@ from capsa.core.catalog.entries import Count, Device
 
 PINNED: Final = "before a large change"
 """The name that pins a snapshot. This works in every release, because keep rules never forget a named snapshot."""
-_LIST_SIZE_MAX: Final = 12 * 1024
+LIST_SIZE_MAX: Final = 12 * 1024
+"""The maximum bytes of each of a `RunRecord`'s lists of paths or patterns."""
 CHANGING_SIZE_MAX: Final = 6 * 1024
 """The maximum bytes of a snapshot's list of the files that changed while they were read.
 
@@ -36,6 +37,19 @@ class RunFilters(Struct, frozen=True, array_like=True):
     """The patterns from the backup's exclude files."""
     tags: tuple[bytes, ...]
     size_max: Count | None
+
+
+class RunPolicy(Struct, frozen=True, array_like=True):
+    """The part of a run's exclusions that releases up to 0.5.0 did not record; see `ExclusionPolicy` for the fields.
+
+    Later releases may append fields. If one of them changes what is excluded, they also name it in `other_options`.
+    """
+
+    excludes_caches: bool | None
+    other_options: tuple[str, ...]
+    unknown: tuple[str, ...]
+    filters: RunFilters | None = None
+    """The run's filters, if it has any and earlier releases must not rely on them."""
 
 
 class RunMark(Struct, frozen=True, array_like=True):
@@ -69,11 +83,11 @@ class RunRecord(Struct, frozen=True, array_like=True):
     exclude: tuple[bytes, ...] = ()
     """The run's exclude patterns."""
     skipped: tuple[str, ...] = ()
-    """The stored paths of the folders that the run did not enter."""
+    """The stored paths that the run left out for another reason than a pattern, as far as they fit."""
     disks: tuple[str, ...] = ()
     """The stored paths of the folders at which file systems were mounted."""
     whole: bool = True
-    """Whether the lists in this record are complete, rather than truncated to fit."""
+    """Whether `unread`, `exclude` and `skipped` cover everything that was left out."""
     changing: tuple[str, ...] = ()
     """The files that changed while they were read, or folders that have such files."""
     imported: bool = False
@@ -82,7 +96,7 @@ class RunRecord(Struct, frozen=True, array_like=True):
     Its files were never current, and its Lamport time is 0.
     """
     filters: RunFilters | None = None
-    """The backup's exclude files, tag files and size limit; set only if all exclusions fitted into the record.
+    """The backup's exclude files, tag files and size limit; set only if the record covers all exclusions.
 
     Such a record is not marked as `whole`, since older releases do not know these filters.
     """
@@ -92,11 +106,8 @@ class RunRecord(Struct, frozen=True, array_like=True):
     """Whether some of the `unread` files are cloud placeholders that are not backed up."""
     continues: Annotated[tuple[RunMark, ...], Meta(max_length=CONTINUED_MAX)] = ()
     """The backups that this run builds on: for each replaced computer, the last one restored or acknowledged."""
-
-    @property
-    def knows_exclusions(self) -> bool:
-        """Whether a restore can tell an extra file from one that the run left out."""
-        return self.whole or self.filters is not None
+    policy: RunPolicy | None = None
+    """The rest of the run's exclusions; None if an earlier release made the record, or the patterns did not fit."""
 
 
 def encode_texts(texts: Iterable[str]) -> tuple[bytes, ...]:
@@ -109,7 +120,7 @@ def decode_texts(encoded: Iterable[bytes]) -> list[str]:
     return [data.decode("utf-8", "surrogateescape") for data in encoded]
 
 
-def covering(stored_paths: Iterable[str], size_max: int = _LIST_SIZE_MAX) -> tuple[str, ...]:
+def covering(stored_paths: Iterable[str], size_max: int = LIST_SIZE_MAX) -> tuple[str, ...]:
     """Fit paths into a sorted list of limited size, by replacing the deepest paths with their parent folders."""
     paths = {tuple(stored_path.split("/")) for stored_path in stored_paths}
     while len(taken := truncate_to_size(sorted(map("/".join, paths)), size_max)) < len(paths):
@@ -118,7 +129,7 @@ def covering(stored_paths: Iterable[str], size_max: int = _LIST_SIZE_MAX) -> tup
     return taken
 
 
-def truncate_to_size(texts: Iterable[str], size_max: int = _LIST_SIZE_MAX) -> tuple[str, ...]:
+def truncate_to_size(texts: Iterable[str], size_max: int = LIST_SIZE_MAX) -> tuple[str, ...]:
     """Return as many of the first paths or patterns as fit into `size_max` encoded bytes."""
     taken, size = [], 0
     for text in texts:
