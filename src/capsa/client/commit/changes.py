@@ -144,7 +144,7 @@ class ChangeSet:
         self, transaction: CatalogTransaction, changes: Sequence[Change], statuses: Mapping[str, PathStatus]
     ) -> dict[str, Changed]:
         no_holder = await self._find_no_holder(changes)
-        changed, files, emptied, now = {}, set[str](), set[str](), self._recorder.clock.now()
+        changed, files, emptied, now = {}, set[str](), set[str](), transaction.retention_time
         for change in changes:
             status = statuses[change.path]
             if status.above is None and (above := next((one for one in folders_of(change.path) if one in files), None)):
@@ -201,6 +201,7 @@ def _decide(
     shown = change.arrival.entry if change.arrival else None if edit.marker else current_without(view, edit.ended)
     if shown and shown != view.current and not edit.renews and (other := status.clash(shown.kind)):
         raise ClashError(change.path, other)
+    transaction.check_clock(change.path, edit.ended)
     check_unretained(change.path, edit.ended, now)
     if before.gaps and (change.arrival or edit.marker) and not edit.renews:
         # Nothing may be removed while the catalog has gaps, so the replaced versions stay as older versions.

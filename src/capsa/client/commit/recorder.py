@@ -25,7 +25,7 @@ from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain, closin
 from capsa.core.catalog.entries import REMOVES_MAX, Dot, Entry, VersionEntry
 from capsa.core.catalog.folds import MERGES_MAX, MergeProgress, seen_by
 from capsa.core.catalog.heads import Head, make_head
-from capsa.core.catalog.histories import HistoryItem
+from capsa.core.catalog.histories import HistoryItem, RetainedError
 from capsa.core.catalog.pages import NewPage
 from capsa.core.catalog.removals import CapRoot, Tombstone, VersionVector, tombstones_in
 from capsa.core.catalog.update import Update, insert
@@ -307,6 +307,17 @@ class CatalogTransaction:
         return self.before.lamport + 1
 
     @property
+    def retention_time(self) -> float:
+        """The Unix time by which retention ends: this computer's, or that of most other nodes if theirs is earlier."""
+        return self._recorder.clock.now() - self._taken.clock_lead
+
+    def check_clock(self, path: str, layers: Iterable[HistoryItem]) -> None:
+        """Raise `RetainedError` if a version's retention has ended only by this computer's clock, which is ahead."""
+        for version in (one for one in layers if isinstance(one, VersionEntry)):
+            if self.retention_time < version.retain_until <= self._recorder.clock.now():
+                raise RetainedError(path, version.retain_until, is_clock_ahead=True)
+
+    @property
     def revoked(self) -> Collection[bytes]:
         """Return the owner's devices that were revoked."""
         return self._taken.revoked
@@ -347,7 +358,10 @@ class CatalogTransaction:
         """Remove the given versions or delete markers (`layers`) from a path's history.
 
         The versions' data is unpinned unless `release` is false. With `unlisted`, the bin does not show the versions.
+        Raises as `check_clock` does, unless the versions are only being renewed under another claim.
         """
+        if release or unlisted:
+            self.check_clock(path, layers)
         for some in batched(sorted({one.dot for one in layers}), Tombstone.capacity(moved=unlisted)):
             self.entries.append(Tombstone(path, self.next_dot, self.lamport, tuple(some), moved=unlisted).as_entry())
         self.ended += [one.claim for one in layers if release and isinstance(one, VersionEntry)]

@@ -148,7 +148,7 @@ class Remover:
 
         async def forget(transaction: CatalogTransaction, *, folders: Sequence[str]) -> None:
             transaction.before.check_whole(_NOT_NOW)
-            await forget_folders(transaction, folders, (), self._recorder.clock.now())
+            await forget_folders(transaction, folders, (), transaction.retention_time)
             await transaction.publish()
 
         views = (await self._recorder.contents()).scan_folder(selection.path)

@@ -519,7 +519,7 @@ class Mover:
         emptied = {step.source for step in steps if set(views[step.source].versions) <= set(step.ended)}
         left = set(folders_of(route.source)) - {*folders_of(route.target), route.target}
         await forget_folders(
-            transaction, left.intersection(folders_around(emptied)), emptied, self._recorder.clock.now()
+            transaction, left.intersection(folders_around(emptied)), emptied, transaction.retention_time
         )
 
     async def _outcomes(

@@ -119,5 +119,5 @@ async def _remove(transaction: CatalogTransaction, *, versions: Sequence[Version
     dots = {version.dot for version in versions}
     views = await transaction.before.look_up_all(version.key for version in versions)
     for view in views.values():
-        transaction.remove(view.path, superseded(view, dots, now))
+        transaction.remove(view.path, superseded(view, dots, min(now, transaction.retention_time)))
     await transaction.publish()

@@ -25,8 +25,11 @@ HistoryItem: TypeAlias = VersionEntry | Marker
 class RetainedError(RefusedError):
     """A version cannot be removed because its retention period (object lock) has not ended."""
 
-    def __init__(self, path: str, until: int) -> None:
-        super().__init__(f"{path} is retained until {show_deadline(until)}.", "Remove it after that time.")
+    def __init__(self, path: str, until: int, *, is_clock_ahead: bool = False) -> None:
+        hint = "Remove it after that time."
+        if is_clock_ahead:
+            hint = "That time has not come on most other computers. Correct the clock that is wrong."
+        super().__init__(f"{path} is retained until {show_deadline(until)}.", hint)
 
 
 class VersionPolicy(Enum):

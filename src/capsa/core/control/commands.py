@@ -429,6 +429,8 @@ class HeadLockTaken(Message, frozen=True, array_like=True):
     """
     has_other_writers: bool = False
     """Whether the owner has, or had, another computer. Only then can writes conflict."""
+    clock_lead: Count = 0
+    """By how many seconds this computer's clock is ahead of most of the nodes that answer; 0 if it is not."""
 
 
 class FreeHeadLock(Message, frozen=True, array_like=True):

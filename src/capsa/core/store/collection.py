@@ -9,7 +9,8 @@ do on a target.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import math
+from collections.abc import Iterable, Sequence
 from enum import StrEnum
 from itertools import groupby
 from statistics import median, median_high, median_low
@@ -28,6 +29,9 @@ FRESH_SECONDS: Final = 600.0
 UPKEEP_SECONDS: Final = 20 * 3600
 """The minimum interval of daily maintenance. It is under a day, so that an early nightly backup still runs it."""
 
+_LEAD_SECONDS_MIN: Final = 2.0
+"""A clock that seems to be ahead by less counts as right, because the other node's reading took time to arrive."""
+_LEAD_SECONDS_MAX: Final = 2.0**40
 _SETBACK_SECONDS_MAX: Final = 86400
 """A clock may be put back by this much without consequences, as when a wrong time zone is corrected."""
 _STEP_SECONDS_MAX: Final = 365 * 86400
@@ -75,6 +79,15 @@ def compute_allowance(observations: Iterable[Observation], *, owners: int) -> Al
         return Allowance.NOTHING
     agrees = max(abs(median_low(voices)), abs(median_high(voices))) <= SKEW_SECONDS_MAX
     return Allowance.ALL if agrees else Allowance.NOTHING
+
+
+def compute_clock_lead(ahead: Sequence[float]) -> int:
+    """Return by how many whole seconds our clock is ahead of more than half of the other clocks; 0 if it is not.
+
+    `ahead` has the seconds by which each other clock is ahead of ours. Retention ends by our clock less this lead.
+    """
+    lead = -median_high(ahead) if ahead else 0.0
+    return math.ceil(min(lead, _LEAD_SECONDS_MAX)) if lead >= _LEAD_SECONDS_MIN else 0
 
 
 def is_upkeep_due(now: float, last: float) -> bool:

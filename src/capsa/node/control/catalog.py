@@ -81,6 +81,7 @@ class CatalogHandlers(Component):
         self._writes = targets.writes if targets else None
         self._members = peers.members
         self._gossiper = peers.gossiper
+        self._clocks = peers.clocks
         self._links = peers.links
         self._fetcher = replication.fetcher
         self._releases = replication.releases
@@ -142,6 +143,7 @@ class CatalogHandlers(Component):
             keeps_replaced=True,
             offered=self._offers.pages,
             has_other_writers=self._members.has_had_other_computers(),
+            clock_lead=await self._clocks.find_lead(),
         ), ()
 
     async def _free_head_lock(self, session: Session, message: c.FreeHeadLock, payload: memoryview) -> Answer:

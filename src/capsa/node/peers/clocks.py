@@ -11,7 +11,7 @@ from msgspec import Struct
 from capsa.core.ids import NodeId, OwnerId
 from capsa.core.members.secrets import HAS_NEWER
 from capsa.core.messages import Hello
-from capsa.core.store.collection import Allowance, Observation, compute_allowance
+from capsa.core.store.collection import Allowance, Observation, compute_allowance, compute_clock_lead
 from capsa.errors import CapsaError
 from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
@@ -22,6 +22,8 @@ from capsa.suppression import log_suppressed
 
 _ASKED_MAX: Final = 64
 """The maximum number of nodes asked for their time in one round. Answers from three owners are enough."""
+_RECHECK_SECONDS: Final = 60.0
+"""How often the clocks are read again for commits while the local clock seems to be ahead."""
 
 
 class _ClockReading(Struct, frozen=True):
@@ -40,6 +42,7 @@ class Clocks(Component):
         self._links = links
         self._greet = greet
         self._readings: dict[NodeId, _ClockReading] = {}
+        self._recheck_at = -math.inf
 
     def on_connected(self, session: Session) -> None:
         """Note the clock in the hello of a new session."""
@@ -68,6 +71,19 @@ class Clocks(Component):
         """Greet other owners' nodes that are connected once more, so that what is known of their clocks is fresh."""
         nodes = [node for node in self._links.connected() if self._is_others(node)]
         await concurrently(map(self._ask, nodes[:_ASKED_MAX]))
+
+    async def find_lead(self) -> int:
+        """Return by how many seconds the local clock is ahead of most connected nodes, including the owner's own."""
+        if self._lead() and loop_time() >= self._recheck_at:
+            # The other clocks may have been corrected since they were read, or this computer may have been asleep.
+            self._recheck_at = loop_time() + _RECHECK_SECONDS
+            await concurrently(map(self._ask, [*self._links.connected()][:_ASKED_MAX]))
+        return self._lead()
+
+    def _lead(self) -> int:
+        offset = loop_time() - self._clock.now()
+        readings = (self._readings.get(node) for node in self._links.connected() if self._owner_of(node) is not None)
+        return compute_clock_lead([one.clock - one.at + offset for one in readings if one])
 
     async def _ask(self, node: NodeId) -> None:
         try:
