@@ -67,6 +67,8 @@ class Index(Queries):
         connection.pragma("cache_size", -_CACHE_KIB)
         ids = WritableIdMap(connection, tiers)
         super().__init__(connection, ids)
+        self.unreadable_segments = list[int]()
+        """The segments that could not be read when the store was opened. The index may lack their claims."""
         self._writable_ids = ids
         self._totals = RunningTotals(connection)
         self._candidates = Candidates(connection)

@@ -36,7 +36,7 @@ from capsa.stores.compaction import COMPACTION_RATE, Compaction
 from capsa.stores.disk import Disk
 from capsa.stores.guard import FileGuard
 from capsa.stores.index import Index
-from capsa.stores.log import SEGMENT_SIZE, SegmentLog
+from capsa.stores.log import SEGMENT_SIZE, SegmentLog, segment_name
 from capsa.stores.pins import MisplacedError, PinnedFiles
 from capsa.stores.preallocation import PREALLOCATION
 from capsa.stores.reader import INDEX_NAME, SegmentReader
@@ -548,6 +548,11 @@ class SegmentStore:
         is stored.
         """
         return await self._read(self._reading.index.sums.of, parts)
+
+    @property
+    def unreadable_segments(self) -> list[str]:
+        """The files that could not be read when the store was opened. They may hold claims that it does not know."""
+        return [segment_name(self._segments, number) for number in self._writing_index.unreadable_segments]
 
     async def lost_parts(self) -> list[bytes]:
         return await self._read(self._reading.index.lost_parts)

@@ -78,14 +78,14 @@ class Scene:
         context = stub_context(
             stage.config,
             guests=self.store,
-            segments=SimpleNamespace(settle_pending=lambda: asyncio.sleep(0)),
+            segments=SimpleNamespace(settle_pending=lambda: asyncio.sleep(0), unreadable_segments=[]),
             released=asyncio.Event(),
             state=stage.state,
             workers=stage.workers,
             clock=stage.clock,
         )
         peers = SimpleNamespace(members=stage.members, clocks=clocks, duplicates=stage.duplicates)
-        active = SimpleNamespace(give_up_idle=self.give_up_idle)
+        active = SimpleNamespace(give_up_idle=self.give_up_idle, wait_for_running=lambda: asyncio.sleep(0))
         return Collector(context, peers, active, SimpleNamespace(look=self.look_for_former_members))
 
 

@@ -19,7 +19,7 @@ from capsa.core.copies.cutoff import find_vanished
 from capsa.core.encoding import decode
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.store.collection import Allowance, ClockHistory, UnconfirmedBinTimes
-from capsa.errors import CapsaError, FormatError, RefusedError
+from capsa.errors import BusyError, CapsaError, FormatError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
@@ -36,6 +36,9 @@ GATHER_SECONDS: Final = 5.0
 """How long garbage collection waits after a release, so that it handles further releases in the same run."""
 EMPTYING_SECONDS: Final = 300.0
 """The time limit for one request to empty the bin. After it, the node replies even if work remains."""
+_PUTS_SECONDS: Final = 30.0
+"""How long emptying the bin waits for running puts."""
+_PUTS_POLL_SECONDS: Final = 0.25
 _AT_ONCE: Final = 1024
 """The number of blocks collected in one step. Puts and claims can proceed between the steps."""
 _STALLED_PASSES_MAX: Final = 3
@@ -78,6 +81,18 @@ class ActivePuts(Component):
         if len(active) > _ACTIVE_MANY:
             known = frozenset(active)
             active -= known.difference(await self._on_disk(self._claims.unfinished))
+
+    async def wait_for_running(self) -> None:
+        """Wait until the puts that are running now have ended. Raises `BusyError` if that takes too long."""
+        running, give_up_at = self.all(), loop_time() + _PUTS_SECONDS
+        while await self._on_disk(self._claims.any_open, sorted(running)):
+            if loop_time() >= give_up_at:
+                raise BusyError(
+                    "The bin cannot be emptied while files are being stored, because they may need its data.",
+                    "Try again when the backup or upload has ended. Abort unfinished S3 uploads that you do not need.",
+                )
+            await asyncio.sleep(_PUTS_POLL_SECONDS)
+            running &= self.all()
 
     async def give_up_idle(self) -> list[ClaimId]:
         """Give up all puts that no command works on; return the claims under which they may have left blocks."""
@@ -338,21 +353,33 @@ class Collector(Component):
 
         Unclaimed blocks skip the bin, which needs space itself, so this works on a full disk. The blocks of all owners
         are affected. Blocks that were ever retained are spared unless other nodes confirm the local clock.
+
+        This skips the delay that protects blocks whose claims are not known yet. So it raises `RefusedError` if a
+        segment is unreadable, and waits for running puts.
         """
+        if unreadable := self._storage.segments.unreadable_segments:
+            raise RefusedError(
+                f"The bin cannot be emptied, because {unreadable[0]} in the data directory could not be read.",
+                "That file may say that data in the bin is still needed. Correct its permissions, and restart any "
+                "running node. If it is damaged for good, move it out of its folder.",
+            )
         until = loop_time() + EMPTYING_SECONDS
 
         def allow(now: float) -> Allowance:
             return Allowance.ALL if self._clocks.allowance(now) is Allowance.ALL else Allowance.UNRETAINED
 
+        async def find_unclaimed(now: float, retained: bool) -> list[BlockId]:
+            return await self._after_running_puts(await self._collectable(now, retained))
+
         async def find_binned(now: float, retained: bool) -> list[BlockId]:
-            return await self._store.binned(math.inf, retained=retained)
+            return await self._after_running_puts(await self._store.binned(math.inf, retained=retained))
 
         await self._clocks.ask()
         unfinished = await self.abandon(await self._active.give_up_idle())
         async with self._collecting:
             await self._storage.segments.settle_pending()
             size_bytes = (await self._store.stats()).size_bytes
-            blocks = await self._process_in_batches(self._collectable, self._discard, allow, until)
+            blocks = await self._process_in_batches(find_unclaimed, self._discard, allow, until)
             before = await self._store.stats()
             size_bytes = max(0, size_bytes - before.size_bytes)
             blocks += await self._process_in_batches(find_binned, self._discard, allow, until)
@@ -366,6 +393,12 @@ class Collector(Component):
             freed += given
         self._compactor.wake()
         return c.BinEmptied(blocks, size_bytes, freed, after.binned, unfinished)
+
+    async def _after_running_puts(self, blocks: list[BlockId]) -> list[BlockId]:
+        """Return unclaimed blocks once every put has ended that may have skipped them while they were claimed."""
+        if blocks:
+            await self._active.wait_for_running()
+        return blocks
 
     async def _empty_bin(self, session: Session, message: c.EmptyBin, payload: memoryview) -> Answer:
         return await self.empty(), ()

@@ -245,6 +245,7 @@ class _Recovery:
         except OSError as error:
             if error.errno not in _UNREADABLE_FILE_ERRORS:
                 raise
+            self.index.unreadable_segments.append(number)
             state = self.known.get(number)
             if state is None:
                 self.index.suspect_lost_claims()
