@@ -523,6 +523,8 @@ class OldHeads(Message, frozen=True, array_like=True):
     heads: Blobs
     first: Count
     """The Unix time at which the oldest catalog head (root pointer) that the node still keeps arrived; 0 if none."""
+    dropped_since: Count = 0
+    """If the node had no room for heads at the requested time, the Unix time at which it began to drop them; else 0."""
 
 
 class GetSums(Message, frozen=True, array_like=True):

@@ -46,7 +46,6 @@ from capsa.core.messages import (
     Message,
     Missed,
     NameFound,
-    OldHeads,
     Parts,
     PassedOn,
     PassOn,
@@ -352,8 +351,7 @@ class PeerHandlers(Component):
     async def _get_old_heads(self, session: Session, message: GetOldHeads, payload: memoryview) -> Answer:
         # These requests are expensive, so they run one at a time.
         async with self._reading_heads:
-            found = await self._on_disk(self._state.old_heads.before, self._owner_of(session), message.before)
-        return OldHeads(*found), ()
+            return await self._on_disk(self._state.old_heads.reply, self._owner_of(session), message.before), ()
 
     async def _get_releases(self, session: Session, message: GetReleases, payload: memoryview) -> Answer:
         claims = [ClaimId(claim) for claim in message.claims]

@@ -6,7 +6,7 @@ import apsw
 import pytest
 
 from capsa.core.catalog.heads import make_head
-from capsa.core.catalog.old_heads import HEADS_PER_DEVICE_MAX, find_forgotten, fit_into_reply, thin_by_age
+from capsa.core.catalog.old_heads import HEADS_PER_DEVICE_MAX, find_forgotten, fit_into_reply, thin_bursts, thin_by_age
 from capsa.core.ids import NetworkId, NodeId
 from capsa.core.keys import OwnerKeys
 from capsa.core.members.features import bin_days_of, bin_feature
@@ -107,3 +107,64 @@ def test_a_device_without_an_old_head_is_reported_unless_it_had_none(was_seen, a
     old = [head(1, seen={other.device: 3} if was_seen else {})]
     found = find_forgotten(old, [head(2, created=60), other], {other.device: added}, before=50, ripe=ripe)
     assert found == [other.device] * is_forgotten
+
+
+def write_steadily(rows, seconds, devices=(1, 2)):
+    """Add two heads a second for each device. They are signed only once, since the history goes by their arrival."""
+    heads = [head(number, device=device) for number in (1, 2) for device in devices]
+    for second in seconds:
+        rows.add(heads, NOW + second)
+
+
+@pytest.mark.safety
+def test_steady_writes_neither_fill_the_history_nor_coarsen_the_time_before_them(monkeypatch):
+    monkeypatch.setattr(old_heads, "OLD_HEADS_SIZE_MAX", 1500 * 1024)
+    rows = State(apsw.Connection(":memory:")).old_heads
+    for number in (3, 4, 5):
+        rows.add([head(number)], NOW - 10 + number)
+    write_steadily(rows, range(900))
+    rows.add([head(6)], NOW + 900)
+    assert rows.before(ANN.owner, NOW + 901)[0][0] == head(6).signed
+    assert rows.dropped_since(ANN.owner, NOW + 901) == 0
+    assert rows.before(ANN.owner, NOW)[0] == tuple(head(number).signed for number in (5, 4, 3))
+
+
+def test_a_history_that_is_full_at_the_start_is_thinned_for_the_next_head(monkeypatch):
+    state = State(apsw.Connection(":memory:"))
+    write_steadily(state.old_heads, range(400))
+    monkeypatch.setattr(old_heads, "OLD_HEADS_SIZE_MAX", 1600 * 1024)
+    restarted = old_heads.OldHeads(state.database)
+    restarted.add([head(3)], NOW + 400)
+    assert restarted.before(ANN.owner, NOW + 401)[0][0] == head(3).signed
+
+
+def test_only_the_later_seconds_of_a_busy_minute_are_thinned_and_only_once():
+    minute = [NOW + second for second in range(60)]
+    gone, kept = thin_bursts(minute, now=NOW + 180)
+    assert [second - NOW for second in minute if second not in gone] == [0, 1, 2, 3, 19, 39, 59]
+    assert thin_bursts(sorted({*minute} - {*gone}), now=NOW + HOUR) == ([], kept)
+    assert thin_bursts(minute, now=NOW + 179) == ([], [])
+
+
+def test_dropped_heads_leave_a_gap_that_ends_when_all_newest_heads_fit_again(monkeypatch):
+    monkeypatch.setattr(old_heads, "OLD_HEADS_SIZE_MAX", 2 * 1024)
+    rows = State(apsw.Connection(":memory:")).old_heads
+    for number, device in enumerate((1, 1, 2, 1), start=1):
+        rows.add([head(number, device=device)], NOW + number)
+    monkeypatch.undo()
+    newest = [head(5), head(3, device=2)]
+    rows.add(newest[:1], NOW + 10, lambda owner: newest)
+    assert [rows.dropped_since(ANN.owner, NOW + at) for at in (3, 4, 10, 11)] == [0, NOW + 3, NOW + 3, 0]
+    assert set(rows.before(ANN.owner, NOW + 11)[0][:2]) == {one.signed for one in newest}
+    assert rows.dropped_since(BEN.owner, NOW + 4) == 0
+
+
+def test_adding_a_head_reads_no_more_rows_in_a_longer_history():
+    def count_steps(seconds):
+        state, steps = State(connection := apsw.Connection(":memory:")), []
+        write_steadily(state.old_heads, range(seconds))
+        connection.set_progress_handler(lambda: bool(steps.append(1)), 1)
+        state.old_heads.add([head(3)], NOW + seconds)
+        return len(steps)
+
+    assert count_steps(100) == count_steps(10)

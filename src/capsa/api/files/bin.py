@@ -232,7 +232,7 @@ async def restore_at(
         what = "No computer that answers has its catalog from that time. An earlier catalog is used if possible."
         error = UnreachableError(what, "Try again when more computers are on, or give another time.")
         yield FailedFile(f"computer {format_id(device)[:8]}", error)
-    expired = await find_expired(connection, past, before, nodes)
+    expired = await find_expired(connection, past, before, nodes, folder)
     for failure in expired:
         yield failure
     path, files = await past.spelling(Selection.spellings(folder or ".")), connection.files()

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from capsa.advice import advise
 from capsa.api.home.connection import CommandContext
 from capsa.api.results import FailedFile
 from capsa.api.targets.listing import ask_targets
@@ -17,18 +18,21 @@ from capsa.core.ids import NodeId, format_id
 from capsa.core.members.features import latest_features
 from capsa.core.members.roster import Roster
 from capsa.core.messages import OldHeads
-from capsa.core.text.times import show_moment
+from capsa.core.text.times import rfc3339, show_moment
 from capsa.errors import DiskError, IntegrityError, NotFoundError, UnknownKindError
 
 _DAY_SECONDS: Final = 86400
 
 
 async def find_expired(
-    connection: CommandContext, past: PastContents, before: float, nodes: Sequence[NodeId]
+    connection: CommandContext, past: PastContents, before: float, nodes: Sequence[NodeId], folder: str = ""
 ) -> list[FailedFile]:
     """Return a failure for each computer whose catalog as of the Unix time `before` has expired, or may have.
 
+    There is also a failure if a node had no room for the catalogs of that time.
+
     `past` is the catalog that was found for that time. `nodes` are the nodes that were asked for it; empty means all.
+    `folder` is the folder to restore, for the advice.
     """
     roster, current = await connection.roster(), list((await connection.contents()).newest.values())
     ripe = connection.clock.now() - await _shortest_period(connection)
@@ -56,7 +60,23 @@ async def find_expired(
             "No computer that answers knows what it had stored at that time.",
             "Give a later time, or try again when more computers are on.",
         )
-    return [FailedFile(f"computer {_name(roster, device)}", error) for device, error in errors.items()]
+    failures = [FailedFile(f"computer {_name(roster, device)}", error) for device, error in errors.items()]
+    return [*failures, _report_gap(past.dropped_since, folder)] if past.dropped_since else failures
+
+
+def _report_gap(start: int, folder: str) -> FailedFile:
+    error = NotFoundError(
+        "A computer had no room for the history of your catalog at that time, so an earlier state may have been used.",
+        advise(
+            "The last time that is certain is {time}: restore it with `capsa bin restore {folder} --at={at}`, and "
+            "restore later files by their names.",
+            web="The last time that is certain is {time}.",
+            time=show_moment(start - 1),
+            folder=folder or None,
+            at=rfc3339(start - 1),
+        ),
+    )
+    return FailedFile("the catalog", error)
 
 
 async def _find_heads_here(connection: CommandContext, before: float) -> list[Head]:

@@ -30,10 +30,12 @@ from capsa.errors import FormatError, IntegrityError, LostConnectionError, NotFo
 class PastContents(CatalogView):
     """The catalog of an earlier time."""
 
-    def __init__(self, link: ControlClient, heads: Sequence[Head]) -> None:
+    def __init__(self, link: ControlClient, heads: Sequence[Head], dropped_since: int = 0) -> None:
         super().__init__(link, {})
         self.heads = heads
         """The last few catalog heads of each device before the chosen time, as far as nodes have kept them."""
+        self.dropped_since = dropped_since
+        """The Unix time since which a node had no room for further heads, so that these may be too old; else 0."""
 
 
 async def read_past(
@@ -55,7 +57,8 @@ async def read_past(
                 "catalogs."
             ),
         )
-    past, lacking = PastContents(link, [Head.parse(signed, owner.network) for signed in reply.heads]), list[NodeId]()
+    past = PastContents(link, [Head.parse(signed, owner.network) for signed in reply.heads], reply.dropped_since)
+    lacking = list[NodeId]()
     for heads in by_device(past.heads):
         for head in heads:
             if await _fetch_pages(link, owner, head):

@@ -8,14 +8,16 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Mapping, Sequence
-from itertools import pairwise, zip_longest
+from itertools import groupby, pairwise, zip_longest
 from typing import Final
+
+from msgspec import Struct
 
 from capsa.core.catalog.heads import Chain, Head
 from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX
 
-OLD_HEADS_SIZE_MAX: Final = 16 * 1024 * 1024
+OLD_HEADS_SIZE_MAX: Final = 64 * 1024 * 1024
 """The maximum bytes of old catalog heads kept for one owner. New heads are then dropped, so a flood evicts nothing."""
 CHARGE_MIN: Final = 1024
 """The minimum number of bytes that a catalog head counts towards the size limit, which bounds the number of heads."""
@@ -27,6 +29,49 @@ Several are sent because the pages of the newest head may never have left its co
 _ANSWER_SIZE_MAX: Final = 512 * 1024
 _STEPS: Final = ((3600, 1), (86400, 60), (30 * 86400, 3600), (math.inf, 86400))
 """The thinning schedule as (age, interval) in seconds: up to that age, one catalog head is kept for each interval."""
+_BURST_AGE_SECONDS: Final = 120
+_QUIET_SECONDS_MAX: Final = 4
+"""In how many seconds of a minute a device's heads may arrive before the further ones count as a burst."""
+_BURST_STEP_SECONDS: Final = 20
+GAPS_MAX: Final = 64
+"""The maximum number of gaps that are remembered for one owner. Beyond it, the newest ones are joined."""
+
+
+class HistoryGap(Struct, frozen=True, array_like=True):
+    """A period in which an owner's heads were dropped for lack of room, in Unix times."""
+
+    start: int
+    end: int | None = None
+    """When the history was complete again; None while it is not."""
+
+
+def with_open_gap(gaps: Sequence[HistoryGap], now: int) -> tuple[HistoryGap, ...]:
+    """Return an owner's gaps after a head that arrived at `now` was dropped."""
+    if gaps and (gaps[-1].end is None or now <= gaps[-1].end or len(gaps) >= GAPS_MAX):
+        return (*gaps[:-1], HistoryGap(min(now, gaps[-1].start)))
+    return (*gaps, HistoryGap(now))
+
+
+def find_gap_start(gaps: Iterable[HistoryGap], before: int) -> int:
+    """Return the start of the gap that hides the state before the Unix time `before`; 0 if there is none."""
+    return min((one.start for one in gaps if one.start < before and (one.end is None or before <= one.end)), default=0)
+
+
+def thin_bursts(arrivals: Sequence[int], *, now: float) -> tuple[list[int], list[int]]:
+    """Thin the heads of a device that writes all the time. Heads are given and returned as ascending arrival times.
+
+    Returns the heads to delete, and those of a burst that stay: one for every 20 seconds. The first heads of each
+    minute are no burst, nor are those of the last two minutes. A flood thus affects no head outside its own 20 seconds.
+    """
+    gone, kept = list[int](), list[int]()
+    for minute, group in groupby(arrivals, key=lambda arrived: arrived // 60):
+        if now - (minute + 1) * 60 >= _BURST_AGE_SECONDS:
+            burst = list(group)[_QUIET_SECONDS_MAX:]
+            for _, step in groupby(burst, key=lambda arrived: arrived // _BURST_STEP_SECONDS):
+                *superseded, last = step
+                gone += superseded
+                kept.append(last)
+    return gone, kept
 
 
 def thin_by_age(arrivals: Sequence[int], *, now: float, ripe: float) -> list[int]:

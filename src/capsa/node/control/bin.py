@@ -58,6 +58,8 @@ class _History(Struct, frozen=True):
     """The Unix time at which the node's history begins; 0 if it has none."""
     failure: CapsaError | None = None
     """Why the node's history could not be read."""
+    dropped_since: int = 0
+    """The Unix time since which the node had no room for heads, if that was so at the requested time; otherwise 0."""
 
 
 class BinHandlers(Component):
@@ -124,7 +126,8 @@ class BinHandlers(Component):
         if not devices and me in told and (failure := told[me].failure):
             raise _unreadable_history(failure)
         first = min((one.first for one in told.values() if one.first), default=0)
-        return OldHeads(fit_into_reply([head.signed for head in heads] for heads in devices), first), ()
+        dropped_since = min((one.dropped_since for one in told.values() if one.dropped_since), default=0)
+        return OldHeads(fit_into_reply([head.signed for head in heads] for heads in devices), first, dropped_since), ()
 
     async def _check_past(self, session: Session, message: CheckExpiredHeads, payload: memoryview) -> Answer:
         """Answer whether the catalog's state at a time beyond the bin's retention period is still reliably known.
@@ -155,7 +158,7 @@ class BinHandlers(Component):
         try:
             reply: Message
             if node == self._config.node:
-                reply = OldHeads(*await self._on_disk(self._state.old_heads.before, owner, before))
+                reply = await self._on_disk(self._state.old_heads.reply, owner, before)
             else:
                 reply = await self._links.ask(node, GetOldHeads(before))
             if not isinstance(reply, OldHeads):
@@ -164,7 +167,8 @@ class BinHandlers(Component):
         except CapsaError as error:
             log_suppressed(error, reason="Other nodes and the targets may have the catalog's history.")
             return _History(failure=error)
-        return _History([head for head in heads if head.owner == owner], min(reply.first, max(1, int(now))))
+        own, first = [head for head in heads if head.owner == owner], min(reply.first, max(1, int(now)))
+        return _History(own, first, dropped_since=reply.dropped_since if reply.dropped_since < before else 0)
 
     async def _holders(self, session: Session, message: BinHolders, payload: memoryview) -> Answer:
         """Report which nodes have the given deleted blocks.

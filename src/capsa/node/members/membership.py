@@ -493,7 +493,7 @@ class Members(Component):
 
         def both(*args: P.args, **kwargs: P.kwargs) -> None:
             write(*args, **kwargs)
-            self._state.old_heads.add(arrived, now)
+            self._state.old_heads.add(arrived, now, lambda owner: [one for one in best.values() if one.owner == owner])
 
         return lambda *args, **kwargs: self._state.database.write(partial(both, *args, **kwargs))
 

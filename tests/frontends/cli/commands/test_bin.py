@@ -3,17 +3,25 @@
 from __future__ import annotations
 
 import os
+import re
 import time
 from datetime import datetime
 from pathlib import Path
 
 import pytest
 
+from capsa import Client
+from capsa.api.results import FailedFile
+from capsa.core.text.times import rfc3339
 from capsa.node.settings import Timing
+from capsa.node.state import old_heads
 from capsa.stores.preallocation import PREALLOCATION
+from tests.frontends.cli.commands.target_owner import DAY, days
 from tests.frontends.cli.inprocess import Capsa, run, run_well
 from tests.frontends.cli.networks import Network
 from tests.frontends.cli.terminals import AtTerminal
+
+__all__ = ["days"]
 
 MONTH = 30 * 24 * 3600
 
@@ -190,3 +198,46 @@ def test_bin_empty_spares_removed_content_that_a_snapshot_or_another_file_needs(
     run_well(alone.home, "get", "copy", "-o", str(tmp_path / "from copy"))
     assert (tmp_path / "from snapshot").read_bytes() == contents["in-snapshot"]
     assert (tmp_path / "from copy").read_bytes() == contents["copied"]
+
+
+@pytest.mark.safety
+def test_the_bin_is_not_emptied_while_a_segment_file_cannot_be_read(alone: Capsa, tmp_path: Path) -> None:
+    run(alone.home, "put", write(tmp_path / "film", os.urandom(100_000)))
+    run_well(alone.home, "rm", "film")
+    # A folder in the place of a file cannot be read even by root.
+    segment = max(alone.home.glob("store/segments/*"))
+    (unreadable := segment.with_stem(f"{int(segment.stem) + 1:0{len(segment.stem)}}")).mkdir()
+    refused = run(alone.home, "bin", "empty", "--yes")
+    assert (refused.code, unreadable.name in refused.last["error"]["message"]) == (7, True)
+    assert [line["state"] for line in run_well(alone.home, "bin", "list").documents] == ["whole"]
+    unreadable.rmdir()
+    assert run_well(alone.home, "bin", "empty", "--yes").last["blocks"] > 0
+
+
+@pytest.fixture
+def dropped_time(alone, tmp_path, monkeypatch, days):
+    """A time at which two files were stored, although the history only had room for the first."""
+    run(alone.home, "put", write(tmp_path / "early", b"early"))
+    days(1)
+    monkeypatch.setattr(old_heads, "OLD_HEADS_SIZE_MAX", 1024)
+    run(alone.home, "put", write(tmp_path / "late", b"late"))
+    days(2)
+    run_well(alone.home, "rm", "early", "late")
+    return rfc3339(time.time() + 2 * DAY)
+
+
+@pytest.mark.full
+def test_a_program_that_restores_a_time_whose_history_was_dropped_gets_a_failure(alone, dropped_time):
+    with Client(alone.home) as client:
+        [failure] = [one for one in client.restore_at(dropped_time) if isinstance(one, FailedFile)]
+    assert "no room for the history" in failure.error.message
+
+
+@pytest.mark.safety
+def test_restoring_a_time_whose_history_was_dropped_fails_and_names_a_time_that_works(alone, dropped_time):
+    failed = run(alone.home, "bin", "restore", "--at", dropped_time)
+    assert failed.code == 1
+    [certain] = re.findall(r"--at ([^' ]+)", failed.stderr)
+    run(alone.home, "rm", "early")
+    assert run(alone.home, "bin", "restore", "--at", certain).code == 4, "restored, but with too few copies"
+    assert [line["key"] for line in run_well(alone.home, "ls").documents] == ["early"]
