@@ -9,7 +9,7 @@ import shlex
 import socket
 import subprocess
 import sys
-from collections.abc import Generator, Iterator
+from collections.abc import Callable, Generator, Iterator
 from functools import cache
 from ipaddress import ip_address
 from pathlib import Path
@@ -20,6 +20,7 @@ from hypothesis import find, settings, strategies
 
 from capsa.api.home.builds import this_build
 from capsa.core.keystore import key_file
+from capsa.frontends import cli
 from capsa.testing.world.signatures import remembered_signatures
 from tests.running.journal import Journal, read_journal
 from tests.running.progress import Progress
@@ -119,6 +120,14 @@ def _no_outside_names(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     monkeypatch.setattr(socket, "getaddrinfo", at_home)
     yield
     assert not outside, "use an address of this machine"
+
+
+@pytest.fixture(autouse=True)
+def home_in_advice(monkeypatch: pytest.MonkeyPatch) -> Callable[[], None]:
+    """Word advice as for the default data directory, although tests name theirs. Call the fixture to turn this off."""
+    original = cli.home_to_suggest
+    monkeypatch.setattr(cli, "home_to_suggest", lambda options: "")
+    return lambda: monkeypatch.setattr(cli, "home_to_suggest", original)
 
 
 @pytest.hookimpl(wrapper=True)

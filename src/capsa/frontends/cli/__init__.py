@@ -11,6 +11,7 @@ from argparse import Namespace
 from collections.abc import Coroutine, Sequence
 
 from capsa.frontends.cli.exits import Exit, as_capsa_error, exit_of
+from capsa.frontends.cli.homes import home_to_suggest
 from capsa.frontends.cli.inputs import check_stdin, read_local_paths_as_stored, read_stored_paths_as_utf8
 from capsa.frontends.cli.loader import load
 from capsa.frontends.cli.options import VersionAsked
@@ -55,6 +56,7 @@ def _run(words: Sequence[str], screen: Screen) -> int:
         # argparse raises `SystemExit` after it has printed the help.
         return Exit.DONE if ended.code in (0, None) else Exit.USAGE
     screen.json, screen.quiet = options.json, options.quiet
+    screen.home = home_to_suggest(options)
     if not os.environ.get("CAPSA_DEBUG"):
         return _run_command(options, screen)
     # Imported lazily, because help and completion need no logging.

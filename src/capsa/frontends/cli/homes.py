@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import sys
 from argparse import Namespace
+from contextlib import suppress
 from pathlib import Path
 
 from capsa.core.text.typed_paths import with_tilde
@@ -35,6 +36,19 @@ def home_root(options: Namespace) -> Path:
         # Without a home directory, the lookup either raises this error or, in older versions, leaves `~` unexpanded.
         pass
     raise UsageError("This user has no home directory.", "Choose a folder for capsa with --home.")
+
+
+def home_to_suggest(options: Namespace) -> str:
+    """Return the absolute path that `--home` names; empty if it is missing, or the same as without that option."""
+    try:
+        given = home_root(options) if options.home else ""
+    except HomeError:
+        # A command that needs its data directory reports this error itself.
+        return ""
+    with suppress(HomeError, UsageError):
+        if given and given == home_root(Namespace(home=None)):
+            return ""
+    return str(given)
 
 
 def home_from_environment() -> Path | None:

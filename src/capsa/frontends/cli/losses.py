@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from textwrap import fill
 from typing import Final
 
 from msgspec.structs import asdict
@@ -11,6 +10,7 @@ from msgspec.structs import asdict
 from capsa.api.results import Loss
 from capsa.core.text.quantities import count_of, join, show_size
 from capsa.frontends.cli.output import Json, safe_line, show_name
+from capsa.frontends.cli.suggestions import fill
 
 _WIDTH: Final = 79
 _OWNERS_MAX: Final = 8
@@ -53,7 +53,7 @@ def warnings_of(loss: Loss | None, *, what: str = "file") -> list[str]:
 
 def paragraphs(sentences: Iterable[str]) -> str:
     """Word-wrap each text for the terminal, and join the texts with line breaks."""
-    return "\n".join(fill(each, _WIDTH, break_long_words=False, break_on_hyphens=False) for each in sentences)
+    return "\n".join(fill(each, _WIDTH) for each in sentences)
 
 
 def loss_as_json(loss: Loss) -> Json:

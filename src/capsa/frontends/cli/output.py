@@ -45,6 +45,8 @@ class Screen:
     def __init__(self, *, json: bool = False, quiet: bool = False) -> None:
         self.json = json
         self.quiet = quiet
+        self.home = ""
+        """The data directory that suggested commands must name; empty if they use the right one by default."""
         self.is_buffered = False
         """Whether stdout is buffered instead of being flushed after each line; see `line_buffer`."""
         self.erase_progress: Callable[[], None] | None = None
@@ -67,6 +69,19 @@ class Screen:
         if not self.json:
             self._print(printable(text))
 
+    def report(self, text: str) -> None:
+        """Print a result that may suggest commands. Lists of file names are printed with `result`, unchanged."""
+        self.result(self.runnable(text))
+
+    def runnable(self, text: str) -> str:
+        """Return a text in which the suggested commands act on the same data directory as this command."""
+        if not self.home:
+            return text
+        # Imported lazily, because most commands are run without --home.
+        from capsa.frontends.cli.suggestions import with_home
+
+        return with_home(text, self.home)
+
     def drawn(self, line: str) -> None:
         """Print a result line without escaping it, so that it can contain colours; nothing with `--json`.
 
@@ -78,7 +93,7 @@ class Screen:
     def say(self, text: str) -> None:
         """Print an informational line on stdout, unless `--json` or `--quiet` is given."""
         if not self.quiet:
-            self.result(text)
+            self.report(text)
 
     def flush(self) -> None:
         """Flush stdout; raise `OutputClosedError` if its reader has closed the pipe."""
@@ -90,15 +105,15 @@ class Screen:
     def note(self, text: str) -> None:
         """Print a remark on stderr; nothing with `--quiet`."""
         if not self.quiet:
-            self._remark(printable(conceal(text)))
+            self._remark(printable(self.runnable(conceal(text))))
 
     def warn(self, text: str) -> None:
         """Print a line on stderr, even with `--quiet`: the result is not what the user is likely to expect."""
-        self._remark(safe_line(conceal(text)))
+        self._remark(safe_line(self.runnable(conceal(text))))
 
     def complain(self, error: CapsaError, about: str = "") -> None:
         """Print what went wrong and what to do, on one line of stderr."""
-        self._remark(f"{_label()}{safe_line(sentence(error, about))}")
+        self._remark(f"{_label()}{safe_line(self.runnable(sentence(error, about)))}")
 
     def fail(self, error: CapsaError) -> None:
         """Print the error that ended a command on stderr, and with `--json` also as the last document."""

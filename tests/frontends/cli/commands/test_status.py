@@ -108,11 +108,10 @@ async def test_this_node_comes_first_and_the_others_by_name() -> None:
 @pytest.mark.parametrize("width", [20, 33, 40, 80, 200])
 def test_no_line_is_wider_than_the_terminal(width: int) -> None:
     long = replace(BEN, name="n" * 300, addresses=("tcp://" + "a" * 300, "tcp://b:1"), zone="z" * 300)
-    for lines in (
-        lines_of_peers([ANN, long, CLEO], NODE, width),
-        lines_of(replace(FINE, alive=0, gone=3), CARED, OPEN, width),
-    ):
-        assert max(map(cells, lines)) <= width
+    assert max(map(cells, lines_of_peers([ANN, long, CLEO], NODE, width))) <= width
+    for line in lines_of(replace(FINE, alive=0, gone=3), CARED, OPEN, width):
+        # A command or a word is never broken.
+        assert cells(line) <= width or line.lstrip().startswith("'capsa ") or len(line[13:].split()) == 1
 
 
 def test_a_status_that_is_fine() -> None:
@@ -159,8 +158,8 @@ def test_a_status_names_who_floods_this_node_and_what_to_do() -> None:
 
 def test_the_health_status_comes_first_and_then_what_to_do() -> None:
     assert lines_of(replace(FINE, full=True), CARED, OPEN, 80)[:4] == [
-        "degraded: The disk is full: nothing new is stored on it. Your files are safe on",
-        "  other computers.",
+        "degraded: This computer's disk is full: nothing new is stored on it. Your files",
+        "  are safe on other computers.",
         "  to do      Free some disk space. 'capsa du' shows what takes the space, and",
         "             how to free it.",
     ]

@@ -489,11 +489,11 @@ async def _list(connection: CommandContext, screen: Screen) -> None:
         more = "stopped" if state is None else f"last {show_moment(last.timestamp())}" if last else "not yet backed up"
         problem = f": {state.problem}" if state and state.problem else ""
         source = "(the output of a command)" if job.stdin_from else path_as_text(job.folder)
-        screen.result(safe_line(f"{job.key}  {source}  {when}; {more}{problem}"))
+        screen.report(safe_line(f"{job.key}  {source}  {when}; {more}{problem}"))
     others = [one for one in (await list_backups(connection)).folders if one.state != "here"]
     for other in others:
         screen.document(other)
-        screen.result(safe_line(other.sentence))
+        screen.report(safe_line(other.sentence))
     if not jobs and not others:
         screen.note("No folder has a schedule. 'capsa backup FOLDER --daily 03:00' makes one.")
 

@@ -46,7 +46,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     async with connect_command(options, members=True) as context:
         balance = await ask_balance(context)
     screen.document(balance)
-    screen.result("\n".join(balance_lines(balance)))
+    screen.report("\n".join(balance_lines(balance)))
 
 
 def balance_lines(balance: Balance) -> list[str]:

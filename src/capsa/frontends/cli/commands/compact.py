@@ -63,7 +63,7 @@ async def main(options: Namespace, screen: Screen) -> None:
             with Progress(screen, "compact") as progress:
                 done = await compact(context, puts=options.all, progress=progress)
     screen.document(done)
-    screen.result(_describe(done, dry_run=options.dry_run))
+    screen.report(_describe(done, dry_run=options.dry_run))
     for path in done.invalid_caps:
         screen.note(INVALID_CAP % path)
     if _PINNED_REPORT_DIVISOR * done.pinned > done.size:

@@ -18,7 +18,6 @@ from __future__ import annotations
 
 import platform
 import sys
-import textwrap
 import time
 from argparse import ArgumentParser, Namespace
 from collections import Counter
@@ -40,6 +39,7 @@ from capsa.frontends.cli.exits import Exit, as_capsa_error
 from capsa.frontends.cli.homes import home_root
 from capsa.frontends.cli.output import Screen, safe_line, wants_colour
 from capsa.frontends.cli.runner import run
+from capsa.frontends.cli.suggestions import fill, wrap
 from capsa.version import __version__
 
 _WIDTH_MAX: Final = 80
@@ -85,9 +85,9 @@ def main(options: Namespace, screen: Screen) -> Exit:
     if examination.is_standalone and not options.verbose:
         findings = without_network(findings)
     for line in show(findings if not screen.quiet else [each for each in findings if each.level is not Level.OK]):
-        screen.drawn(line)
+        screen.drawn(screen.runnable(line))
     for text in _conclude(findings, health_status):
-        screen.say(textwrap.fill(safe_line(text), min(columns_of(sys.stdout), _WIDTH_MAX), break_on_hyphens=False))
+        screen.say(fill(safe_line(text), min(columns_of(sys.stdout), _WIDTH_MAX)))
     return Exit.FAILED if worst(findings) is Level.ERROR else Exit.DONE
 
 
@@ -126,7 +126,7 @@ def show(findings: Iterable[Finding], *, width: int | None = None, style: Style 
     lines = []
     for each in findings:
         texts = [safe_line(text) for text in (each.message, each.remedy) if text]
-        wrapped = [line for text in texts for line in textwrap.wrap(text, width - margin, break_on_hyphens=False)]
+        wrapped = [line for text in texts for line in wrap(text, width - margin)]
         level = style.paint(f"{each.level:<{_LEVEL_WIDTH}}", _PAINTS[each.level])
         lines.append(f"{level}{each.name:<{name_width}}{wrapped[0]}")
         lines += [f"{'':{margin}}{line}" for line in wrapped[1:]]

@@ -83,7 +83,8 @@ async def main(options: Namespace, screen: Screen) -> None:
         }
     )
     advice = (line for one in rankings for line in ranking_as_lines(one))
-    screen.result("\n".join([*_folders_as_lines(usage), "", *_places_as_lines(usage), *advice]))
+    screen.result("\n".join([*_folders_as_lines(usage), ""]))
+    screen.report("\n".join([*_places_as_lines(usage), *advice]))
 
 
 def _folders_as_lines(usage: DiskUsage) -> list[str]:

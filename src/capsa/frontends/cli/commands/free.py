@@ -162,7 +162,7 @@ async def _free_local_copy(connection: CommandContext, typed: str, options: Name
     )
     if options.dry_run:
         screen.document({"key": path, "staying": None})
-        screen.result(effect)
+        screen.report(effect)
         return None
     await _confirm(connection, effect, "Delete the local copy?", options, screen)
     staying = await drop_local_copy(connection, path)

@@ -83,7 +83,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     if version.retain_until:
         screen.result(f"  retained until {show_retention(version)}")
     if fields["movable"]:
-        screen.result("  movable: repacking may invalidate its cap, unless the cap came from 'capsa share'")
+        screen.report("  movable: repacking may invalidate its cap, unless the cap came from 'capsa share'")
     blocks, counted = count_of(proof.blocks, "block"), f", {show_version_copies(copies)}"
     screen.result(f"  {blocks}{'' if copies.is_safe_on_targets else counted}")
     if proof.only_on_targets:

@@ -240,9 +240,9 @@ async def _confirm_revoking(connection: CommandContext, name: str) -> str:
 async def _name_backups(connection: CommandContext, screen: Screen) -> Backups:
     backups = await list_backups(connection)
     for line in backup_lines(backups):
-        screen.result(f"backup   {line}")
+        screen.report(f"backup   {line}")
     for target in backups.targets:
-        screen.result(safe_line(f"target   {target.sentence} {target.advice}".strip()))
+        screen.report(safe_line(f"target   {target.sentence} {target.advice}".strip()))
     if "elsewhere" in {one.state for one in backups.folders} | {one.state for one in backups.targets}:
         screen.note(
             advise(

@@ -107,7 +107,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
             return await _restore_all(dialogue, options, screen)
         if options.key is None:
             screen.document(backups := await list_backups(connection))
-            screen.result("\n".join(backup_lines(backups)) or "None of your computers has scheduled backups.")
+            screen.report("\n".join(backup_lines(backups)) or "None of your computers has scheduled backups.")
             if any(one.state == "here" for one in backups.folders) and not await can_open_unattended(connection):
                 screen.warn(_LOCKED)
         elif options.dismiss:

@@ -23,7 +23,6 @@ JSON:
 
 from __future__ import annotations
 
-import textwrap
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 from functools import partial
@@ -45,6 +44,7 @@ from capsa.frontends.cli.losses import loss_as_json, paragraphs, warnings_of
 from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Json, Screen, and_more, safe_line, show_name
 from capsa.frontends.cli.start import connect_command
+from capsa.frontends.cli.suggestions import fill
 
 EXPLANATION: Final = (
     "A revoked device can no longer connect to any member. Revoking a member revokes all of that member's devices. "
@@ -256,7 +256,7 @@ def _advise_after_theft(screen: Screen, changed: Rotation | None) -> None:
             names = show_nodes(changed.outdated)
             screen.say(f"Update capsa on {names}, then run 'capsa rotate --finish': they still use the old secret.")
     for sentence in _ADVICE:
-        screen.say(textwrap.fill(sentence, _WIDTH, subsequent_indent="  " if sentence.startswith("- ") else ""))
+        screen.say(fill(sentence, _WIDTH, subsequent_indent="  " if sentence.startswith("- ") else ""))
 
 
 def _rotation_as_json(changed: Rotation | None) -> Json | None:

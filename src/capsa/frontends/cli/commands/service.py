@@ -118,7 +118,7 @@ def _show(root: Path, options: Namespace, screen: Screen) -> None:
     manager = installed_service(root, system=options.system)
     if manager is None:
         screen.document({"installed": False, "running": False, "since": None, "file": None})
-        screen.result("No service is installed for this data directory. 'capsa service install' installs one.")
+        screen.report("No service is installed for this data directory. 'capsa service install' installs one.")
         return
     state = manager.state()
     since = None if state.since is None else rfc3339(state.since)

@@ -47,7 +47,6 @@ and these fields:
 from __future__ import annotations
 
 import sys
-import textwrap
 from argparse import ArgumentParser, Namespace
 from collections.abc import Callable, Sequence
 from datetime import datetime
@@ -69,6 +68,7 @@ from capsa.frontends.cli.commands.peers import note_stopped_node
 from capsa.frontends.cli.drawing.terminal import columns_of
 from capsa.frontends.cli.output import Json, Screen, and_more, safe_line, show_name
 from capsa.frontends.cli.start import connect_command
+from capsa.frontends.cli.suggestions import wrap
 from capsa.frontends.cli.versions import away_as_json, show_away
 
 _NODES_SHOWN: Final = 3
@@ -97,7 +97,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         report = await read_report(context)
     screen.document(_as_json(report, context.clock.now()))
     with_network = options.verbose or not report.is_standalone
-    screen.result("\n".join(status_lines(report, columns_of(sys.stdout), with_network=with_network)))
+    screen.report("\n".join(status_lines(report, columns_of(sys.stdout), with_network=with_network)))
     if with_network and not report.status.running:
         note_stopped_node(context.home.root, screen)
 
@@ -165,13 +165,11 @@ def status_lines(report: StatusReport, width: int, *, with_network: bool = True)
         ),
     )
     level = f"{status.health}: " if with_network or status.health != "alone" else ""
-    lines = textwrap.wrap(safe_line(level + status.sentence), width, subsequent_indent="  ")
-    # A row with an empty text is left out, because `textwrap.wrap` returns no line for it.
+    lines = wrap(safe_line(level + status.sentence), width, subsequent_indent="  ")
+    # A row with an empty text is left out, because `wrap` returns no line for it.
     for name, fact in facts:
         if with_network or name not in _NETWORK_ROWS:
-            lines += textwrap.wrap(
-                fact, width, initial_indent=f"  {name:10} ", subsequent_indent=" " * 13, break_on_hyphens=False
-            )
+            lines += wrap(fact, width, initial_indent=f"  {name:10} ", subsequent_indent=" " * 13)
     return lines
 
 

@@ -9,7 +9,6 @@ they still have a computer.
 
 from __future__ import annotations
 
-import textwrap
 from argparse import ArgumentParser, Namespace
 from collections.abc import Iterable
 from typing import Final
@@ -21,6 +20,7 @@ from capsa.frontends.cli.keys.prompts import confirm
 from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Json, Screen, safe_line, show_name
 from capsa.frontends.cli.start import connect_command
+from capsa.frontends.cli.suggestions import fill
 
 EXPLANATION: Final = (
     "The founder is the network's leader. Only the leader can revoke any member, or invite people if inviting is "
@@ -68,7 +68,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         elif changes:
             state = await name_successor(context, options.name)
     screen.document(_as_json(state))
-    screen.result("\n".join(textwrap.fill(line, _WIDTH) for line in explain(state, me)))
+    screen.report("\n".join(fill(line, _WIDTH) for line in explain(state, me)))
 
 
 def explain(state: Successors, me: str) -> list[str]:
@@ -108,7 +108,7 @@ def _warning(state: Successors) -> str:
         f"who may take over from you. {leader} remains a member, and can lead again only if you name them.",
         f"If somebody stole the recovery words of {leader}, run 'capsa revoke' for {leader} next.",
     )
-    return "\n".join(textwrap.fill(each, _WIDTH) for each in sentences)
+    return "\n".join(fill(each, _WIDTH) for each in sentences)
 
 
 def _listed(names: Iterable[str]) -> str:

@@ -206,7 +206,7 @@ async def _list(connection: CommandContext, screen: Screen) -> None:
         only = f", {show_size(target.only_there)} of it only there" if target.only_there else ""
         parity = "; parity is off" if kind_of(target.location).has_parity and not target.parity else ""
         facts = f"{show_size(target.size)}{only}; {target.sentence}{parity}"
-        screen.result(safe_line(f"{target.name}  {target.location}  {facts}"))
+        screen.report(safe_line(f"{target.name}  {target.location}  {facts}"))
         if target.failure:
             screen.warn(target.failure)
         if target.parity_advice:

@@ -102,7 +102,7 @@ def _print(screen: Screen, sample: Sample | None) -> None:
         screen.result("The node does not answer.\n")
         return
     screen.document(sample_as_json(sample))
-    screen.result("\n".join(dashboard(sample, Window(_PLAIN_COLUMNS), Style())) + "\n")
+    screen.report("\n".join(dashboard(sample, Window(_PLAIN_COLUMNS), Style())) + "\n")
 
 
 @contextmanager

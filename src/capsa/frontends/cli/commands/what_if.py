@@ -74,7 +74,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
         kept = (await ask_balance(context)).kept_for if here else 0
         command = "capsa recover --from TARGET" if await find_recovery_targets(context) else "capsa recover"
     screen.document(loss_as_json(loss))
-    screen.result(paragraphs(loss_lines(loss)))
+    screen.report(paragraphs(loss_lines(loss)))
     if kept:
         screen.note(f"This computer also keeps {show_size(kept)} for other members.")
     if here and (loss.safe or loss.lost + loss.unknown < loss.files):
