@@ -185,6 +185,27 @@ def test_a_full_drive_refuses_a_write_and_still_takes_one_that_fits(tmp_path, mo
     at_desk(tmp_path, main)
 
 
+def test_a_refused_write_is_reported_until_the_drive_has_room_for_it(tmp_path, monkeypatch):
+    monkeypatch.setattr(holders, "STAGED_SIZE", 0)
+
+    async def find_refusal(desk):
+        [line] = await desk.run("ann", lambda program: ask_targets(program.connection))
+        await desk.run("ann", lambda program: run_task(program.connection, Task.UPDATE, line.id))
+        [line] = await desk.run("ann", lambda program: ask_targets(program.connection))
+        return line.observed.refusal
+
+    async def main(desk):
+        await desk.put("b/k", b"old")
+        desk.usb.quota = size_without_parity(desk.usb) + 60_000
+        await desk.refusal(lambda program: program.put("b/k", noise(400_000)))
+        await desk.put("b/small", b"fits")
+        assert "is full" in await find_refusal(desk)
+        desk.usb.quota *= 100
+        assert await find_refusal(desk) == ""
+
+    at_desk(tmp_path, main)
+
+
 def test_the_space_of_a_refused_upload_can_be_freed_at_once(tmp_path):
     async def main(desk):
         await desk.put("b/k", b"old")

@@ -262,9 +262,10 @@ async def test_the_last_of_the_disk_is_for_what_its_own_home_says() -> None:
 
 
 @pytest.mark.parametrize(
-    ("used_percents", "full"), [((94,), False), ((95,), True), ((95, 91), True), ((95, 89), False), ((91,), False)]
+    ("used_percents", "full"),
+    [((93,), False), ((94,), True), ((95,), True), ((95, 91), True), ((95, 89), False), ((91,), False)],
 )
-async def test_full_is_set_at_95_and_cleared_at_90_percent(used_percents: tuple[int, ...], full: bool) -> None:
+async def test_full_is_set_just_before_95_and_cleared_at_90_percent(used_percents: tuple[int, ...], full: bool) -> None:
     disk = sim_disk()
     disk.capacity = 10_000
     filler = disk.open("filler", create=True)
@@ -275,6 +276,23 @@ async def test_full_is_set_at_95_and_cleared_at_90_percent(used_percents: tuple[
         await store.look()
         assert store.free == 10_000 - percent * 100
     assert store.full is full
+
+
+@pytest.mark.safety
+async def test_a_store_that_has_refused_a_put_is_full_until_that_put_would_fit() -> None:
+    disk = sim_disk()
+    disk.capacity = 10_000
+    filler = disk.open("filler", create=True)
+    filler.write(0, [bytes(8000)])
+    store = SpaceGuard(MemoryStore(clock=TestClock()), own=ME, disk=disk, workers=InlineWorkers())
+    with pytest.raises(NoSpaceError):
+        await store.put(claim_id(1), make_blocks(1600))
+    await store.put(claim_id(2), make_blocks(10))
+    await store.look()
+    assert store.full
+    filler.truncate(7000)
+    await store.look()
+    assert not store.full
 
 
 class HeldUpStore(MemoryStore):

@@ -154,9 +154,9 @@ def test_it_is_never_green_while_anything_is_missing():
 @pytest.mark.parametrize(
     ("changes", "safety", "says", "problem"),
     [
-        ({"full": True}, "risk", "The disk is full: nothing new is stored on it.", Problem.FULL),
+        ({"full": True}, "risk", "This computer's disk is full: nothing new is stored on it.", Problem.FULL),
         ({"failure": "The disk failed."}, "risk", "The disk failed.", Problem.DISK),
-        ({"damaged": 1}, "risk", "Data on this disk is damaged (1 block).", Problem.DAMAGE),
+        ({"damaged": 1}, "risk", "Data on this computer's disk is damaged (1 block).", Problem.DAMAGE),
         ({"missed": 2}, "working", "Another node misses 2 blocks that were stored here.", Problem.DAMAGE),
         ({"duplicate": True}, "risk", "Another process uses a copy of this data directory", None),
         ({"distrusted": named("Ben")}, "working", "Copies on Ben do not count", None),

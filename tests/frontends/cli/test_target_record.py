@@ -187,6 +187,7 @@ def test_a_failed_restore_lowers_the_counts_at_once(ann, tmp_path):
     assert "--at" not in ann.stderr
     assert (files(ann)["safety"], target(ann)["condition"]) == ("lost", "damaged")
     ann.back_up("--local-copy", "no")
+    ann("acknowledge", "--bad-sectors")
     assert (files(ann)["safety"], ann.restored_film()) == ("safe", FILM)
 
 

@@ -34,6 +34,11 @@ def _a_restore_meets_damage(plan: YearsPlan) -> bool:
     )
 
 
+def _damage_is_repaired(plan: YearsPlan) -> bool:
+    has_other_repairs = plan.has(ActionKind.USE_CLONE) or plan.has(ActionKind.EMPTY)
+    return _is_alone(plan) and not has_other_repairs and in_order(plan, ActionKind.DAMAGE, ActionKind.SYNC)
+
+
 def _a_disk_misses_a_backup(plan: YearsPlan) -> bool:
     return bool(plan.media) and in_order(plan, ActionKind.BACKUP, ActionKind.PULL, ActionKind.BACKUP)
 
@@ -177,6 +182,21 @@ TARGETS: Final[tuple[Mutant, ...]] = (
 """,
         ),
         needs=lambda plan: _is_alone(plan) and plan.has(ActionKind.WEAR),
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a complete update ends the warning of damage",
+        {Invariant.FAULTS_STAND},
+        Edit(
+            "node/targets/observations.py",
+            """
+            await self._note(target, is_older_copy=False, lost_blocks=0)
+""",
+            """
+            await self._note(target, is_older_copy=False, lost_blocks=0, damage=0)
+""",
+        ),
+        needs=_damage_is_repaired,
         workload=WORKLOAD,
     ),
 )

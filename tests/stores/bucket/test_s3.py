@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from capsa.errors import CapsaError, NoSpaceError
 from capsa.installation import how_to_add
-from capsa.stores.bucket.base import BucketError, BucketRefusedError, Credentials
+from capsa.stores.bucket.base import BucketError, BucketRefusedError, Credentials, MissingBucketError
 from capsa.stores.bucket.s3 import S3Bucket
 from tests.stores.bucket.service import KEY, error, s3_service
 
@@ -60,7 +60,7 @@ async def test_objects_are_written_read_listed_and_deleted(bucket, service):
         (error(400, "InvalidRegionName", "Must be one of: wnam, auto"), BucketRefusedError, "not know this region"),
         (error(403, "AccessDenied", "Transaction cap exceeded."), BucketRefusedError, "daily cap"),
         (error(403, "AccessDenied", "Cannot upload files, storage cap exceeded."), NoSpaceError, "quota"),
-        (error(404, "NoSuchBucket"), BucketRefusedError, "does not exist"),
+        (error(404, "NoSuchBucket"), MissingBucketError, "does not exist"),
         (error(403, "QuotaExceeded"), NoSpaceError, "quota"),
         (error(403, "AccessDenied", "Forbidden: Bucket size quota is reached"), NoSpaceError, "quota"),
         (error(507, "XMinioStorageFull"), NoSpaceError, "quota"),

@@ -77,7 +77,9 @@ async def keep(store, number=1, sizes=(20_000,) * 10):
 
 async def check(store):
     await store.scrub(0, 10**9)
-    await store.finish_scrub()
+    for name in await store.failing_objects():
+        if error := await store.read_again(name):
+            raise error
 
 
 @pytest.mark.parametrize("found_again_by", ["read", "check"])

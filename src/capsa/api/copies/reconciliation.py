@@ -188,10 +188,11 @@ async def _add_targets(connection: CommandContext, report: CopyReport, targets: 
     lines = await ask_targets(connection) if targets else ()
     absent = tuple(line.name for line in lines if not line.is_present)
     # Snapshots that seem damaged count only as unchecked, because their listings may be on an absent target.
-    unchecked = len(report.damaged_snapshots) if absent else 0
+    is_unsure = bool(absent) or any(line.observed.is_older_copy for line in lines)
+    unchecked = len(report.damaged_snapshots) if is_unsure else 0
     return replace(
         report,
-        damaged_snapshots=() if absent else report.damaged_snapshots,
+        damaged_snapshots=() if is_unsure else report.damaged_snapshots,
         unchecked_snapshots=report.unchecked_snapshots + unchecked,
         missing=report.missing + unchecked,
         left=report.left + unchecked,

@@ -185,7 +185,11 @@ async def _assess(connection: CommandContext, patience: float | None) -> Assessm
     if targets:
         targets = await ask_targets(connection)
     local_now = moment(now).astimezone()
-    findings += check_targets(targets, local_now, overdue_days(connection)) if targets else []
+    findings += (
+        check_targets(targets, local_now, overdue_days(connection), has_members=not summary.targets.replace_members)
+        if targets
+        else []
+    )
     left = targets_left_behind(home.root, targets)
     findings += [Finding("target", Level.WARNING, one.sentence, one.full_advice or one.advice) for one in left]
     facts = FileFacts(

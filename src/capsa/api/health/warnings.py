@@ -229,7 +229,7 @@ class _LostCatalogs(WarningKind):
 
 
 class _BadSectors(WarningKind):
-    """Warnings that parity has corrected sectors of a target. The node stores them, because its reads find them."""
+    """Warnings that a target had bad sectors or other damage. The node stores them, because its reads find them."""
 
     topic = Topic.BAD_SECTORS
 

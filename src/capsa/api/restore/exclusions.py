@@ -61,7 +61,8 @@ class SnapshotExclusions:
             verdict = Verdict.UNKNOWN
         if verdict is Verdict.UNKNOWN and self.unclear.keys().isdisjoint(folders):
             self.unclear[folders[-1] if folders else stored_path] = RefusedError(
-                "The snapshot does not tell which of the extra files in this folder were excluded from the backup.",
+                "The snapshot does not tell which of the extra files in this folder were excluded from the backup, or "
+                "were removed from it later.",
                 "They were not deleted. Delete those that you do not need yourself.",
             )
         return verdict

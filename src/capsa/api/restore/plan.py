@@ -9,7 +9,7 @@ from typing import TypedDict
 
 from msgspec import Struct
 
-from capsa.advice import at_terminal
+from capsa.advice import advise, at_terminal
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.places import without_links
 from capsa.api.restore.choice import NAMED_MAX, ChosenBackup, choose_backup, find_diverged, find_unasked
@@ -18,6 +18,7 @@ from capsa.api.restore.places import find_origin, find_stored_path, folder_of, m
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
 from capsa.api.snapshots.point_in_time import When, catalog_at
 from capsa.api.snapshots.restores import UnfinishedRestore, read_unfinished
+from capsa.client.bin.listing import list_binned
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.gets.order import RestoreOptions, selected
 from capsa.client.listings.pages import fetch_all_pages
@@ -25,7 +26,7 @@ from capsa.client.listings.snapshots import StoredSnapshot, open_remains, open_s
 from capsa.client.snapshots.series import newest_first
 from capsa.core.catalog.disk_names import full_path
 from capsa.core.files.filenames import plain
-from capsa.core.files.names import is_under, nothing_under
+from capsa.core.files.names import SEPARATOR, NotStoredError, is_under, nothing_under
 from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.exclusions import knows_exclusions
@@ -33,8 +34,9 @@ from capsa.core.snapshots.listing import LISTING
 from capsa.core.snapshots.record import SnapshotRecord
 from capsa.core.snapshots.runs import PINNED
 from capsa.core.snapshots.selector import means_snapshot, shows
-from capsa.errors import IntegrityError, NotFoundError, RefusedError
+from capsa.errors import CapsaError, IntegrityError, NotFoundError, RefusedError
 from capsa.runtime import Lane
+from capsa.suppression import suppress_and_log
 
 
 class ArchiveArguments(TypedDict, total=False):
@@ -242,7 +244,7 @@ async def plan_restore(
         raise (
             NotFoundError(f"The patterns exclude everything in {stored_path}, so there is nothing to restore.")
             if is_stored
-            else nothing_under(stored_path)
+            else await _explain_absence(connection, stored_path)
         )
     if options.get("delete") and (
         backup.is_truncated or not (snapshot and snapshot.run and knows_exclusions(snapshot.run))
@@ -264,6 +266,20 @@ async def plan_restore(
     overwrites = options.get("overwrite", False) or options.get("overwrite_all", False)
     restores_top, merges = in_place or (target is not None and overwrites), not (in_place or options.get("delete"))
     return RestorePlan(backup, path, chosen, done, record, restores_top, merges)
+
+
+async def _explain_absence(connection: CommandContext, stored_path: str) -> NotFoundError:
+    """Return the error for a path that no backup has. It points to the bin if the path's files are there."""
+    with suppress_and_log(CapsaError, reason="The restore fails anyway, and only its advice is less helpful."):
+        contents, now = await connection.contents(), connection.clock.now()
+        async for binned in list_binned(connection.link, contents, stored_path, now=now):
+            path = binned.removed.version.key
+            if binned.blocks.found and (path == stored_path or path.startswith(stored_path + SEPARATOR)):
+                file = advise("Run: `capsa bin restore {path}`", web="Restore it from there.", path=stored_path)
+                folder = advise("Run: `capsa bin restore -r {path}`", web="Restore it from there.", path=stored_path)
+                advice = file if path == stored_path else folder
+                return NotStoredError(f"{stored_path} is not in that backup, but it is in the bin.", advice)
+    return nothing_under(stored_path)
 
 
 async def _backup_of(

@@ -218,7 +218,11 @@ async def allow_for_targets(
 
     def judge(snapshot: Snapshot) -> Snapshot:
         was_searched = snapshot.unreadable or snapshot.id in without_listing
-        unread = [line for line in lines if not was_searched or not line.is_present or line.has_read_error]
+        unread = [
+            line
+            for line in lines
+            if not (was_searched and line.is_present) or line.has_read_error or line.observed.is_older_copy
+        ]
         names = tuple(line.name for line in unchecked_targets(unread, [snapshot.id]))
         return replace(snapshot, damaged=False, unchecked=names) if snapshot.damaged and names else snapshot
 

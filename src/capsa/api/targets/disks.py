@@ -58,8 +58,8 @@ async def warn_of_file_system(line: TargetLine, stored: int) -> tuple[str, ...]:
 
 
 async def acknowledge_bad_sectors(connection: CommandContext) -> list[str]:
-    """End the warnings about the sectors that were corrected so far, and return the names of their targets."""
+    """End the warnings about the bad sectors and other damage so far, and return the names of their targets."""
     if lines := [line for line in await ask_targets(connection) if check_corrections([line])]:
-        counts = tuple(SeenCorrections(line.id, line.parity.corrected) for line in lines)
+        counts = tuple(SeenCorrections(line.id, line.parity.corrected, line.observed.damage) for line in lines)
         await connection.link.ask(AcknowledgeCorrections(counts), Done)
     return [line.name for line in lines]

@@ -15,7 +15,9 @@ from capsa.core.control.targets import (
     TargetWork,
 )
 from capsa.core.health.parity import advise_on_missing_parity, warn_of_corrections
+from capsa.core.health.targets import advise_other_disk, check_place
 from capsa.core.targets.update_plan import Shortfall, find_shortfall
+from capsa.core.text.quantities import count_of
 from capsa.errors import (
     CapsaError,
     NoSpaceError,
@@ -102,7 +104,7 @@ def describe_work(work: TargetWork, *, before: TargetLine, after: TargetLine, ha
         repaired=work.repaired,
         freed=work.freed,
         elsewhere=work.elsewhere,
-        warnings=_warn_of_findings(after.name, work) + warn_of_corrections([after]),
+        warnings=_warn_of_findings(after, work) + warn_of_corrections([after]),
         corrected_sectors=max(0, after.parity.corrected - before.parity.corrected),
         parity_advice=advise_on_missing_parity(after).text,
     )
@@ -141,6 +143,8 @@ def _explain(shortfall: Shortfall, line: TargetLine, *, has_revoked: bool) -> tu
                 web="For the rest, connect your other targets, or switch on the other computers, and choose Update now "
                 "under Backups.",
             )
+            if line.observed.is_older_copy:
+                advice = Advice.of(advise_other_disk([line]))
             if has_revoked:
                 # An incomplete update passes on no releases, so a recovery may have brought claims that nothing needs.
                 advice += at_terminal("If `capsa verify` finds nothing missing, run `capsa repair --release-unneeded`.")
@@ -170,15 +174,17 @@ def _advise_on_failure(line: TargetLine, error: CapsaError) -> Advice:
     )
 
 
-def _warn_of_findings(name: str, done: TargetWork) -> tuple[str, ...]:
-    """Say what an update has found to be wrong with a target. A disk or a service that loses data will do so again."""
-    warnings = []
+def _warn_of_findings(line: TargetLine, done: TargetWork) -> tuple[str, ...]:
+    """Say what an update has found to be wrong with a target. Damage also has a lasting warning of its own."""
+    name, warnings = line.name, []
     if done.found_fault is Condition.EMPTIED:
         warnings.append(f"{name} had been emptied. If that was not you, check who or which rule deletes its files.")
     elif done.found_fault is Condition.DAMAGED:
-        warnings.append(f"{name} had lost data, or is an older copy of itself. Its disk may be failing.")
+        warnings.append(f"{name} had lost data, or is an older copy of itself.")
     elif done.repaired:
-        warnings.append(f"{name} had damaged or missing data, which was written again. Its disk may be failing.")
+        warnings.append(f"{name} had damaged or missing data, which was written again.")
+    if unreadable := line.observed.unreadable:
+        warnings.append(f"{name} has {count_of(len(unreadable), 'file')} that capsa could neither read nor replace.")
     if done.lacks_recovered:
         warnings.append(
             f"{name} lacks data of the computer that you recovered from, and this computer cannot find that data. "
@@ -187,4 +193,4 @@ def _warn_of_findings(name: str, done: TargetWork) -> tuple[str, ...]:
     if done.skipped:
         files = done.skipped[0] + f" and {done.skipped_count - 1:,} more" * (done.skipped_count > 1)
         warnings.append(f"{name} has files that are damaged, or that capsa did not write: {files}. They were skipped.")
-    return tuple(warnings)
+    return (*warnings, *(f"{finding.message} {finding.remedy}" for finding in check_place(line)))

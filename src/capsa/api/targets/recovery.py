@@ -9,7 +9,7 @@ from typing import Final
 
 import msgspec
 
-from capsa.advice import Hint, advise
+from capsa.advice import Hint, advise, at_terminal
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.create import SourceReport
 from capsa.api.home.target_places import SystemPlaces
@@ -26,7 +26,7 @@ from capsa.core.signatures import decode_signed
 from capsa.core.targets.layout import DESCRIPTOR, FOLDER, VERSION, Descriptor, is_target_id
 from capsa.core.targets.skipped import describe_skipped
 from capsa.core.targets.state import state_key
-from capsa.core.text.quantities import count_of, show_age
+from capsa.core.text.quantities import count_of, show_age, show_size
 from capsa.core.text.times import rfc3339, show_moment
 from capsa.errors import FormatError, IntegrityError, NotFoundError, RefusedError
 from capsa.stores.bucket.base import UnreadableError
@@ -55,13 +55,20 @@ class TargetSource:
     The members' addresses are read separately, from the target's state files (manifests).
     """
     progress: Progress = ignore_progress
+    id: str = ""
+    """The target's id, which its copies have too."""
 
     async def read_into(self, connection: CommandContext) -> SourceReport:
         await check_node_knows(connection, self.address.kind)
-        shares_disk = await is_on_same_disk(self.address, connection.home.root)
-        request = AddTarget(self.address, state_key(connection.keys), shares_disk=shares_disk)
-        line = (await connection.link.ask(request, TargetAdded)).line
-        line = await note_shared_disk(connection, line, connection.home.root)
+        line = next((one for one in await ask_targets(connection, look=True) if one.id == self.id), None)
+        if line is not None and line.address.location != self.address.location:
+            return await self._read_copy_into(connection, line.name)
+        # Adding a known disk again would record a place at which it was merely found. A bucket may have a new key.
+        if line is None or not self.address.kind.is_path:
+            shares_disk = await is_on_same_disk(self.address, connection.home.root)
+            request = AddTarget(self.address, state_key(connection.keys), shares_disk=shares_disk)
+            line = (await connection.link.ask(request, TargetAdded)).line
+            line = await note_shared_disk(connection, line, connection.home.root)
         done = await run_task(connection, Task.RECOVER, line.id, progress=self.progress)
         age = show_age(max(0.0, connection.clock.now() - done.as_of))
         notes: list[Hint]
@@ -89,6 +96,24 @@ class TargetSource:
             )
         return SourceReport(notes, done.may_lack_newer)
 
+    async def _read_copy_into(self, connection: CommandContext, name: str) -> SourceReport:
+        done = await run_task(connection, Task.RECOVER, self.id, address=self.address, progress=self.progress)
+        notes: list[Hint] = [
+            f"This is a copy of {name} as of {show_moment(done.as_of)}. capsa has only read it."
+            + at_terminal("If {name} has moved here for good, run `capsa target add PLACE`.", name=name)
+        ]
+        if done.copied:
+            notes.append(
+                f"{show_size(done.copied)} that {name} lacked is now on this computer."
+                + advise("Run `capsa target sync` to write it there.", web="Update the target to write it there.")
+            )
+        else:
+            notes.append(
+                f"It has nothing that {name} is known to lack."
+                + at_terminal("To search for damage, run `capsa target sync --check`, and then recover again.")
+            )
+        return SourceReport([*notes, *describe_skipped(done, "the copy")], done.may_lack_newer)
+
 
 async def find_target_source(
     address: TargetAddress, keys: OwnerKeys, progress: Progress = ignore_progress, *, last_name: str = ""
@@ -101,14 +126,18 @@ async def find_target_source(
     descriptor, this raises an `IntegrityError` whose advice contains a new descriptor.
     """
     async with aclosing(SystemPlaces()) as places:
-        card = await _read_card(places, address, keys, last_name)
-    return None if card is None else TargetSource(address, card, progress)
+        if (descriptor := await _read_own_descriptor(places, address, keys, last_name)) is None:
+            return None
+        card = await _read_newest_card(places, address, keys, descriptor.folder)
+    return TargetSource(address, card, progress, descriptor.id)
 
 
-async def _read_card(places: Places, address: TargetAddress, keys: OwnerKeys, last_name: str) -> ContactCard | None:
-    """Read the network's identity and secret from a backup target, for a recovery; None if there is no target.
+async def _read_own_descriptor(
+    places: Places, address: TargetAddress, keys: OwnerKeys, last_name: str
+) -> Descriptor | None:
+    """Read the descriptor of the owner's target, for a recovery; None if there is no target.
 
-    They come from the newest state file (manifest). `last_name` is the last component of the location as it was typed.
+    `last_name` is the last component of the location as it was typed.
     """
     place = os.fsdecode(address.location)
     try:
@@ -139,7 +168,7 @@ async def _read_card(places: Places, address: TargetAddress, keys: OwnerKeys, la
             "Check the words. If you backed up to a folder inside that place, for example after you got new words, "
             "give that folder instead.",
         )
-    return await _read_newest_card(places, address, keys, descriptor.folder)
+    return descriptor
 
 
 def _offer_descriptor(target: str, keys: OwnerKeys, card: ContactCard) -> IntegrityError:

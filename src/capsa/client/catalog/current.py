@@ -31,7 +31,7 @@ from capsa.core.ids import BlockId, NetworkId, NodeId
 from capsa.core.keys import OwnerKeys
 from capsa.core.members.choices import CopyRule
 from capsa.core.messages import LIST_MAX
-from capsa.core.text.advice import DISCONNECTED_HINT, UNPLUGGED_HINT
+from capsa.core.text.advice import may_be_on_target
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnknownKindError, UnreachableError
 
 _PATIENCE_SECONDS: Final = 3.0
@@ -58,7 +58,7 @@ class CatalogLostError(NotFoundError):
     """
 
     def __init__(self, cause: NotFoundError) -> None:
-        if cause.hint in (UNPLUGGED_HINT, DISCONNECTED_HINT):
+        if may_be_on_target(cause.hint):
             super().__init__(f"A part of your catalog cannot be read. {cause.message}", cause.advice)
             return
         super().__init__(

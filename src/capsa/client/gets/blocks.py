@@ -14,7 +14,7 @@ from capsa.core.files.chunks import open_page
 from capsa.core.files.pages import BlockRef
 from capsa.core.ids import BlockId, Buffer
 from capsa.core.keys import Label
-from capsa.core.text.advice import DISCONNECTED_HINT, UNPLUGGED_HINT
+from capsa.core.text.advice import may_be_on_target
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 
 PATIENCE_SECONDS: Final = 10.0
@@ -101,7 +101,7 @@ class RequiredBlocks:
         try:
             return await self._blocks.fetch(block, size)
         except NotFoundError as error:
-            if error.hint in (UNPLUGGED_HINT, DISCONNECTED_HINT):
+            if may_be_on_target(error.hint):
                 raise IntegrityError(error.message, error.advice) from None
             raise IntegrityError(
                 "A block of this file is lost: no node of the network has it.",

@@ -218,7 +218,7 @@ async def count_files(link: ControlClient, contents: CurrentContents, summary: G
             if need.is_schedule and replication.released:
                 # A released schedule record cannot be claimed again, and its computer's next backup rewrites it.
                 continue
-            shares.add(replication, is_file=need.is_current)
+            shares.add(replication, is_file=need.is_current, is_version=need.is_current or need.is_file_version)
             if need.is_current:
                 files[replication.grade] += 1
                 conflicts += bool(need.view and conflicting_versions(need.view))

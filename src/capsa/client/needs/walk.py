@@ -28,6 +28,7 @@ from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView, UnionCursor
 from capsa.core.copies.holder_status import indexes_of
 from capsa.core.files.names import SEPARATOR
+from capsa.core.files.pages import Kind
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.core.publications import Folder, combine
@@ -58,6 +59,11 @@ class Need(Struct, frozen=True, gc=False):
     def version(self) -> VersionEntry | None:
         """The version of the user's file, link or folder; None if the needed data is metadata."""
         return self.entry if isinstance(self.entry, VersionEntry) and not self.entry.is_snapshot else None
+
+    @property
+    def is_file_version(self) -> bool:
+        """Whether the needed data is a version of a file or link, rather than of a folder or of metadata."""
+        return self.version is not None and self.version.kind is not Kind.FOLDER
 
     @property
     def record(self) -> VersionEntry | None:

@@ -13,6 +13,7 @@ from capsa.core.target_kinds import TargetKind, kind_of
 
 TARGETS_MAX: Final = grades.TARGETS_MAX
 SKIPPED_MAX: Final = 16
+UNREADABLE_MAX: Final = 64
 SnapshotIds = Annotated[tuple[Text, ...], Meta(max_length=1024)]
 _Path = Annotated[bytes, Meta(max_length=4096)]
 
@@ -71,6 +72,31 @@ class ParityStatus(Struct, frozen=True, array_like=True):
     """Whether the target is too full to store the missing parity."""
 
 
+class Observations(Struct, frozen=True, array_like=True):
+    """What has gone wrong on a target. Each observation stands until the same thing is seen to be good."""
+
+    refusal: Text = ""
+    """Why the target has refused a write; empty if it has accepted that write, or as many bytes, since."""
+    refused_size: Count = 0
+    """How many more bytes the target must accept or free to end the refusal; 0 if the next update repeats the write."""
+    failed_check: Text = ""
+    """Why the last check of the target's data could not be finished; empty if it was."""
+    is_daily_check: bool = False
+    """Whether only the daily check of one portion has failed, which the node repeats by itself."""
+    unreadable: Annotated[tuple[Text, ...], Meta(max_length=UNREADABLE_MAX)] = ()
+    """The paths, within the target, of the objects whose last read has failed. They may be intact."""
+    damage: Count = 0
+    """How many updates have met missing, wrong or unreadable data that no parity has corrected."""
+    acknowledged: Count = 0
+    """The count in `damage` that the owner has acknowledged."""
+    lost_blocks: Count = 0
+    """How many blocks without another copy were found missing on the target since it was last complete."""
+    is_older_copy: bool = False
+    """Whether an update that this computer wrote is not on the target, so that another copy may have more data."""
+    other_place: _Path = b""
+    """Where the last update went, if that was not the recorded location. The original may then lack that update."""
+
+
 class TargetLine(Struct, frozen=True, array_like=True):
     """What the node knows of one target. Times are Unix times; 0 stands for never."""
 
@@ -116,6 +142,7 @@ class TargetLine(Struct, frozen=True, array_like=True):
     is_out_of_reach: bool = False
     """Whether the target is on a server to which the last connection attempt failed."""
     parity: ParityStatus = ParityStatus()
+    observed: Observations = Observations()
 
     @property
     def condition(self) -> Condition:
@@ -190,7 +217,8 @@ class Task(IntEnum):
     RECOVER = 3
     """Import the catalogs and claims of all computers that use the target. The blocks stay on the target.
 
-    With an address in place of an id, copy the owner's data from that node's data directory or bucket prefix.
+    With an address in place of an id, copy the owner's data from that node's data directory or bucket prefix. With
+    both, copy what the target has lost from the copy of it at that address.
     """
     IMPORT = 4
     """Copy the blocks that this node should hold from another member's target, which is given by its address."""
@@ -358,6 +386,8 @@ class SeenCorrections(Struct, frozen=True, array_like=True):
     """The target's id."""
     sectors: Count
     """The target's total of corrected sectors (`ParityStatus.corrected`) that was shown to the owner."""
+    damage: Count = 0
+    """The target's count of damage beyond parity (`Observations.damage`) that was shown to the owner."""
 
 
 class AcknowledgeCorrections(Message, frozen=True, array_like=True):

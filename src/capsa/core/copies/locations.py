@@ -137,9 +137,15 @@ class ShareCount:
         A target has all such data if it is in every set.
         """
         self._with_last_copies = set[str]()
+        self._with_versions = set[str]()
 
-    def add(self, replication: Replication, *, is_file: bool) -> None:
-        """Add one item of needed data to the totals of the targets that have it. `is_file` marks a current file."""
+    def add(self, replication: Replication, *, is_file: bool, is_version: bool = True) -> None:
+        """Add one item of needed data to the totals of the targets that have it.
+
+        `is_file` marks a current file, and `is_version` any version of a file, as opposed to metadata.
+        """
+        if is_version:
+            self._with_versions.update(replication.targets)
         if is_file:
             self._files[replication.targets] += 1
         else:
@@ -149,12 +155,16 @@ class ShareCount:
 
     def result(self, *, is_whole: bool) -> tuple[TargetShare, ...]:
         """Return how much data each non-empty target has. If `is_whole` is false, no target is reported as complete."""
+        targets = set[str]().union(*self._files, *self._rest)
+        if self._files:
+            # A target with nothing but pages of the catalog must not seem to have earlier versions.
+            targets &= self._with_versions | self._with_last_copies
         return tuple(
             TargetShare(
                 target,
-                files=sum(count for targets, count in self._files.items() if target in targets),
-                has_rest=is_whole and all(target in targets for targets in self._rest),
+                files=sum(count for some, count in self._files.items() if target in some),
+                has_rest=is_whole and all(target in some for some in self._rest),
                 has_last_copies=target in self._with_last_copies,
             )
-            for target in sorted(set[str]().union(*self._files, *self._rest))
+            for target in sorted(targets)
         )

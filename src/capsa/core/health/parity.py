@@ -1,32 +1,58 @@
-"""Report the bad sectors that parity has corrected on a target, and the data there that has no parity."""
+"""Report the bad sectors and heavier damage that were repaired on a target, and the data there that has no parity."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Final
 
 from capsa.advice import Advice, advise, at_terminal
 from capsa.core.control.targets import TargetLine
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.text.quantities import count_of
 
+_REPLACE_DISK: Final = advise(
+    "Replace the disk: keep it plugged in, and add a new one with `capsa target add FOLDER`.",
+    web="Replace the disk: keep it plugged in, and add a new one under Backups.",
+)
+_KEEP: Final = advise(
+    "To keep using it, run: `capsa acknowledge --bad-sectors`", web="To keep using it, acknowledge this warning."
+)
+
 
 def check_corrections(lines: Iterable[TargetLine]) -> list[Finding]:
-    """Return a finding for each target with corrected sectors that the owner has not acknowledged."""
-    return [_report(line) for line in lines if line.parity.corrected > line.parity.acknowledged]
+    """Return a finding for each target with corrected sectors or heavier damage that the owner has not acknowledged."""
+    findings = []
+    for line in lines:
+        if line.parity.corrected > line.parity.acknowledged:
+            findings.append(_report(line))
+        # Damage that is not repaired yet has a finding of its own.
+        elif line.observed.damage > line.observed.acknowledged and not line.fault:
+            findings.append(_report_damage(line))
+    return findings
 
 
 def warn_of_corrections(lines: Iterable[TargetLine]) -> tuple[str, ...]:
-    """Return a warning for each backup target with unacknowledged bad sectors that parity data has corrected."""
+    """Return a warning for each backup target with bad sectors or heavier damage that are not acknowledged."""
     return tuple(f"{finding.message} {finding.remedy}" for finding in check_corrections(lines))
+
+
+def _report_damage(line: TargetLine) -> Finding:
+    if line.address.kind.is_removable:
+        suspicion, advice = "its disk may be failing", _REPLACE_DISK
+    else:
+        suspicion, advice = "it may lose more", Advice.of("Check its server's disks, and who may delete its files.")
+    return Finding(
+        "target",
+        Level.WARNING,
+        f"Data on {line.name} was damaged, missing or unreadable, so {suspicion}.",
+        advice + _KEEP,
+    )
 
 
 def _report(line: TargetLine) -> Finding:
     parity = line.parity
     sectors = count_of(parity.corrected - parity.acknowledged, "more " * bool(parity.acknowledged) + "bad sector")
-    advice = advise(
-        "Replace the disk: keep it plugged in, and add a new one with `capsa target add FOLDER`.",
-        web="Replace the disk: keep it plugged in, and add a new one under Backups.",
-    )
+    advice = _REPLACE_DISK
     message = f"Parity has corrected {sectors} on {line.name}, so its disk may be failing."
     if parity.unrepaired:
         advice += advise(
@@ -35,10 +61,7 @@ def _report(line: TargetLine) -> Finding:
         )
     else:
         message += " Any affected files of this computer have been rewritten."
-        advice += advise(
-            "To keep using it, run: `capsa acknowledge --bad-sectors`",
-            web="To keep using it, acknowledge this warning.",
-        )
+        advice += _KEEP
     return Finding("target", Level.WARNING, message, advice)
 
 

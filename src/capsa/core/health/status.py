@@ -21,6 +21,7 @@ from capsa.core.health.files import FileFacts, FileJudgment, Safety, Situation, 
 from capsa.core.health.lost_catalogs import LOST_CATALOG
 from capsa.core.health.records import UNREADABLE_RECORD
 from capsa.core.health.sentences import describe_files
+from capsa.core.health.targets import check_lost_blocks
 from capsa.core.text.quantities import count_of
 
 _SUMMARY_FINDINGS_MAX: Final = 3
@@ -107,7 +108,11 @@ def judge(facts: HealthFacts, now: datetime) -> HealthStatus:
         # The count found that nothing needs the lost blocks: their claims only wait to be released.
         status = replace(status, damaged=max(0, status.damaged - summary.damaged_own))
     copies = Finding("copies", _LEVELS.get(files.safety, Level.OK), wording.sentence, wording.advice)
-    findings = (copies, *check_node(status, refusal=facts.refusal, now=now.timestamp()), *facts.findings)
+    on_targets, damaged_here = check_lost_blocks(facts.files.targets, status.damaged)
+    of_node = check_node(replace(status, damaged=damaged_here), refusal=facts.refusal, now=now.timestamp())
+    if on_targets:
+        of_node = [one for one in of_node if one.name != "blocks" or one.level is not Level.OK]
+    findings = (copies, *of_node, *on_targets, *facts.findings)
     words = _check_words(facts.can_recover)
     # Without files there is nothing to lose yet, and an upgrade must not change what scripts and monitors see.
     reminders = words if facts.can_recover is None or files.safety is Safety.EMPTY else ()

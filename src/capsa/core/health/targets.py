@@ -8,8 +8,9 @@ from enum import Enum, auto
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
-from capsa.advice import Advice, Hint, advise
+from capsa.advice import Advice, Hint, advise, at_terminal
 from capsa.core.control.targets import Condition, TargetLine
 from capsa.core.copies.grades import Grade, GradeSummary, effective_grade
 from capsa.core.health.diagnosis.findings import Finding, Level
@@ -17,6 +18,7 @@ from capsa.core.health.fat32 import FOLDER_IS_FULL, USE_EXFAT
 from capsa.core.health.parity import check_corrections, describe_parity
 from capsa.core.health.space import SEE_USAGE, is_out_of_space
 from capsa.core.snapshots.selector import ID_SHOWN
+from capsa.core.targets.layout import FOLDER
 from capsa.core.text.quantities import count_of, join
 from capsa.core.text.times import moment, tell_since
 
@@ -98,6 +100,8 @@ def unchecked_targets(lines: Sequence[TargetLine], snapshots: Collection[str] = 
     """
 
     def was_searched(line: TargetLine) -> bool:
+        if line.observed.unreadable or line.observed.is_older_copy:
+            return False
         has_lost_data = line.condition in (Condition.DAMAGED, Condition.EMPTIED)
         # An update by this computer has recorded all that the target has. A recovery alone does not search its bin.
         is_known = line.is_current and line.listed is not None and line.updated >= line.added
@@ -116,6 +120,8 @@ def advise_check(unchecked: Sequence[TargetLine]) -> Hint:
     if absent := [line for line in unchecked if line.is_absent]:
         names = join([line.name for line in absent])
         return advise("{connect} {names}, and run `capsa verify`.", connect=verb_to_connect(absent), names=names)
+    if older := [line for line in unchecked if line.observed.is_older_copy]:
+        return advise_other_disk(older) + advise("If not, `capsa verify` names the missing files.")
     return advise("Run `capsa verify`.")
 
 
@@ -125,10 +131,14 @@ def verb_to_connect(absent: Sequence[TargetLine]) -> str:
 
 
 def advise_other_disk(lines: Sequence[TargetLine]) -> Hint:
-    """Suggest that another disk may have the lost data, if a target was never fully updated; else return "".
+    """Suggest that another disk may have the lost data, if a target is an older copy or was never updated.
 
     After a recovery from such a target, the rest is usually on a disk that this computer does not know yet.
     """
+    if older := [line.name for line in lines if line.observed.is_older_copy]:
+        return advise(
+            "If you have a newer copy of {names}, run `capsa recover --from PLACE` with it.", names=join(older)
+        )
     if not (names := [line.name for line in lines if not line.updated]):
         return ""
     return advise(
@@ -164,6 +174,8 @@ def describe_target(place: Place, lacks: Sequence[str], now: datetime) -> str:
     elif line.updated and line.listed is not None and not (line.is_current or line.failure or line.fault):
         parts.append("lacks the changes since")
     parts += describe_parity(line)
+    if line.observed.other_place:
+        parts.append(f"last updated at {line.observed.other_place.decode(errors='replace')}")
     if line.is_busy:
         parts.append("being updated")
     elif line.condition is Condition.UNREADABLE:
@@ -191,7 +203,9 @@ def _describe_extent(place: Place, lacks_snapshots: bool, now: datetime) -> str:
         )
         return f"has {contents}, {as_of}"
     if place.extent is Extent.NOTHING:
-        return "has none of your files" if line.updated else "no backup on it yet"
+        if not line.updated:
+            return "no backup on it yet"
+        return f"has none of your files {_RESERVATION}" if line.may_lack_inherited else "has none of your files"
     if place.files is None:
         files = "some files"
     else:
@@ -199,21 +213,52 @@ def _describe_extent(place: Place, lacks_snapshots: bool, now: datetime) -> str:
     return f"has {files} {_RESERVATION}, {as_of}" if line.may_lack_inherited else f"has {files} {as_of}"
 
 
-def check_targets(lines: Sequence[TargetLine], now: datetime, days: int) -> list[Finding]:
-    """Return findings on the targets whose last update failed, that have a fault or bad sectors, or are overdue."""
-    findings = [finding for line in lines if (finding := _check_fault(line) or check_overdue(line, now, days))]
+def check_place(line: TargetLine) -> list[Finding]:
+    """Return a warning if a target's last update went to another place than the recorded one."""
+    if not (place := line.observed.other_place.decode(errors="replace")):
+        return []
+    message = f"{line.name} was not at its usual place, so its last update went to {place}, which may be a copy."
+    remedy = advise(
+        "If so, connect the original, and run `capsa target sync`. If the disk has moved, run: "
+        "`capsa target add {place}`",
+        web="If so, connect the original, and update it. If the disk has moved, add it again under Backups.",
+        place=place,
+    )
+    return [Finding("target", Level.WARNING, message, remedy)]
+
+
+def check_targets(lines: Sequence[TargetLine], now: datetime, days: int, *, has_members: bool) -> list[Finding]:
+    """Return findings on the targets whose last update failed, that have a fault or bad sectors, or are overdue.
+
+    A refused write is an error if no other place takes new data: neither a member, nor a target on another disk.
+    """
+    has_other_place = has_members or not all(_refuses_writes(line) or line.shares_disk for line in lines)
+    findings = []
+    for line in lines:
+        if finding := _check_fault(line) or check_overdue(line, now, days):
+            is_error = _refuses_writes(line) and not has_other_place
+            findings.append(replace(finding, level=Level.ERROR) if is_error else finding)
+        findings += _check_reads(line) + check_place(line)
     return findings + check_corrections(lines)
 
 
+def _refuses_writes(line: TargetLine) -> bool:
+    # A node of an earlier release records no refusals.
+    return bool(line.observed.refusal) or is_out_of_space(line.name, line.failure)
+
+
 def _check_fault(line: TargetLine) -> Finding | None:
-    start = _begin_advice(line)
+    start, failure = _begin_advice(line), line.failure or line.observed.refusal
     ask_why = advise("Run `capsa target sync` for advice.", web="Update it for advice.")
-    if is_out_of_space(line.name, line.failure):
-        message, remedy = line.failure, "Free some space on it, or use a larger one." + SEE_USAGE
-    elif line.failure.endswith(FOLDER_IS_FULL):
-        message, remedy = line.failure, Advice.of(USE_EXFAT)
-    elif line.failure:
-        message, remedy = line.failure, ask_why
+    if is_out_of_space(line.name, failure):
+        message, remedy = failure, "Free some space on it, or use a larger one." + SEE_USAGE
+    elif failure.endswith(FOLDER_IS_FULL):
+        message, remedy = failure, Advice.of(USE_EXFAT)
+    elif line.observed.is_older_copy and not line.observed.refusal:
+        message = f"{line.name} lacks an update that this computer has written, so it may be an older copy."
+        remedy = advise("{run} `capsa target sync`.", web="{update} it.", **start)
+    elif failure:
+        message, remedy = failure, ask_why
     elif line.condition is Condition.EMPTIED:
         message = f"{line.name} was emptied: the backups of this computer are gone from it."
         remedy = advise("{run} `capsa target sync` to fill it again.", web="{update} it to fill it again.", **start)
@@ -226,6 +271,37 @@ def _check_fault(line: TargetLine) -> Finding | None:
     else:
         return None
     return Finding("target", Level.WARNING, message, remedy)
+
+
+def _check_reads(line: TargetLine) -> list[Finding]:
+    """Return a finding if objects of a target could not be read, or its last check has failed."""
+    observed = line.observed
+    remedy = advise(
+        "{run} `capsa target sync --check`.", web="{update} it with Check and repair.", **_begin_advice(line)
+    )
+    if observed.unreadable:
+        files = count_of(len(observed.unreadable), "file")
+        message = f"{files} on {line.name} could not be read, such as {FOLDER}/{line.id}/{observed.unreadable[0]}."
+        return [Finding("target", Level.WARNING, message, "Check the permissions and the disk there." + remedy)]
+    if observed.failed_check:
+        return [
+            Finding("target", Level.WARNING, f"The check of {line.name} has failed. {observed.failed_check}", remedy)
+        ]
+    return []
+
+
+def check_lost_blocks(lines: Sequence[TargetLine], damaged: int) -> tuple[list[Finding], int]:
+    """Attribute a node's `damaged` blocks to the targets that had their only copy; also return how many are local."""
+    findings = []
+    for line in lines:
+        if count := min(damaged, line.observed.lost_blocks):
+            message = f"{line.name} lacks {count_of(count, 'block')} of which this computer has no copy."
+            remedy = "A backup stores again what is still in your folders." + at_terminal(
+                "If you have another copy of {name}, run `capsa recover --from PLACE` with it.", name=line.name
+            )
+            findings.append(Finding("blocks", Level.ERROR, message, remedy))
+            damaged -= count
+    return findings, damaged
 
 
 def _begin_advice(line: TargetLine) -> dict[str, str]:

@@ -15,3 +15,10 @@ DISCONNECTED_HINT: Final = "Make sure that the target is connected, and try agai
 """The hint for a block on an unavailable target that may not be a disk. Disks get `UNPLUGGED_HINT`."""
 UNPLUGGED_HINT: Final = "Plug in its disk, and try again."
 """The hint of a `NotFoundError` for a block that is not known to be lost, since a target could not be read."""
+OLDER_COPY_HINT: Final = advise("If you have a newer copy of that target, run `capsa recover --from PLACE` with it.")
+"""The hint for a block that is not known to be lost, since a target may have been exchanged for an older copy."""
+
+
+def may_be_on_target(hint: str) -> bool:
+    """Whether the hint of a `NotFoundError` says that the block is not known to be lost."""
+    return hint in (UNPLUGGED_HINT, DISCONNECTED_HINT, OLDER_COPY_HINT.text)

@@ -21,7 +21,7 @@ from capsa.core.messages import LIST_MAX
 from capsa.core.target_kinds import KINDS
 from capsa.core.targets.layout import ID_SIZE, NAME_SIZE_MAX, VERSION, Descriptor
 from capsa.core.targets.typed_places import default_name
-from capsa.core.text.advice import DISCONNECTED_HINT, UNPLUGGED_HINT
+from capsa.core.text.advice import DISCONNECTED_HINT, OLDER_COPY_HINT, UNPLUGGED_HINT
 from capsa.core.text.quantities import join
 from capsa.errors import BusyError, CapsaError, LostConnectionError, NotFoundError, ProtocolError, RefusedError
 from capsa.net.rpc import Answer
@@ -82,10 +82,12 @@ class TargetHandlers(Component):
                 del self._jobs[ticket]
 
     def explain_missing(self, error: NotFoundError) -> NotFoundError:
-        """Return the error for a missing block, reworded to name any disconnected targets that may have the block."""
+        """Return the error for a missing block, reworded to name the targets that may have it, or whose copy may."""
         records = self._registry.records.values()
         if not (absent := [one for one in records if not self._keeper.connection(one.id).is_present]):
-            return error
+            older = [one.name for one in records if self._keeper.observations.of(one.id).is_older_copy]
+            message = f"A block that is needed is not on {join(older)}, which may be an older copy."
+            return NotFoundError(message, OLDER_COPY_HINT) if older else error
         return NotFoundError(
             f"No computer has a block that is needed; it may be on {join([one.name for one in absent])}.",
             UNPLUGGED_HINT if any(one.address.kind.is_removable for one in absent) else DISCONNECTED_HINT,
@@ -117,7 +119,9 @@ class TargetHandlers(Component):
 
     async def _run(self, job: _Job, message: t.WorkOnTarget) -> None:
         try:
-            if message.task is t.Task.RECOVER and message.address is not None:
+            if message.task is t.Task.RECOVER and message.address is not None and message.id:
+                await self._keeper.recover_from_copy(message.id, message.address, job.progress)
+            elif message.task is t.Task.RECOVER and message.address is not None:
                 await self._keeper.recover_other_store(message.address, job.progress)
             elif message.task is not t.Task.IMPORT:
                 await self._keeper.work(message.task, message.id, job.progress)
@@ -171,6 +175,7 @@ class TargetHandlers(Component):
     async def _acknowledge(self, session: Session, message: t.AcknowledgeCorrections, payload: memoryview) -> Answer:
         for seen in message.counts:
             await self._keeper.parity.acknowledge(self._registry.get(seen.id).id, seen.sectors)
+            await self._keeper.observations.acknowledge(seen.id, seen.damage)
         return Done(), ()
 
     # --- adding
@@ -223,6 +228,8 @@ class TargetHandlers(Component):
         elif message.name and message.name.casefold() != self._registry.get(descriptor.id).name.casefold():
             await self._registry.change(descriptor.id, name=self._free_name(message.name))
         await self._registry.move(descriptor.id, address)
+        if self._keeper.observations.of(descriptor.id).other_place == address.location:
+            await self._keeper.observations.note_place(descriptor.id, b"")
         # Backing up a folder on another disk must not clear the warning that the target shares a disk with the
         # originals.
         if message.shares_disk or message.in_its_place:
@@ -260,6 +267,7 @@ class TargetHandlers(Component):
             raise RefusedError(
                 f"This is {known.name} or a copy of it, and capsa cannot update a copy as a second target.",
                 "For a second target, add an empty folder."
+                + at_terminal("To fetch lost data from this copy, run `capsa recover --from PLACE`.")
                 + at_terminal(
                     "To use this place instead of the old one, disconnect the old one or remove it with "
                     "`capsa target remove NAME`, and add this one {how}.",

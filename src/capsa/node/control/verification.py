@@ -293,6 +293,11 @@ class Verifier(Component):
             return set()
         return {one.id for one in keeper.registry.records.values() if not keeper.connection(one.id).is_present}
 
+    def _has_older_copy(self) -> bool:
+        """Whether a target may be an older copy, so that a newer one may have further blocks."""
+        keeper = self._targets
+        return keeper is not None and any(keeper.observations.of(one).is_older_copy for one in keeper.registry.records)
+
     async def _is_intact(self, block: BlockId) -> bool:
         """Whether a local block is readable and matches its hash. The store quarantines a corrupt block."""
         try:
@@ -311,7 +316,7 @@ class Verifier(Component):
                     await self._fetcher.fetch(equal[0].id, keep=repair and any(one.redundancy.at_home for one in equal))
                 except NotFoundError:
                     for block in equal:
-                        block.unchecked = bool(self._absent_targets())
+                        block.unchecked = bool(self._absent_targets()) or self._has_older_copy()
                         block.lost = not block.offline and not block.unchecked
                 except CapsaError as error:
                     log_suppressed(error, reason="The block is still reported as lacking copies.")

@@ -23,15 +23,15 @@ from capsa.core.targets.pacing import REST_SECONDS_MIN
 from capsa.errors import CapsaError, NotFoundError
 from capsa.node.context import Component, NodeContext
 from capsa.node.targets.parity_records import ParityRecords
-from capsa.runtime import concurrently, loop_time
-from capsa.stores.bucket.base import Bucket, BucketError, BucketRefusedError
-from capsa.stores.bucket.requests import Requests
+from capsa.runtime import concurrently, in_parallel, loop_time
+from capsa.stores.bucket.base import Bucket, BucketError, BucketRefusedError, MissingBucketError
+from capsa.stores.bucket.requests import AT_ONCE, Requests
 from capsa.stores.targets.contents import Places, Subfolder, read_descriptor
 from capsa.stores.targets.correction import Spawn
 from capsa.stores.targets.directory import AbsentError, absence_of
 from capsa.stores.targets.parity import ParityBucket, ParityContext
 from capsa.stores.targets.states import StateCache, StateListing, list_states
-from capsa.stores.targets.store import DiskFolder, TargetStore, remove_local_files
+from capsa.stores.targets.store import DiskFolder, TargetStore, list_known_objects, remove_local_files
 from capsa.suppression import suppress_and_log
 
 _LOOK_AGAIN_SECONDS: Final = 2.0
@@ -59,6 +59,8 @@ class LossRecord(Protocol):
     async def record_missing(self, target: str, blocks: Sequence[BlockId]) -> None: ...
 
     async def note_emptied(self, target: str) -> None: ...
+
+    async def note_unreadable(self, target: str, paths: Collection[str]) -> None: ...
 
 
 class _OpenStore(Struct):
@@ -104,8 +106,6 @@ class TargetConnection(Component):
 
         That blocks garbage collection until a further update has run.
         """
-        self.has_failed_check = False
-        """Whether the last daily check has failed. The check is then repeated after each automatic update."""
         self.next_update_at = -math.inf
         """The event loop time before which the target is not updated automatically.
 
@@ -207,6 +207,8 @@ class TargetConnection(Component):
                     await self.losses.note_emptied(self.id)
         except CapsaError as error:
             failure = error
+            if isinstance(error, MissingBucketError) and self.losses is not None:
+                await self.losses.note_emptied(self.id)
         if found is None or found.id != self.id:
             others = await self._places.elsewhere(self.address)
             for address, found in zip(others, await concurrently(map(self._try_descriptor, others)), strict=True):
@@ -225,6 +227,14 @@ class TargetConnection(Component):
             self.reopen()
         return found
 
+    async def return_to(self, recorded: TargetAddress) -> None:
+        """Leave any other place if the target is at its recorded address again. The other place may be only a copy.
+
+        Callers must hold the write lock, so that no update is spread over both places.
+        """
+        if recorded != self.address and (found := await self._try_descriptor(recorded)) and found.id == self.id:
+            self.move_to(recorded)
+
     async def _try_descriptor(self, address: TargetAddress) -> Descriptor | None:
         with suppress_and_log(CapsaError, reason="This place was only a guess at where the target may be."):
             return await read_descriptor(self._places, address, is_glance=True)
@@ -234,6 +244,7 @@ class TargetConnection(Component):
         """Use another address from now on."""
         if address != self.address:
             self.address, self.next_update_at = address, -math.inf
+            self.are_states_followed = False
             self.reopen()
 
     def reopen(self) -> None:
@@ -274,7 +285,7 @@ class TargetConnection(Component):
         bucket = Subfolder(whole_target := self._open_bucket(), prefix)
         # The index is tied to the target's id, so that it stays valid wherever the disk is mounted.
         bucket.location = self.id
-        if not bucket.may_lag and not await Requests(bucket, self._clock, self._entropy).page(OBJECTS):
+        if not bucket.may_lag and await self._is_empty(Requests(bucket, self._clock, self._entropy), disk):
             # The store is empty, so its old index is deleted. Unlike an empty bucket, this cannot be a wrong address.
             await self._on_disk(remove_local_files, disk)
         store = TargetStore(
@@ -307,6 +318,15 @@ class TargetConnection(Component):
             raise
         self._has_new_listing = True
         return one
+
+    async def _is_empty(self, requests: Requests, disk: DiskFolder) -> bool:
+        """Whether a store has no objects. A listing can be incomplete, so the known objects are asked for by name."""
+        if await requests.page(OBJECTS):
+            return False
+        for names in batched(await self._on_disk(list_known_objects, disk), AT_ONCE):
+            if any(await in_parallel(requests.look_up, names, AT_ONCE)):
+                return False
+        return True
 
     async def _serve(self, store: TargetStore) -> None:
         try:
@@ -412,7 +432,7 @@ class TargetConnection(Component):
         for prefix in await self._searched_prefixes(own_prefix):
             try:
                 async with self.using(prefix) as store:
-                    if block_id(data := await store.get(block)) == block:
+                    if block_id(data := await self._get(store, prefix, block)) == block:
                         return data
                     # Quarantining the damaged block makes the next update write it again.
                     await store.quarantine([block])
@@ -427,6 +447,20 @@ class TargetConnection(Component):
         if failure is not None:
             raise failure
         return None
+
+    async def _get(self, store: TargetStore, prefix: str, block: BlockId) -> Buffer:
+        try:
+            return await store.get(block)
+        except AbsentError:
+            raise
+        except BucketError:
+            await self.report_unreadable(store, prefix)
+            raise
+
+    async def report_unreadable(self, store: TargetStore, prefix: str) -> None:
+        """Report the objects whose requests have failed in an open store, which is in the folder `prefix`."""
+        if self.losses is not None and (names := await store.failing_objects()):
+            await self.losses.note_unreadable(self.id, [f"{prefix}/{name}" for name in names])
 
     async def _searched_prefixes(self, own_prefix: str | None) -> list[str]:
         async with self._one_reader_first(self._listing):

@@ -18,7 +18,7 @@ from capsa.core.copies.locations import lacked_by_all
 from capsa.core.health.space import SEE_USAGE
 from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId
 from capsa.core.targets.deletion import reaches_back
-from capsa.core.targets.layout import VERSION, Descriptor
+from capsa.core.targets.layout import FOLDER, VERSION, Descriptor
 from capsa.core.targets.pacing import REST_SECONDS_MAX, next_update_pause
 from capsa.core.text.quantities import count_of, join
 from capsa.errors import CapsaError, DiskError, NoSpaceError, NotFoundError, UnreachableError
@@ -33,6 +33,7 @@ from capsa.node.targets.collection import TargetCollector
 from capsa.node.targets.connection import EmptiedError, TargetConnection
 from capsa.node.targets.eviction import LocalCopyEviction
 from capsa.node.targets.locations import TargetLocations
+from capsa.node.targets.observations import TargetObservations
 from capsa.node.targets.other_stores import OtherStoreRecovery
 from capsa.node.targets.parity_records import ParityRecords
 from capsa.node.targets.parity_upkeep import ParityUpkeep
@@ -45,10 +46,11 @@ from capsa.node.targets.stream import TargetStream
 from capsa.node.targets.update import UPKEEP_SECONDS, TargetUpdater
 from capsa.node.targets.writes import TargetWrites
 from capsa.runtime import TaskOwner, concurrently, loop_time
-from capsa.stores.bucket.base import BucketError
+from capsa.stores.bucket.base import BucketError, BucketRefusedError
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import Places, create_target, read_descriptor, repair_descriptor
 from capsa.stores.targets.directory import AbsentError, FolderFullError, OutOfReachError, RemoteAbsentError
+from capsa.stores.targets.reserve import try_to_fill
 from capsa.suppression import log_suppressed, suppress_and_log
 
 LOOK_SECONDS: Final = 15.0
@@ -76,6 +78,7 @@ class TargetKeeper(Component, TaskOwner):
         super().__init__(context)
         self.registry = registry = TargetRegistry(context)
         self.parity = ParityRecords(context)
+        self.observations = observations = TargetObservations(context)
         self.places = places
         self._context = context
         self._members = peers.members
@@ -86,9 +89,13 @@ class TargetKeeper(Component, TaskOwner):
         self.recovery = TargetRecovery(context, peers, replication, registry)
         self._other_stores = OtherStoreRecovery(context, peers, self.recovery, places)
         self._recovered = RecoveredComputers(context, peers)
-        self.locations = locations = TargetLocations(context, peers, replication.census, registry, self._recovered)
+        self.locations = locations = TargetLocations(
+            context, peers, replication.census, registry, self._recovered, observations
+        )
         self.borrowed = BorrowedBlocks(context, peers, registry, locations)
-        self._updater = TargetUpdater(context, peers, replication, registry, self.recovery, self._recovered, locations)
+        self._updater = TargetUpdater(
+            context, peers, replication, registry, self.recovery, self._recovered, locations, observations
+        )
         self.collector = TargetCollector(context, peers, registry, self._updater)
         maintenance.collector.longest_target_bin = self._longest_bin
         self._eviction = LocalCopyEviction(context, peers, replication.damage, registry, locations, self._updater)
@@ -106,9 +113,10 @@ class TargetKeeper(Component, TaskOwner):
         replication.releases.has_targets = lambda: bool(registry.records)
 
     async def open(self) -> None:
-        """Load the saved targets, their parity records, and the list of recovered computers."""
+        """Load the saved targets, their parity records and observations, and the list of recovered computers."""
         await self.registry.open()
         await self.parity.open()
+        await self.observations.open()
         await self._recovered.open()
 
     async def run(self) -> None:
@@ -138,7 +146,8 @@ class TargetKeeper(Component, TaskOwner):
         return connection
 
     async def _locate(self, connection: TargetConnection) -> Descriptor:
-        """Find a target and return its descriptor, recording whether it was unreadable or unreachable."""
+        """Find a target for a task that holds its write lock, and record whether it was unreadable or unreachable."""
+        await connection.return_to(self.registry.get(connection.id).address)
         try:
             descriptor = await connection.locate()
         except CapsaError as error:
@@ -165,6 +174,7 @@ class TargetKeeper(Component, TaskOwner):
 
     async def check_states(self, connection: TargetConnection, *, use_cache: bool = False) -> None:
         """Refresh the record of a target's contents from its state files, unless a task is writing to the target."""
+        await self._return_if_idle(connection)
         # Unlike in `_locate`, finding the target ends no warning here, because its state files may still be unreadable.
         try:
             await connection.locate()
@@ -173,6 +183,12 @@ class TargetKeeper(Component, TaskOwner):
             raise
         if not connection.write_lock.locked():
             await self._follow_states(connection, use_cache=use_cache)
+
+    async def _return_if_idle(self, connection: TargetConnection) -> None:
+        recorded = self.registry.get(connection.id).address
+        if connection.address != recorded and not connection.write_lock.locked():
+            async with connection.write_lock:
+                await connection.return_to(recorded)
 
     async def _follow_states(self, connection: TargetConnection, *, use_cache: bool = False) -> None:
         """Refresh the record of a located target's contents, and record whether its state files could be read."""
@@ -220,6 +236,7 @@ class TargetKeeper(Component, TaskOwner):
             lacks_other_computers=self.lacks_other_computers(record),
             is_out_of_reach=record.id in self.registry.out_of_reach and not connection.is_present,
             parity=self.parity.status(record.id) if connection.address.kind.has_parity else ParityStatus(),
+            observed=self.observations.of(record.id),
         )
 
     def lacks_other_computers(self, record: TargetRecord) -> bool:
@@ -281,6 +298,8 @@ class TargetKeeper(Component, TaskOwner):
                 else:
                     await self._update(connection, task, progress)
             await self._measure(even_if_unchanged=task.collects)
+            if progress.read_error is not None:
+                raise progress.read_error
         except CapsaError as error:
             raise _with_target_name(error, name) from None
 
@@ -291,6 +310,34 @@ class TargetKeeper(Component, TaskOwner):
         await self.recovery.recover(connection, progress)
         await self.locations.note_recovery(connection, found, progress.lacking)
         self._inheritance_search.wake()
+
+    async def recover_from_copy(self, target: str, address: TargetAddress, progress: Progress) -> None:
+        """Take in what a target has lost or cannot deliver from a copy of it at another place, which is only read."""
+        original = self.connection(target)
+        copy = TargetConnection(self._context, self.places, self.spawn, target, address, self.registry.key, ".copy")
+        async with original.write_lock:
+            unreadable = await self._find_losses(original)
+            try:
+                # An index that an interrupted recovery has left may describe yet another copy.
+                await copy.forget()
+                found, network = await copy.states(salvaging=True), self._config.network
+                await self._recovered.note(Head.parse(head, network) for _, one in found.newest for head in one.heads)
+                await self.recovery.recover(copy, progress, unreadable_in_original=unreadable)
+            finally:
+                await copy.forget()
+        self._inheritance_search.wake()
+
+    async def _find_losses(self, connection: TargetConnection) -> set[BlockId]:
+        """Record the blocks of a target's missing and truncated objects, and return those of its unreadable objects."""
+        unreadable = set[BlockId]()
+        with suppress_and_log(CapsaError, reason="The losses that are known already can be repaired all the same."):
+            for prefix in await connection.used_prefixes():
+                async with connection.using(prefix) as store:
+                    await store.compare()
+                    for path in self.observations.of(connection.id).unreadable:
+                        unreadable.update(await store.blocks_in(path.removeprefix(f"{prefix}/")))
+            await connection.report_losses(own_prefix=short_id(self._config.node))
+        return unreadable
 
     async def _locate_for_writing(self, connection: TargetConnection, progress: Progress) -> Descriptor:
         """Find a target. Create an emptied bucket's target again under its id, so that what is left still counts."""
@@ -311,7 +358,9 @@ class TargetKeeper(Component, TaskOwner):
         try:
             descriptor = await self._locate_for_writing(connection, progress)
             progress.copied, connection.copied_early = progress.copied + connection.copied_early, 0
-            await self.registry.move(connection.id, connection.address)
+            if is_elsewhere := connection.address.location != self.registry.get(connection.id).address.location:
+                await self.registry.note_seen_at(connection.id, connection.address)
+                await self.observations.note_place(connection.id, connection.address.location)
             # The descriptor is not authenticated, so it cannot shorten the period that this computer knows.
             bin_days = max(descriptor.bin_days, self.registry.get(connection.id).bin_days)
             await self.registry.change(connection.id, bin_days=bin_days)
@@ -338,9 +387,11 @@ class TargetKeeper(Component, TaskOwner):
         except AbsentError as error:
             connection.is_present = False
             await self._note_attempt(connection, error)
+            await self.note_if_refused(connection.id, error)
             raise
         except CapsaError as error:
             await self._note_failure(connection.id, _with_target_name(error, name).message)
+            await self.note_if_refused(connection.id, error)
             if isinstance(error, NoSpaceError):
                 with suppress_and_log(CapsaError, reason="The full target has been recorded, and is reported."):
                     await self.collector.drop_unwritten(connection)
@@ -354,6 +405,12 @@ class TargetKeeper(Component, TaskOwner):
         if not (connection.address.kind.uses_network or progress.lacking):
             connection.next_update_at = loop_time() + connection.update_delay_s
         connection.has_read_error = False
+        if not is_elsewhere:
+            await self.observations.note_place(connection.id, b"")
+        await self.observations.note_written(connection.id, progress.copied + progress.freed)
+        if not progress.copied:
+            await self._repeat_refused_write(connection)
+        await self.observations.note_updated(connection.id, is_complete=not progress.lacking)
         self.stream.note_updated(connection.id)
         progress.is_collection_due = self.collector.is_due(connection, progress)
         # Unknown claims are not recorded as a failure. The status would then say that files are missing from the
@@ -362,6 +419,27 @@ class TargetKeeper(Component, TaskOwner):
             await self._note_failure(connection.id, "")
         elif progress.lacking:
             await self._note_failure(connection.id, self._describe_lack(name, progress))
+
+    async def _repeat_refused_write(self, connection: TargetConnection) -> None:
+        """Find out whether a target would now accept a program's write that it has refused, by writing filler."""
+        if size := self.observations.of(connection.id).refused_size:
+            # This bypasses the parity layer, which would delete parity to make space.
+            requests = Requests(
+                self.places.open(connection.address, f"{FOLDER}/{connection.id}"), self._clock, self._entropy
+            )
+            with suppress_and_log(CapsaError, reason="The status goes on reporting the refused write."):
+                await try_to_fill(requests, short_id(self._config.node), size)
+                await self.observations.note_written(connection.id, size)
+
+    async def note_if_refused(self, target: str, error: CapsaError, size: int = 0) -> None:
+        """Record a failed write if the target has refused it, rather than being unplugged, out of reach or slow.
+
+        `size` is the bytes of a write that no update repeats.
+        """
+        is_away = isinstance(error, AbsentError) and not isinstance(error, RemoteAbsentError)
+        if isinstance(error, NoSpaceError | BucketRefusedError) and not is_away:
+            message = _with_target_name(error, self.registry.get(target).name).message
+            await self.observations.note_refusal(target, message, size)
 
     async def _repair_late_damage(self, connection: TargetConnection, progress: Progress) -> None:
         """Update a target once more if an eviction, a compaction or a reader has met damage since its update began."""
@@ -492,6 +570,7 @@ class TargetKeeper(Component, TaskOwner):
         await self.locations.forget(connection.id)
         await self.registry.remove(connection.id)
         await self.parity.note_removed(connection.id)
+        await self.observations.note_removed(connection.id)
         await connection.forget()
         del self._connections[connection.id]
         await self.places.close_idle(0)
@@ -543,8 +622,10 @@ class TargetKeeper(Component, TaskOwner):
             return
         with suppress_and_log(CapsaError, reason="The status shows a target that is absent, outdated or failing."):
             record = self.registry.get(connection.id)
-            is_daily = connection.has_failed_check or not 0 <= self._clock.now() - record.upkeep < UPKEEP_SECONDS
+            has_failed_check = self.observations.of(record.id).is_daily_check
+            is_daily = has_failed_check or not 0 <= self._clock.now() - record.upkeep < UPKEEP_SECONDS
             if connection.address.kind.is_removable:
+                await self._return_if_idle(connection)
                 await connection.locate()
                 # The disk may have been emptied while it was unplugged.
                 if not connection.are_states_followed:
@@ -564,31 +645,27 @@ class TargetKeeper(Component, TaskOwner):
                 await self._scrub(connection)
 
     async def _scrub(self, connection: TargetConnection) -> None:
-        """Run the daily check of a disk, and repair any damage. A failure is recorded like that of an update."""
+        """Run the daily check of a disk, and repair any damage. A failed check is repeated after the next update."""
         try:
-            is_damaged = await self._scrub_next_portion(connection)
-        except AbsentError:
-            # A disk may be unplugged at any time.
-            raise
-        except CapsaError as error:
-            name = self.registry.get(connection.id).name
-            await self._note_failure(connection.id, _with_target_name(error, name).message)
+            async with self._updater.checking(connection.id, is_daily=True):
+                is_damaged = await self._scrub_next_portion(connection)
+        except CapsaError:
             connection.next_update_at = loop_time() + REST_SECONDS_MAX
-            connection.has_failed_check = True
             raise
-        connection.has_failed_check = False
+        await self.observations.note_finished_check(connection.id, is_daily=True)
         if is_damaged:
             await self.work(Task.UPDATE, connection.id, Progress())
 
     async def _scrub_next_portion(self, connection: TargetConnection) -> bool:
-        """Verify the next portion of a disk's objects, and return whether its store has damaged blocks."""
-        async with connection.write_lock, self._updater.writing(connection) as (store, _, states):
+        """Verify the next portion of a disk's objects, and return whether any are damaged or unreadable."""
+        async with connection.write_lock, self._updater.writing(connection) as (store, prefix, states):
             parity = ParityUpkeep.of(connection, store, states)
             position = await self._updater.scrub(store, self.registry.get(connection.id).scrubbed, _SCRUB_SIZE, parity)
+            await connection.report_unreadable(store, prefix)
             await self.registry.change(connection.id, scrubbed=position)
             if parity:
                 await parity.complete()
-            return bool(await store.damaged())
+            return bool(await store.damaged() or await store.failing_objects())
 
     # --- for the local block store
 

@@ -35,6 +35,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.copies.census import Census
 from capsa.node.peer_stack import PeerStack
 from capsa.node.targets.connection import TargetConnection
+from capsa.node.targets.observations import TargetObservations
 from capsa.node.targets.recovered import RecoveredComputers
 from capsa.node.targets.recovery import live_blocks
 from capsa.node.targets.registry import Listing, TargetRecord, TargetRegistry
@@ -55,6 +56,7 @@ class TargetLocations(Component):
         census: Census,
         registry: TargetRegistry,
         recovered: RecoveredComputers,
+        observations: TargetObservations,
     ) -> None:
         super().__init__(context)
         self._segments = self._storage.segments
@@ -63,6 +65,7 @@ class TargetLocations(Component):
         self._census = census
         self._registry = registry
         self._recovered = recovered
+        self._observations = observations
         self._changing = asyncio.Lock()
         self._unchecked_gaps = defaultdict[str, dict[bytes, int]](dict)
         """The blocks newly found missing on each backup target, which a running update may not have repaired.
@@ -184,6 +187,9 @@ class TargetLocations(Component):
         if record.listing is None and record.updated:
             await self._note_earlier_recovery(connection, found)
         if listing != record.listing:
+            # If the newest state is there and cannot be read, this is the same disk, and it is damaged.
+            if listing.fault is Condition.DAMAGED and not found.rejected_newer:
+                await self._observations.note_older_copy(connection.id)
             await self._follow(connection, found, record.listing, listing)
         connection.are_states_followed = True
 
@@ -298,6 +304,17 @@ class TargetLocations(Component):
                 async with self._changing:
                     await self._record_missing(target, some)
 
+    async def note_unreadable(self, target: str, paths: Collection[str]) -> None:
+        """Record that requests for objects of a target have failed. Their blocks still count as being there."""
+        if target in self._registry.records:
+            await self._observations.note_unreadable(target, paths)
+
+    async def stop_relying(self, target: str, blocks: Sequence[BlockId]) -> bool:
+        """Record that a target lacks blocks, and return whether it had replaced the local copy of any of them."""
+        if blocks:
+            await self._observations.note_lost_blocks(target, len(await self._storage.tier.only_on(target, blocks)))
+        return await self._storage.tier.stop_relying(target, blocks)
+
     async def _record_missing(self, target: str, blocks: Sequence[BlockId]) -> None:
         if not (claims := {claim for _, claim in await self._segments.covering(blocks, self._config.owner)}):
             return
@@ -311,7 +328,7 @@ class TargetLocations(Component):
                 if new := bits_of(needed) & ~gaps[target]:
                     struck[digest] = gaps[target] | new
                     hit.update(part.blocks[index][2].claim for index in indexes_of(new))
-        was_relied_on = await self._storage.tier.stop_relying(target, blocks)
+        was_relied_on = await self.stop_relying(target, blocks)
         if struck or was_relied_on:
             record = self._registry.get(target)
             await self._registry.change_with(

@@ -6,6 +6,7 @@ from msgspec import Struct
 
 from capsa.core.control.targets import SKIPPED_MAX, Condition, TargetWork
 from capsa.core.ids import BlockId, NodeId
+from capsa.errors import CapsaError
 
 
 class Progress(Struct):
@@ -38,6 +39,8 @@ class Progress(Struct):
     unreadable: int = 0
     found_fault: Condition | None = None
     lacks_recovered: bool = False
+    read_error: CapsaError | None = None
+    """Why a check could neither read nor replace one of the target's objects. The update is finished all the same."""
 
     def report(self, *, is_done: bool) -> TargetWork:
         return TargetWork(

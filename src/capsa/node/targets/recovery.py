@@ -6,7 +6,7 @@ nothing that is newer. Large blocks stay on the target (`capsa.stores.targets.ti
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Container, Mapping, Sequence, Set
 from contextlib import suppress
 from functools import partial
 from typing import Protocol
@@ -94,10 +94,15 @@ class TargetRecovery(Component):
         self._last_count = replication.last_count
         self._registry = registry
 
-    async def recover(self, connection: TargetConnection, progress: Progress) -> None:
+    async def recover(
+        self, connection: TargetConnection, progress: Progress, *, unreadable_in_original: Set[BlockId] | None = None
+    ) -> None:
         """Import the backups of all computers on a target, without writing to it.
 
         A store that fails is skipped, unless all of them do.
+
+        If `unreadable_in_original` is given, the connection leads to a mere copy of a target, on which nothing may
+        stay. These blocks, and those that are neither local nor on a target, are then copied to this computer.
         """
         heads, failures = list[Head](), list[BucketError]()
         listing = await list_states(connection.requests, self._registry.key, salvaging=True)
@@ -114,7 +119,7 @@ class TargetRecovery(Component):
                 async with connection.using(prefix) as store:
                     await store.compare()
                     await store.salvage_again()
-                    heads += await self._take_in(connection, store, states, progress)
+                    heads += await self._take_in(connection, store, states, progress, unreadable_in_original)
                     progress.skipped.update(f"{prefix}/{name}" for name in store.skipped_objects)
             except AbsentError:
                 raise
@@ -126,7 +131,8 @@ class TargetRecovery(Component):
             raise failures[0]
         # Blocks that one computer's store lacked may have been found in another store.
         progress.lacking = set(await self._storage.store.missing(sorted(progress.lacking)))
-        if not failures and not progress.lacking and not self._registry.get(connection.id).updated:
+        is_whole_original = unreadable_in_original is None and not (failures or progress.lacking)
+        if is_whole_original and not self._registry.get(connection.id).updated:
             unasked, discoveries = tuple(sorted(progress.unasked)), (await self._last_count.recall()).discoveries
             await self._registry.change(
                 connection.id, updated=progress.as_of, heads=marks_of(heads), unasked=unasked, discoveries=discoveries
@@ -145,7 +151,12 @@ class TargetRecovery(Component):
         return await self._take_in(connection, store, states, progress)
 
     async def _take_in(
-        self, connection: TargetConnection, store: TargetStore, states: States, progress: Progress
+        self,
+        connection: TargetConnection,
+        store: TargetStore,
+        states: States,
+        progress: Progress,
+        unreadable_in_original: Set[BlockId] | None = None,
     ) -> list[Head]:
         """Import one computer's newest backup from a target, and return its catalog heads.
 
@@ -156,7 +167,11 @@ class TargetRecovery(Component):
         name, state = states.newest
         await self._take_releases(state.releases)
         omitted = {claim for one in state.omitted for claim in one.claims}
-        await self.take_claims(store, state.parts, progress, target=connection.id, omitted=omitted)
+        if unreadable_in_original is None:
+            await self.take_claims(store, state.parts, progress, target=connection.id, omitted=omitted)
+        else:
+            choose = partial(self._find_lost_or_unreadable, unreadable_in_original)
+            await self.take_claims(store, state.parts, progress, target=None, omitted=omitted, choose=choose)
         await self._take_old_heads(states)
         progress.skipped.update(map(str, states.rejected))
         await self.learn(state)
@@ -166,6 +181,10 @@ class TargetRecovery(Component):
         if state.incomplete and (complete := await states.last_complete()):
             progress.complete_as_of = min(progress.complete_as_of or complete.name.time, complete.name.time)
         return [Head.parse(signed, self._config.network) for signed in state.heads]
+
+    async def _find_lost_or_unreadable(self, unreadable: Set[BlockId], blocks: Sequence[BlockId]) -> list[BlockId]:
+        lost = set(await self._storage.tier.missing(blocks))
+        return [block for block in blocks if block in lost or block in unreadable]
 
     async def follow_releases(self, store: TargetStore, states: States) -> None:
         """Import a backup target's releases (unpins), so that blocks deleted there on purpose are not taken for lost.
@@ -234,11 +253,12 @@ class TargetRecovery(Component):
         *,
         target: str | None,
         omitted: Container[bytes] = (),
+        choose: Callable[[Sequence[BlockId]], Awaitable[list[BlockId]]] | None = None,
     ) -> None:
         """Import claim parts and their releases from another store, with their blocks.
 
         If `target` is given, large data blocks stay on that target instead of being copied. A missing block is not
-        reported if only claims in `omitted` use it.
+        reported if only claims in `omitted` use it. `choose` selects the blocks to import; by default, all.
         """
         owner = self._config.owner
         for digest in digests:
@@ -257,7 +277,8 @@ class TargetRecovery(Component):
             for some in batched([block for block in live if block not in blocks], LIST_MAX):
                 blocks.update(await self._segments.covering(some, owner))
             if blocks:
-                await self._take_blocks(store, part, blocks, progress, target)
+                chosen = {block: blocks[block] for block in await choose(list(blocks))} if choose else blocks
+                await self._take_blocks(store, part, chosen, progress, target)
                 await self._storage.store.claim(part)
                 # The search for inherited parts may have ended before, and an old disk image lacks its own later parts.
                 if self._members.is_own(part):

@@ -76,7 +76,7 @@ class TargetRecord(Struct, frozen=True, array_like=True):
     taken: tuple[str, ...] = ()
     """The names of the state files that this computer did not write, but has imported as its own."""
     earlier: tuple[TargetAddress, ...] = ()
-    """The most recent previous addresses of the target."""
+    """The most recent other addresses of the target: previous ones, and those at which it or a copy was found."""
     only_there: int = 0
     inherited: tuple[DeviceMark, ...] = ()
     """The revoked computers' catalog versions for which the target's last update knew all the data to copy.
@@ -182,10 +182,15 @@ class TargetRegistry(Component):
                 self.out_of_reach = ids
 
     async def move(self, target: str, address: TargetAddress) -> None:
-        """Note where a target is now."""
+        """Record the address that the owner has given for a target, which is preferred to all others."""
         record = self.get(target)
         earlier = [one for one in (record.address, *record.earlier) if one.location != address.location]
         await self.change(target, address=address, earlier=tuple(earlier[:_EARLIER_MAX]))
+
+    async def note_seen_at(self, target: str, address: TargetAddress) -> None:
+        """Note where a target was found. That may be only a copy of it, so its recorded address stays."""
+        earlier = (address, *(one for one in self.get(target).earlier if one.location != address.location))
+        await self.change(target, earlier=earlier[:_EARLIER_MAX])
 
     async def remove(self, target: str) -> None:
         async with self._saving:

@@ -37,17 +37,19 @@ from capsa.node.peer_stack import PeerStack
 from capsa.node.state.claims import REMOVED_ELSEWHERE
 from capsa.node.targets.connection import TargetConnection
 from capsa.node.targets.locations import TargetLocations
+from capsa.node.targets.observations import TargetObservations
 from capsa.node.targets.parity_upkeep import ParityUpkeep
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.recovered import RecoveredComputers
 from capsa.node.targets.recovery import TargetRecovery, blocks_only_of, live_blocks, marks_of
 from capsa.node.targets.registry import TargetRegistry
+from capsa.node.targets.unreadable import UnreadableObjects
 from capsa.runtime import in_parallel
-from capsa.stores.bucket.base import BucketError
+from capsa.stores.targets.directory import AbsentError
 from capsa.stores.targets.reserve import fill_reserve
 from capsa.stores.targets.states import AuthenticState, StateListing, States
 from capsa.stores.targets.store import TargetStore
-from capsa.suppression import log_suppressed, suppress_and_log
+from capsa.suppression import suppress_and_log
 
 UPKEEP_SECONDS: Final = 20 * 3600
 """The interval between full scans for releases that a target lacks.
@@ -111,6 +113,7 @@ class TargetUpdater(Component):
         recovery: TargetRecovery,
         recovered: RecoveredComputers,
         locations: TargetLocations,
+        observations: TargetObservations,
     ) -> None:
         super().__init__(context)
         self._segments = self._storage.segments
@@ -124,6 +127,8 @@ class TargetUpdater(Component):
         self._recovery = recovery
         self._recovered = recovered
         self._locations = locations
+        self._observations = observations
+        self._unreadable = UnreadableObjects(context, observations, self._fetch)
         self._foreign: dict[bytes, NodeId] = {}
         """A cache of the signers of other computers' claim parts, by digest, so that those are not read again."""
 
@@ -259,7 +264,9 @@ class TargetUpdater(Component):
             lacked_claims = await self._last_count.lacks_claims()
             expected = await self._segments.size_of(self._config.owner) if newest is None else 0
             await self.fill_reserve(connection, store, prefix, expected=expected)
-            await self._find_damage(connection, store, states, others, check=check)
+            await self._find_damage(connection, store, states, others, progress, check=check)
+            if await self._has_met_damage(connection.id, states):
+                await self._observations.note_damage(connection.id)
             copy = await self._begin(store, newest, is_trusted=is_known and not check)
             copy.in_other_stores = await self._find_in_other_stores(connection, others)
             # The releases are collected before the heads are read, so that none is newer than the state that is
@@ -404,25 +411,52 @@ class TargetUpdater(Component):
         store: TargetStore,
         states: States,
         others: Sequence[AuthenticState],
+        progress: Progress,
         *,
         check: bool,
     ) -> None:
         """Record the blocks lost from this computer's store on a target, and from other stores that it has read there.
 
         This comes before any copying, which may fail. If `check` is true, all objects are read. Files that parity has
-        corrected are rewritten.
+        corrected are rewritten, and so are objects that stay unreadable.
         """
         if parity := ParityUpkeep.of(connection, store, states):
             await parity.rewrite_corrected()
         if check:
-            await self.scrub(store, 0, None, parity)
-        for prefix in sorted({one.name.prefix for one in others}.intersection(await connection.used_prefixes())):
+            async with self.checking(connection.id, is_daily=False):
+                await self.scrub(store, 0, None, parity)
+        used = sorted({one.name.prefix for one in others}.intersection(await connection.used_prefixes()))
+        for prefix in used:
             async with connection.using(prefix) as other:
                 await other.compare()
                 if check:
-                    await self.scrub(other, 0, None)
+                    async with self.checking(connection.id, is_daily=False):
+                        await self.scrub(other, 0, None)
+                await self._unreadable.settle(connection, other, prefix, progress, check=check)
+        await self._unreadable.settle(connection, store, states.prefix, progress, check=check)
+        await self._unreadable.forget_other_stores(connection.id, [states.prefix, *used])
+        if check and progress.read_error is None:
+            await self._observations.note_finished_check(connection.id, is_daily=False)
         await connection.report_losses(own_prefix=short_id(self._config.node))
         await self._locations.recheck(connection)
+
+    @asynccontextmanager
+    async def checking(self, target: str, *, is_daily: bool) -> AsyncIterator[None]:
+        """Record it as a failed check if the context raises an error, unless the target was merely disconnected."""
+        try:
+            yield
+        except AbsentError:
+            raise
+        except CapsaError as error:
+            await self._observations.note_failed_check(target, error.message, is_daily=is_daily)
+            raise
+
+    async def _has_met_damage(self, target: str, states: States) -> bool:
+        """Whether a target has lost data by itself, rather than by being emptied or exchanged for an older copy."""
+        record = self._registry.get(target)
+        if record.listing and record.listing.fault:
+            return record.listing.fault is Condition.DAMAGED and bool(states.rejected_newer)
+        return record.is_damaged and await self._locations.has_unexplained_loss(target)
 
     async def _find_in_other_stores(self, connection: TargetConnection, others: Sequence[AuthenticState]) -> set[bytes]:
         """Return the digests of the claim parts that other computers' stores on the same target have in full."""
@@ -643,7 +677,7 @@ class TargetUpdater(Component):
         """
         progress.lacking.update(blocks)
         progress.elsewhere.update(await self._find_elsewhere(connection, blocks))
-        await self._storage.tier.stop_relying(connection.id, blocks)
+        await self._locations.stop_relying(connection.id, blocks)
 
     async def _find_elsewhere(self, connection: TargetConnection, blocks: Sequence[BlockId]) -> list[BlockId]:
         """Return the given blocks that have no local copy because they are kept on a backup target other than this."""
@@ -724,7 +758,8 @@ class TargetUpdater(Component):
     ) -> int:
         """Verify `size` bytes of a store from `position` on, or all the rest; return the next position, 0 at the end.
 
-        With `parity`, what is corrected is also rewritten, and parity files are verified and added.
+        With `parity`, what is corrected is also rewritten, and parity files are verified and added. Objects whose
+        requests fail are left to `UnreadableObjects`.
         """
         if size is None:
             await store.search_partial_objects()
@@ -736,17 +771,10 @@ class TargetUpdater(Component):
             # cache.
             if parity:
                 await parity.verify_objects(first, position)
-            if not position or size is not None:
-                try:
-                    await store.finish_scrub()
-                except BucketError as error:
-                    if size is None:
-                        raise
-                    # The daily portion must get past an object whose requests keep failing.
-                    log_suppressed(error, reason="The unreadable object is reported if the owner runs a full check.")
-                return position
             if store.outage is not None:
                 raise store.outage
+            if not position or size is not None:
+                return position
 
 
 def _note_unknown_parts(heads: Sequence[Head], copy: _CopiedParts, progress: Progress) -> None:

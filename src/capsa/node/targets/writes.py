@@ -32,6 +32,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.targets.collection import TargetCollector
 from capsa.node.targets.connection import TargetConnection
 from capsa.node.targets.locations import TargetLocations
+from capsa.node.targets.observations import TargetObservations
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.registry import TargetRecord, TargetRegistry
 from capsa.node.targets.update import TargetUpdater
@@ -81,10 +82,13 @@ class Keeper(Protocol):
     registry: TargetRegistry
     locations: TargetLocations
     collector: TargetCollector
+    observations: TargetObservations
 
     def connection(self, target: str) -> TargetConnection: ...
 
     async def work(self, task: Task, target: str, progress: Progress) -> None: ...
+
+    async def note_if_refused(self, target: str, error: CapsaError, size: int = 0) -> None: ...
 
 
 class TargetWrites(Component):
@@ -167,17 +171,22 @@ class TargetWrites(Component):
         async with connection.write_lock:
             # This raises an error if the target was removed while this task waited for the lock.
             self._registry.get(connection.id)
+            size = 0
             try:
                 async with self._updater.writing(connection, compare=False) as (store, _, _):
                     left = await store.missing(blocks)
                     while left and (found := await self._storage.store.get_several(left, PAYLOAD_SIZE_MAX)):
+                        size += sum(map(len, found.values()))
                         await store.put(claim, list(found.items()))
                         left = [block for block in left if block not in found]
                     await store.flush()
-            except NoSpaceError:
-                with suppress_and_log(CapsaError, reason="The write fails anyway, because there is no space."):
-                    await self._keeper.collector.drop_unwritten(connection)
+            except CapsaError as error:
+                await self._keeper.note_if_refused(connection.id, error, size)
+                if isinstance(error, NoSpaceError):
+                    with suppress_and_log(CapsaError, reason="The write fails anyway, because there is no space."):
+                        await self._keeper.collector.drop_unwritten(connection)
                 raise
+            await self._keeper.observations.note_written(connection.id, size)
 
     async def _hold_head(self, head: Head, claims: Sequence[bytes], connection: TargetConnection) -> None:
         """Update a target, and raise unless it then has the given catalog head and claims.

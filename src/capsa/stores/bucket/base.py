@@ -28,6 +28,10 @@ class BucketRefusedError(BucketError):
     """The bucket cannot be used now, and an immediate retry would fail as well."""
 
 
+class MissingBucketError(BucketRefusedError):
+    """The service answers, and says that there is no such bucket."""
+
+
 class UnreadableError(BucketRefusedError):
     """The medium is there, but cannot deliver some bytes of the range that `Bucket.get` was asked for.
 

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
 from capsa.core.bucket.objects import OBJECTS, record_cuts
-from capsa.core.ids import BlockId
+from capsa.core.ids import BlockId, Buffer
 from capsa.core.store.compaction import WORTH_SHARE, choose_objects
 from capsa.core.store.segments import SEGMENT_HEADER_SIZE, RecordKind
 from capsa.errors import NoSpaceError
@@ -21,6 +21,7 @@ from capsa.stores.bucket.table import StoredObject
 from capsa.stores.bucket.upkeep import Upkeep
 from capsa.stores.bucket.uploader import Uploader
 from capsa.stores.tables.queries import SegmentUsage
+from capsa.suppression import suppress_and_log
 
 _RETRY_SECONDS: Final = 1800.0
 """The delay before compaction tries an object again that it could not compact."""
@@ -68,6 +69,24 @@ class ObjectCompaction:
                 emptied = [one for load in loads if (one := await self._copy_live_records(load, merging=merging))]
                 freed = await self._delete(emptied) if emptied else 0
         return max(0, freed)
+
+    async def replace(self, stored: StoredObject, copies: Mapping[BlockId, Buffer]) -> bool:
+        """Move the live records out of an object without reading it, delete it, and return whether all were moved.
+
+        `copies` has the content of its blocks. The object stays if a block is missing there.
+        """
+        async with self.turn:
+            contents, data = await self._upkeep.contents(stored), bytearray(stored.name.segment_size)
+            moving = [one for one in contents.blocks if one.matches(copies.get(BlockId(one.header.id), b""))]
+            for one in moving:
+                data[one.start : one.stop] = copies[BlockId(one.header.id)]
+            await self._upkeep.relocate(contents, [*moving, *contents.others], bytes(data), 0)
+            await self._uploader.flush(self._context.disk.spooled)
+            is_partial = await self._context.run(Lane.CARE, self._table.is_partial, stored.number)
+            if len(moving) == len(contents.blocks) and not is_partial:
+                with suppress_and_log(BucketError, reason="Nothing needs the object, and compaction tries again."):
+                    await self._delete([(stored, stored.name.size)])
+            return len(moving) == len(contents.blocks)
 
     def _choose(self, passed_over: set[int]) -> tuple[list[SegmentUsage], bool]:
         loads = self._segments.readers[Lane.CARE].index.loads()

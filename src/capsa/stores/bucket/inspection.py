@@ -87,6 +87,11 @@ class Inspection:
         """Return why some objects keep failing, though the bucket answers."""
         return next((read.error for read in self._failed.values() if read.error), None)
 
+    @property
+    def failing(self) -> list[int]:
+        """The numbers of the objects for which a request has failed, and has not succeeded since."""
+        return sorted(self._failed)
+
     def note_failure(self, number: int, start: int, stop: int) -> None:
         """Record that a byte range of an object could not be read, so that `check_suspects` retries it."""
         self._failed.setdefault(number, _FailedRead(start, stop, loop_time()))
@@ -133,12 +138,18 @@ class Inspection:
                 await self._mark_lost(stored, "cannot be read")
                 self._failed.pop(number, None)
 
-    async def check_failed(self) -> None:
-        """Check the objects for which a request has failed; raises the error of the first one that fails again."""
-        for number in list(self._failed):
-            if stored := await self._context.run(Lane.CARE, self._table.find, number):
-                await self.check(stored)
-            self._failed.pop(number, None)
+    async def retry(self, stored: StoredObject) -> CapsaError | None:
+        """Check an object again, and return the error if its request fails although the bucket answers."""
+        try:
+            await self.check(stored)
+        except BucketError as error:
+            await self._lease.renew(marking=False)
+            return copy_error(error)
+        self._failed.pop(stored.number, None)
+        return None
+
+    async def blocks_in(self, stored: StoredObject) -> list[BlockId]:
+        return [BlockId(one.header.id) for one in (await self._upkeep.contents(stored)).blocks]
 
     async def _still_fails(self, stored: StoredObject, read: _FailedRead) -> bool:
         try:
@@ -187,7 +198,7 @@ class Inspection:
         """Search the objects in which read errors have hidden records again, sector by sector.
 
         If `with_damaged` is set, the objects with damaged blocks are checked, too. `skipping` contains the names of
-        objects to leave out. An object whose request fails is left to `check_failed`.
+        objects to leave out. An object whose request fails is left to `retry`.
         """
         context = self._context
         numbers = await context.run(Lane.CARE, self._table.partial_objects)

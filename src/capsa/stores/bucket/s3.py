@@ -18,7 +18,14 @@ from urllib.parse import urlsplit
 from capsa.advice import advise, at_terminal
 from capsa.errors import CapsaError, NoSpaceError, UsageError
 from capsa.installation import how_to_add
-from capsa.stores.bucket.base import WAIT_HINT, BucketError, BucketRefusedError, Credentials, ObjectInfo
+from capsa.stores.bucket.base import (
+    WAIT_HINT,
+    BucketError,
+    BucketRefusedError,
+    Credentials,
+    MissingBucketError,
+    ObjectInfo,
+)
 
 if TYPE_CHECKING:
     from obstore import ObjectMeta
@@ -257,7 +264,7 @@ def _explain(text: str, *, writing: bool) -> CapsaError:
     if status >= "500" or status in ("408", "409", "429") or code == "RequestTimeout":
         return BucketError(f"The bucket's service is busy or down ({said}).", WAIT_HINT)
     if code == "NoSuchBucket":
-        return BucketRefusedError("The bucket does not exist.", "Check its name, or create it at the service.")
+        return MissingBucketError("The bucket does not exist.", "Check its name, or create it at the service.")
     if code == "RequestTimeTooSkewed" or "too old" in message:
         return BucketRefusedError("The bucket's service has another time than this computer.", "Set the clock.")
     if code == "InvalidObjectState":

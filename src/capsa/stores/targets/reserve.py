@@ -24,6 +24,8 @@ _CLOUD_PIECES_AT_ONCE: Final = 5
 """The number of reserve files that are uploaded in parallel to a cloud drive, where each takes many round trips."""
 _PIECE_SIZE_MIN: Final = 512
 _PIECE_SIZE_MAX: Final = 4 * 1024 * 1024
+_TRIAL_NUMBER: Final = 999_999
+_TRIAL_SIZE_MAX: Final = 64 * 1024 * 1024
 _UPLOAD_RATE_MIN: Final = 50_000
 
 
@@ -54,6 +56,16 @@ async def fill_reserve(requests: Requests, prefix: str, size: int) -> None:
                 piece_size //= 4
         # Unless the new files are listed, the next call would write them again.
         await requests.wait_until_listed(folder)
+
+
+async def try_to_fill(requests: Requests, prefix: str, size: int) -> None:
+    """Write and delete a filler file of `size` bytes, or of 64 MiB at most. Raises if the target refuses it.
+
+    After a crash, the file counts as a part of the reserve.
+    """
+    name, size = f"{prefix}/{RESERVE}/{_TRIAL_NUMBER}", min(size, _TRIAL_SIZE_MAX)
+    await requests.put(name, [blake3(name.encode()).digest(size)], size / _UPLOAD_RATE_MIN)
+    await requests.delete(name)
 
 
 async def free_reserve(requests: Requests, prefix: str) -> None:

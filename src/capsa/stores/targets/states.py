@@ -323,11 +323,11 @@ async def list_states(
     `use_cache` is set, a cached file is not read again while its name is listed, so new damage to it goes unnoticed. If
     `salvaging` is set, files whose requests time out are skipped.
 
-    `known` contains the names of state files that existed before. If an eventually consistent service does not list one
-    of them, a read decides whether it is gone.
+    `known` contains the names of state files that existed before. If one of them is not listed, a read decides whether
+    it is gone, because a listing can be delayed or incomplete.
     """
     listing, listed = StateListing({}, {}), await _list_names(requests)
-    unlisted = set(known if requests.may_lag else ()).difference(listed)
+    unlisted = set(known).difference(listed)
     for prefix, names in parse_state_names([*listed, *unlisted]).items():
         if among is None or prefix in among:
             states = States(requests, key, prefix, names, salvaging=salvaging)

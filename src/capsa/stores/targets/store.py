@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import math
 import sys
-from collections.abc import Callable, Collection, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import closing, suppress
 from typing import Final
 
 import apsw
@@ -18,20 +18,21 @@ from capsa.core.bucket.budget import Budget
 from capsa.core.bucket.objects import OBJECTS, SEGMENT_SIZE, ObjectName, PendingBlock, Record
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import BlockId, Buffer, NodeId, OwnerId
-from capsa.errors import NotFoundError
+from capsa.errors import CapsaError, NotFoundError
 from capsa.runtime import Clock, Entropy, Lane, Workers, flat_task_group
 from capsa.stores.bucket.base import FOLDER, Bucket, BucketError, copy_error
 from capsa.stores.bucket.listing import Listing
 from capsa.stores.bucket.ranges import RangeReader
 from capsa.stores.bucket.spool import SPOOL
 from capsa.stores.bucket.store import BucketStore
-from capsa.stores.bucket.table import TABLE_NAME
+from capsa.stores.bucket.table import TABLE_NAME, ObjectTable, StoredObject
 from capsa.stores.disk import Disk, DiskFile, FileStatus, file_status
 from capsa.stores.index import Index
 from capsa.stores.reader import INDEX_NAME
 from capsa.stores.recovery.startup import open_store, remove_index
 from capsa.stores.reserve import Reserve
 from capsa.stores.segments import SegmentStore
+from capsa.stores.tables.schema import ERRORS
 
 _RESERVE_SIZE: Final = 64 * 1024
 """The local disk space that a target's store reserves. It is small, because the node's main store has a reserve."""
@@ -86,6 +87,16 @@ def remove_local_files(disk: Disk) -> None:
     for name in (*(f"{SPOOL}/{segment}" for segment in disk.names(SPOOL)), f"{FOLDER}/reserve"):
         with suppress(FileNotFoundError):
             disk.remove(name)
+
+
+def list_known_objects(disk: Disk) -> list[str]:
+    """Return the names in the object table of a closed `TargetStore`; none if it is missing or damaged. This blocks."""
+    if file_status(disk, TABLE_NAME) is None:
+        return []
+    with suppress(*ERRORS), closing(ObjectTable()) as table:
+        table.open(disk)
+        return [str(one.name) for one in table.starting_at(0, sys.maxsize)]
+    return []
 
 
 class TargetStore(BucketStore):
@@ -277,13 +288,39 @@ class TargetStore(BucketStore):
 
         `must_move` selects the intact blocks to copy.
         """
-        for stored in await self._context.run(Lane.CARE, self._table.between, str(name)[:-1], str(name)):
+        if stored := await self._find_object(str(name)):
             await self._inspection.check(stored, must_move=must_move)
         await self.flush()
 
-    async def finish_scrub(self) -> None:
-        """Check the objects that a scrub had to leave out, and raise if a request for one fails again.
+    async def _find_object(self, name: str) -> StoredObject | None:
+        found = await self._context.run(Lane.CARE, self._table.between, name[:-1], name)
+        return next((one for one in found if str(one.name) == name), None)
 
-        Only the blocks with wrong or unreadable bytes are given up.
+    # --- objects whose requests fail
+
+    async def failing_objects(self) -> list[str]:
+        """Return the names of the objects for which a request has failed since the store was opened."""
+
+        def find(numbers: Sequence[int]) -> list[str]:
+            return [str(one.name) for one in map(self._table.find, numbers) if one]
+
+        failing = self._inspection.failing
+        return await self._context.run(Lane.CARE, find, failing) if failing else []
+
+    async def read_again(self, name: str) -> CapsaError | None:
+        """Verify an object, and return the error if it is still there and its request fails.
+
+        Raises `BucketError` if the whole target does not answer.
         """
-        await self._inspection.check_failed()
+        stored = await self._find_object(name)
+        return await self._inspection.retry(stored) if stored else None
+
+    async def blocks_in(self, name: str) -> list[BlockId]:
+        """Return the blocks that the store has in an object, including those in the bin."""
+        stored = await self._find_object(name)
+        return await self._inspection.blocks_in(stored) if stored else []
+
+    async def replace_object(self, name: str, copies: Mapping[BlockId, Buffer]) -> bool:
+        """Write the given blocks of an object to a new one. If these are all, give up the old one, and return True."""
+        stored = await self._find_object(name)
+        return stored is None or await self._object_compaction.replace(stored, copies)

@@ -154,14 +154,19 @@ class TargetTier(StoreWrapper):
         """
         return self._only
 
+    async def only_on(self, target: str, blocks: Sequence[BlockId]) -> list[BlockId]:
+        """Return the given blocks that have no local copy, and for which only this target is relied on."""
+        found = await self.places.find(blocks)
+        return await self._segments.missing([block for block, targets in found.items() if targets == {target}])
+
     async def stop_relying(self, target: str, blocks: Sequence[BlockId]) -> bool:
         """Record that a target has lost blocks, and return whether it had replaced the local copy of any of them.
 
         Such a block counts as damaged from now on, unless another target has it.
         """
-        relied_on = {block: all_of for block, all_of in (await self.places.find(blocks)).items() if target in all_of}
+        relied_on = [block for block, targets in (await self.places.find(blocks)).items() if target in targets]
         # The blocks are marked as damaged first, so that a crash between the two steps cannot hide their loss.
-        if lost := await self._segments.missing([block for block, all_of in relied_on.items() if len(all_of) == 1]):
+        if lost := await self.only_on(target, relied_on):
             await self._segments.quarantine(lost)
         await self.places.remove(target, relied_on)
         return bool(relied_on)

@@ -14,6 +14,7 @@ from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.health.space import SEE_USAGE
 from capsa.core.ids import BlockId, Buffer, ClaimId, OwnerId
 from capsa.core.store.free_space import Margin
+from capsa.core.store.segments import PAYLOAD_SIZE_MAX
 from capsa.core.text.quantities import show_size
 from capsa.errors import CapsaError, DiskError, NoSpaceError, reason_of
 from capsa.runtime import Lane, Workers
@@ -55,12 +56,16 @@ class SpaceGuard(StoreWrapper):
         self._free = 0
         self._total = 0
         self._full = False
+        self._refused_size = 0
         self._looked: float | None = None
         self._taken = 0
 
     @property
     def full(self) -> bool:
-        """Whether the disk is too full to be offered new blocks. It is set at `Margin.FULL`, until `Margin.TIGHT`."""
+        """Whether the disk is too full to be offered new blocks.
+
+        It is set when a put is refused, or a large one would be, and stays until more than `Margin.TIGHT` is free.
+        """
         return self._full
 
     @property
@@ -114,6 +119,7 @@ class SpaceGuard(StoreWrapper):
             # The estimate may be too low: some counted writes may not have happened, or space may have been freed.
             await self.look()
         if not self._fits(size, margin):
+            self._full, self._refused_size = True, size
             kept = show_size(margin.size_on(self._total))
             raise NoSpaceError(
                 f"The disk is full: capsa keeps {kept} free on the data directory's disk.",
@@ -135,8 +141,12 @@ class SpaceGuard(StoreWrapper):
         self._free = min(self._total, free + self._spare())
         self._looked = asyncio.get_running_loop().time()
         self._taken = 0
-        margin = Margin.TIGHT if self._full else Margin.FULL
-        self._full = self._free <= margin.size_on(self._total)
+        # A refused put leaves a little more than the margin free. That must look full to the next process, too.
+        put_size = max(self._refused_size, min(PAYLOAD_SIZE_MAX, Margin.LAST.size_on(self._total)))
+        stays_full = self._full and self._free <= Margin.TIGHT.size_on(self._total)
+        self._full = stays_full or not self._fits(put_size, Margin.FULL)
+        if not self._full:
+            self._refused_size = 0
 
 
 class QuotaStore(StoreWrapper):

@@ -30,6 +30,7 @@ class Invariant(StrEnum):
     NOTHING_OLD = "what was replaced or revoked never comes back"
     CAN_PUT = "every living computer can put"
     GREEN_IS_TRUE = "green means that other computers alone have every file"
+    FAULTS_STAND = "a fault is reported until it has ended"
     GREEN_IN_THE_END = "after healing, the verdict is green"
     LOSS_TOLD = "what is lost is told"
     DRILL_IS_TRUE = "a drill finds what a recovery would"

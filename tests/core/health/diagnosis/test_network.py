@@ -70,7 +70,7 @@ def peers(*states: str, heard: bool = True) -> list[Peer]:
         (check_failure(""), OK, "can be stored"),
         (check_failure("The disk failed."), ERROR, "The disk failed."),
         (check_damage(0), OK, "No damaged"),
-        (check_damage(1), ERROR, "Data on this disk is damaged (1 block)."),
+        (check_damage(1), ERROR, "Data on this computer's disk is damaged (1 block)."),
     ],
 )
 def test_findings(finding: Finding, level: Level, says: str) -> None:

@@ -193,7 +193,8 @@ def test_a_backup_fails_if_it_can_make_no_separate_copy_of_the_adopted_files(ann
 def test_neither_a_run_without_changes_nor_a_revocation_ends_that_failure(ann, copy):
     async def run_as_scheduled():
         async with connect_home(ann.home, unlock=unlock_with(None)) as connection:
-            return await run_with_hooks(connection, BackupRequest(BackupSettings(str(copy), "docs"), SCHEDULED))
+            settings = BackupSettings(str(copy), "docs", caches=False)
+            return await run_with_hooks(connection, BackupRequest(settings, SCHEDULED))
 
     (copy / "text").write_text("Its old version could not even be listed without the disk.")
     first = ann("status").last["node"]

@@ -97,8 +97,11 @@ def test_damage_beyond_parity_warns_of_the_disk_and_names_its_cure(ann, local_co
         file.seek(40_000)
         file.write(bytes(100_000))
     said = ann("target", "sync", "--check", code=code).stderr
-    assert "Its disk may be failing" in said and ("Another backup replaces the damaged data" in said) == bool(code)
+    assert "its disk may be failing" in said and ("Another backup replaces the damaged data" in said) == bool(code)
     ann.backup()
+    assert "its disk may be failing" in ann.backup().stderr
+    assert ann("status").last["files"]["safety"] == "working"
+    ann("acknowledge", "--bad-sectors")
     assert "failing" not in ann.backup().stderr and ann.restored() == read(ann.docs)
 
 

@@ -257,14 +257,17 @@ def check_membership(*, admitted: bool, refusal: str, left: bool = False, shut_o
 def check_node(status: StatusReply, *, refusal: str, now: float) -> list[Finding]:
     """Run all health checks on the node's status report, except for those about the copies of files."""
     full = Finding(
-        "space", Level.ERROR, "The disk is full: nothing new is stored on it.", "Free some disk space." + SEE_USAGE
+        "space",
+        Level.ERROR,
+        "This computer's disk is full: nothing new is stored on it.",
+        "Free some disk space." + SEE_USAGE,
     )
     forks = max(0, status.forks - status.joining)
     return [
         check_membership(admitted=status.admitted, refusal=refusal, left=status.left, shut_out=status.shut_out),
         check_failure(status.failure, status.bucket.remedy if status.bucket else ""),
         *([full] if status.full else []),
-        check_damage(status.damaged),
+        check_damage(status.damaged, is_in_bucket=status.bucket is not None),
         *check_holders([one.name or format_id(one.node)[:12] for one in status.distrusted], missed=status.missed),
         *check_vanished(status.vanished, status.alive + status.suspect + status.gone),
         *check_floods([one.name or format_id(one.owner)[:12] for one in status.slowed]),
@@ -274,13 +277,20 @@ def check_node(status: StatusReply, *, refusal: str, now: float) -> list[Finding
     ]
 
 
-def check_damage(damaged: int) -> Finding:
-    """Report damaged blocks on this disk."""
+def check_damage(damaged: int, *, is_in_bucket: bool = False) -> Finding:
+    """Report damaged blocks in this node's own store."""
+    if damaged and is_in_bucket:
+        return Finding(
+            "blocks",
+            Level.ERROR,
+            f"Data in this computer's bucket is damaged ({count_of(damaged, 'block')}).",
+            "Check who or which rule changes its objects. Meanwhile, files are read from their other copies.",
+        )
     if damaged:
         return Finding(
             "blocks",
             Level.ERROR,
-            f"Data on this disk is damaged ({count_of(damaged, 'block')}).",
+            f"Data on this computer's disk is damaged ({count_of(damaged, 'block')}).",
             "Check the disk, which may be failing. Meanwhile, files are read from their other copies.",
         )
     return Finding("blocks", Level.OK, "No damaged data is known.")

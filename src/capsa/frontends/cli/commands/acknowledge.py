@@ -54,8 +54,8 @@ EXPLANATION: Final = (
     "If a file in which this computer records warnings cannot be read, 'capsa status' reports a risk, and capsa "
     "deletes nothing that such a warning would protect. --unreadable-records discards those files, and acknowledges "
     "nothing else.\n\n"
-    "If parity has corrected bad sectors on a target, 'capsa status' advises you to replace its disk. --bad-sectors "
-    "ends that warning until further bad sectors are found, and acknowledges nothing else.\n\n"
+    "If a target had bad sectors or other damage, 'capsa status' advises you to replace its disk. --bad-sectors "
+    "ends that warning until further damage is found, and acknowledges nothing else.\n\n"
     "At a terminal, the command lists the warnings that it would end, and asks first."
 )
 EXAMPLES: Final = (
@@ -70,7 +70,7 @@ def add_options(parser: ArgumentParser) -> None:
     instead = parser.add_mutually_exclusive_group().add_argument
     instead("--lost-catalogs", action="store_true", help="accept that revoked computers' catalogs are lost")
     instead("--unreadable-records", action="store_true", help="discard the unreadable records of warnings and choices")
-    instead("--bad-sectors", action="store_true", help="keep using targets on which parity has corrected bad sectors")
+    instead("--bad-sectors", action="store_true", help="keep using targets that had bad sectors or other damage")
     parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
     add_passphrase_options(parser)
 

@@ -135,7 +135,10 @@ def finish(report: CopyReport, screen: Screen) -> Exit:
     fine = "no target has all of them" if report.needs_target else "all copies exist"
     screen.say(what + (", ".join(f"{count:,} {name}" for count, name in found if count) or fine))
     show_checks(report.targets, screen)
-    if _may_be_on_absent_targets(report):
+    if report.loss_advice and (report.unchecked or report.unchecked_snapshots) and not report.absent_targets:
+        if all(one.advice != report.loss_advice for one in report.targets):
+            screen.note(one_line(report.loss_advice))
+    elif _may_be_on_absent_targets(report):
         which = one_line(join(report.absent_targets)) or "the target that cannot be read now"
         verb = "plug in" if all(one.is_disk for one in report.targets if one.state != "current") else "connect to"
         screen.note(f"Some data may be only on a target, and could not be checked: {verb} {which}, and try again.")

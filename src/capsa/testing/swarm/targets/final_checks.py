@@ -131,6 +131,7 @@ class FinalChecks:
             await self._rewrite_worn_files(how)
         if cluster.plan.has(ActionKind.WEAR) or cluster.plan.has(ActionKind.DAMAGE):
             await cluster.command(how, acknowledge_bad_sectors)
+            self._statements.standing.note_acknowledged(home)
         if isinstance(in_vain := await cluster.command(how, follow_remedies), Finding):
             violated(Invariant.NO_FALSE_ALARM, f"{home} has followed {in_vain.remedy!r}, and says {in_vain.message!r}")
         await cluster.command(how, partial(self._acknowledge, home))
@@ -210,7 +211,9 @@ class FinalChecks:
         if (outcome := await self._statements.run(how, find_unreadable)) is None:
             return
         versions, observation = outcome
-        damaged = [one.id for one in observation.snapshots if one.damaged]
+        # capsa cannot know that the owner no longer has the newer copy of a disk.
+        has_no_newer_copy = cluster.plan.has(ActionKind.USE_CLONE)
+        damaged = [one.id for one in observation.snapshots if one.damaged or (one.unchecked and has_no_newer_copy)]
         for name, copies in observation.copies.items():
             for copy in copies if versions or damaged else ():
                 recovery = await self._recoveries.of(copy)

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import math
 import random
+from collections import Counter
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
 from capsa.core.bucket.writers import WRITERS
-from capsa.core.targets.layout import FOLDER, RESERVE, is_target_id
+from capsa.core.targets.layout import FOLDER, RESERVE, STATES, is_target_id
 from capsa.stores.bucket.base import ObjectInfo, UnreadableError
 from capsa.testing.swarm.targets.plans import BUCKET, REMOTE
 from capsa.testing.swarm.years.cluster import Cluster
@@ -57,6 +58,8 @@ class Medium:
         self.ids = set[str]()
         """The ids of all targets that were ever on this medium."""
         self.quota = float("inf")
+        self.states_written = Counter[str]()
+        """How many state files each computer has written. An update ends with one."""
         self.is_down = False
         """Whether all requests fail, as during an outage of a bucket's service."""
         self.unaware = set[str]()
@@ -131,6 +134,7 @@ class _Attachment(SimDrive):
         etag = await super().put(name, pieces)
         self.medium.ids.update(filter(is_target_id, name.removeprefix(f"{FOLDER}/").split("/")[:1]))
         self._heal(name)
+        self.medium.states_written[self._home] += f"/{STATES}/" in name
         return etag
 
     async def get(self, name: str, start: int, stop: int) -> tuple[bytes, ObjectInfo] | None:

@@ -24,6 +24,7 @@ from capsa.core.ids import format_id
 from capsa.errors import CapsaError
 from capsa.testing.swarm.targets.media import MediaSet, Medium
 from capsa.testing.swarm.targets.recoveries import File, Recoveries, Recovery, file_of
+from capsa.testing.swarm.targets.standing import StandingFaults
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.cluster import Cluster, Command
 from capsa.testing.swarm.years.plans import RareEvent
@@ -56,6 +57,7 @@ class Statements:
         self._cluster = cluster
         self._shelf = shelf
         self._recoveries = recoveries
+        self.standing = StandingFaults(cluster, shelf)
         self.backed_up: dict[str, set[File]] = {}
         """The files that were in the folder of each backup, by the id of its snapshot."""
         self._listed = defaultdict[str, set[File | str]](set)
@@ -95,6 +97,7 @@ class Statements:
             return None
         health, observation = outcome
         cluster.log(f"  {home} is {health.safety}{' (locked)' * locked}: {health.sentence} {health.advice}".rstrip())
+        self.standing.check(home, health, observation.targets.values())
         said, named = f"says {health.sentence!r}", named_targets(health.sentence)
         for name, count in named.items():
             await self.check(observation, name, said, observation.files, count=count)

@@ -120,6 +120,9 @@ class SftpBucket:
                 if await self._find_missing_folders(session, folder):
                     return []
                 sizes = await list_files(session, await session.expect(Handle, opening))
+            if not sizes:
+                # OpenSSH lists a folder as empty if it may not examine the entries. Then this request fails.
+                await attributes_of(session, session.send(Kind.LSTAT, text(join(self._root, folder, UNFINISHED))))
         names = sorted(name for name in sizes if f"{folder}/{name}" > after)
         return [ObjectInfo(f"{folder}/{name}", sizes[name], "") for name in names[: self.page_size]]
 
