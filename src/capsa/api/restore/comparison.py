@@ -27,7 +27,7 @@ from capsa.client.files.disk_paths import encode_path, part_of, status_of
 from capsa.client.gets.order import hard_link_identity
 from capsa.client.gets.target_tree import Existence, ExistingFile, Look, OnlineOnlyError, TargetTree, compare_existing
 from capsa.client.scan.attributes import AttributeReader
-from capsa.client.scan.evaluator import Verdict
+from capsa.client.scan.evaluator import Inclusion
 from capsa.client.scan.exclusions import Rules
 from capsa.client.scan.jobs import Job, Stored
 from capsa.client.scan.mounts import Mounts
@@ -341,7 +341,7 @@ class DiskComparison:
         return not (
             spared.isdisjoint((stored_path, shorten(stored_path), *folders_of(stored_path)))
             and self._plan.filter.admits(stored_path, is_folder=is_folder)
-            and await self._exclusions.judge(stored_path, is_folder=is_folder) is Verdict.INCLUDED
+            and await self._exclusions.judge(stored_path, is_folder=is_folder) is Inclusion.INCLUDED
         )
 
 

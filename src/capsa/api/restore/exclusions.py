@@ -8,7 +8,7 @@ from typing import Final
 
 from capsa.api.home.connection import CommandContext
 from capsa.client.catalog.contents import CatalogView
-from capsa.client.scan.evaluator import Evaluator, FoundTag, Verdict
+from capsa.client.scan.evaluator import Evaluator, FoundTag, Inclusion
 from capsa.client.scan.exclusions import IGNORE_SIZE_MAX
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.filenames import plain
@@ -43,29 +43,29 @@ class SnapshotExclusions:
         self.scan_limits = self._outermost.scan_limits
         """The marker files and the size limit of the backup, which also spare what they match on the disk today."""
         self.unclear: dict[str, RefusedError] = {}
-        """The reason for the unknown verdicts so far, by the stored path of the folder that they concern."""
+        """Why the exclusions in a folder are unknown, by its stored path, for the folders that were asked about."""
 
-    async def judge(self, stored_path: str, *, is_folder: bool) -> Verdict:
+    async def judge(self, stored_path: str, *, is_folder: bool) -> Inclusion:
         """Return whether the backup left out a path, or would have. What it could not read counts as excluded."""
         enclosing = ("", *folders_of(stored_path))
         if not self._left_out.isdisjoint((stored_path, shorten(stored_path), *enclosing)):
-            return Verdict.EXCLUDED
+            return Inclusion.EXCLUDED
         evaluator = self._outermost
         folders = [folder for folder in enclosing if len(folder) >= len(self._top)]
         for folder in folders:
             if folder not in self._evaluators:
                 self._evaluators[folder] = await self._enter(folder, evaluator)
             evaluator = self._evaluators[folder]
-        verdict = evaluator.judge(plain(last_part(stored_path)), is_folder=is_folder)
-        if verdict is Verdict.INCLUDED and not self._unknown.isdisjoint((stored_path, *enclosing)):
-            verdict = Verdict.UNKNOWN
-        if verdict is Verdict.UNKNOWN and self.unclear.keys().isdisjoint(folders):
+        inclusion = evaluator.judge(plain(last_part(stored_path)), is_folder=is_folder)
+        if inclusion is Inclusion.INCLUDED and not self._unknown.isdisjoint((stored_path, *enclosing)):
+            inclusion = Inclusion.UNKNOWN
+        if inclusion is Inclusion.UNKNOWN and self.unclear.keys().isdisjoint(folders):
             self.unclear[folders[-1] if folders else stored_path] = RefusedError(
                 "The snapshot does not tell which of the extra files in this folder were excluded from the backup, or "
                 "were removed from it later.",
                 "They were not deleted. Delete those that you do not need yourself.",
             )
-        return verdict
+        return inclusion
 
     async def _enter(self, folder: str, above: Evaluator) -> Evaluator:
         evaluator = above if folder == self._top else above.enter(plain(last_part(folder)))

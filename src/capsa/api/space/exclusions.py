@@ -9,7 +9,7 @@ from capsa.api.backup.sources import ExcludeFiles, sources_of
 from capsa.api.home.places import local
 from capsa.api.home.settings import read_settings
 from capsa.client.files.disk_paths import name_of, status_of
-from capsa.client.scan.evaluator import Evaluator, Verdict
+from capsa.client.scan.evaluator import Evaluator, Inclusion
 from capsa.client.scan.walk import find_tag, open_folder
 from capsa.core.files.filenames import plain
 from capsa.core.files.gitignore import IGNORE_FILE
@@ -61,7 +61,7 @@ class SourceFolder:
                 self._evaluators[folder] = self._enter(folder, evaluator)
             evaluator = self._evaluators[folder]
         status = status_of(self._local_path(within), follow=False)
-        return evaluator.judge(plain(last_part(within)), is_folder=False, status=status) is Verdict.EXCLUDED
+        return evaluator.judge(plain(last_part(within)), is_folder=False, status=status) is Inclusion.EXCLUDED
 
     def _enter(self, folder: str, above: Evaluator) -> Evaluator:
         evaluator = above.enter(plain(last_part(folder))) if folder else above

@@ -22,8 +22,8 @@ from capsa.core.snapshots.runs import decode_texts
 from capsa.platform.status import Status
 
 
-class Verdict(Enum):
-    """Whether a backup leaves out a path. No command deletes a file because of an unknown verdict."""
+class Inclusion(Enum):
+    """Whether a backup leaves out a path. No command deletes a file for which this is unknown."""
 
     INCLUDED = auto()
     EXCLUDED = auto()
@@ -52,16 +52,16 @@ class Evaluator(Struct, frozen=True):
     """The folder's path relative to the top of the tree."""
     marker: str = ""
     """The name of the marker file that excludes the folder's other entries; empty if there is none."""
-    settled: Verdict | None = None
-    """The verdict on everything in and below the folder; None if it depends on the entry."""
-    unmatched: Verdict = Verdict.INCLUDED
-    """The verdict on an entry that nothing excludes."""
+    settled: Inclusion | None = None
+    """The answer for everything in and below the folder; None if it depends on the entry."""
+    unmatched: Inclusion = Inclusion.INCLUDED
+    """The answer for an entry that nothing excludes."""
 
     @classmethod
     def of(cls, policy: ExclusionPolicy | None) -> Evaluator:
         """Return the evaluator for the top folder of a recorded run. If `policy` is None, everything is unknown."""
         if policy is None or policy.other_options:
-            return cls(scan_limits=ScanLimits(specials=True), settled=Verdict.UNKNOWN)
+            return cls(scan_limits=ScanLimits(specials=True), settled=Inclusion.UNKNOWN)
         filters = policy.filters
         rules = Rules.of(policy.patterns).with_listed(decode_texts(filters.listed), os.fsdecode(filters.top))
         tags = tuple(map(os.fsdecode, filters.tags))
@@ -78,34 +78,34 @@ class Evaluator(Struct, frozen=True):
     @property
     def includes_all_names(self) -> bool:
         """Whether no entry is excluded by its name, so that a walk need not ask about each entry."""
-        return not (self.settled or self.marker or self.rules.has_patterns) and self.unmatched is Verdict.INCLUDED
+        return not (self.settled or self.marker or self.rules.has_patterns) and self.unmatched is Inclusion.INCLUDED
 
-    def judge(self, name: str, *, is_folder: bool, status: Status | None = None) -> Verdict:
-        """Return the verdict on an entry of this folder. Without its `status`, only the name is considered."""
+    def judge(self, name: str, *, is_folder: bool, status: Status | None = None) -> Inclusion:
+        """Say whether an entry of this folder is included. Without its `status`, only the name is considered."""
         if self.settled:
             return self.settled
         if self.marker and name != self.marker:
-            return Verdict.EXCLUDED
+            return Inclusion.EXCLUDED
         if status is not None and self.scan_limits.reason_to_exclude(status):
-            return Verdict.EXCLUDED
+            return Inclusion.EXCLUDED
         # A backup always stores `.capsaignore`, because a restore needs it to leave the excluded files alone.
         is_needed = self.scan_limits.specials and name == IGNORE_FILE
         if self.rules.exclude(self._path_of(name), is_folder=is_folder) and not is_needed:
-            return Verdict.EXCLUDED
+            return Inclusion.EXCLUDED
         return self.unmatched
 
     def enter(self, name: str) -> Evaluator:
         """Return the evaluator for a subfolder. Unless it is `settled`, continue with `with_findings`."""
         inner = replace(self, folder=self._path_of(name), marker="")
-        verdict = self.judge(name, is_folder=True)
-        return replace(inner, settled=verdict) if verdict is Verdict.EXCLUDED else inner
+        inclusion = self.judge(name, is_folder=True)
+        return replace(inner, settled=inclusion) if inclusion is Inclusion.EXCLUDED else inner
 
     def with_findings(self, rules: Rules, tag: FoundTag | None) -> Evaluator:
         """Apply the folder's own files: `rules` include its `.capsaignore`, and `tag` is its marker file."""
         if tag is None:
             return self if rules is self.rules else replace(self, rules=rules)
         if tag.reason == "cache" and not self.knows_caches:
-            return replace(self, rules=rules, unmatched=Verdict.UNKNOWN)
+            return replace(self, rules=rules, unmatched=Inclusion.UNKNOWN)
         return replace(self, rules=NO_RULES, marker=tag.name)
 
     def with_lost_ignore_file(self) -> Evaluator:
@@ -113,11 +113,11 @@ class Evaluator(Struct, frozen=True):
 
         These may have included files again, so only the patterns that take precedence over them still exclude.
         """
-        return replace(self, rules=self.rules.only_given(), unmatched=Verdict.UNKNOWN)
+        return replace(self, rules=self.rules.only_given(), unmatched=Inclusion.UNKNOWN)
 
     def with_all_unknown(self) -> Evaluator:
         """Give up on the folder and its subfolders, because something that decides about them cannot be read."""
-        return replace(self, settled=self.settled or Verdict.UNKNOWN)
+        return replace(self, settled=self.settled or Inclusion.UNKNOWN)
 
     def _path_of(self, name: str) -> str:
         return f"{self.folder}{SEPARATOR}{name}" if self.folder else name

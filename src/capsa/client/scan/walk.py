@@ -21,7 +21,7 @@ from msgspec.structs import replace
 from capsa.advice import advise
 from capsa.client.files.disk_paths import encode_name, encode_path, is_unfinished, name_of, part_of, status_of
 from capsa.client.scan.attributes import AttributeReader
-from capsa.client.scan.evaluator import Evaluator, FoundTag, Verdict
+from capsa.client.scan.evaluator import Evaluator, FoundTag, Inclusion
 from capsa.client.scan.exclusions import IGNORE_SIZE_MAX, NO_RULES, Rules
 from capsa.client.scan.jobs import Job, Stored, check_put_path
 from capsa.client.scan.mounts import NO_SCAN_LIMITS, FolderId, FolderPlace, Mounts, ScanLimits
@@ -338,7 +338,7 @@ class _Walk:
 
 def _is_included(folder: _Folder, name: str, entry: Entry) -> bool:
     is_folder = entry.is_dir(follow_symlinks=False)
-    return folder.evaluator.judge(plain(part_of(name)), is_folder=is_folder) is Verdict.INCLUDED
+    return folder.evaluator.judge(plain(part_of(name)), is_folder=is_folder) is Inclusion.INCLUDED
 
 
 def reason_to_skip(name: str, status: Status, scan_limits: ScanLimits, path_of: Callable[[str], str]) -> str | None:

@@ -131,7 +131,7 @@ class FinalChecks:
             await self._rewrite_worn_files(how)
         if cluster.plan.has(ActionKind.WEAR) or cluster.plan.has(ActionKind.DAMAGE):
             await cluster.command(how, acknowledge_bad_sectors)
-            self._statements.standing.note_acknowledged(home)
+            self._statements.lasting_faults.note_acknowledged(home)
         if isinstance(in_vain := await cluster.command(how, follow_remedies), Finding):
             violated(Invariant.NO_FALSE_ALARM, f"{home} has followed {in_vain.remedy!r}, and says {in_vain.message!r}")
         await cluster.command(how, partial(self._acknowledge, home))

@@ -109,7 +109,7 @@ class Owner:
     async def _check_updates(self, updates: Sequence[TargetUpdate], observation: Observation, command: str) -> None:
         """Check the targets that a command has called up to date."""
         cluster = self._cluster
-        self._statements.standing.note_updates(observation.home, updates)
+        self._statements.lasting_faults.note_updates(observation.home, updates)
         for update in updates:
             cluster.log(f"  {update.name} is {update.state}. {update.failure}".rstrip())
             if "is full" in update.failure:

@@ -22,9 +22,9 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.health.files import Safety
 from capsa.core.ids import format_id
 from capsa.errors import CapsaError
+from capsa.testing.swarm.targets.lasting_faults import LastingFaults
 from capsa.testing.swarm.targets.media import MediaSet, Medium
 from capsa.testing.swarm.targets.recoveries import File, Recoveries, Recovery, file_of
-from capsa.testing.swarm.targets.standing import StandingFaults
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.cluster import Cluster, Command
 from capsa.testing.swarm.years.plans import RareEvent
@@ -57,7 +57,7 @@ class Statements:
         self._cluster = cluster
         self._shelf = shelf
         self._recoveries = recoveries
-        self.standing = StandingFaults(cluster, shelf)
+        self.lasting_faults = LastingFaults(cluster, shelf)
         self.backed_up: dict[str, set[File]] = {}
         """The files that were in the folder of each backup, by the id of its snapshot."""
         self._listed = defaultdict[str, set[File | str]](set)
@@ -97,7 +97,7 @@ class Statements:
             return None
         health, observation = outcome
         cluster.log(f"  {home} is {health.safety}{' (locked)' * locked}: {health.sentence} {health.advice}".rstrip())
-        self.standing.check(home, health, observation.targets.values())
+        self.lasting_faults.check(home, health, observation.targets.values())
         said, named = f"says {health.sentence!r}", named_targets(health.sentence)
         for name, count in named.items():
             await self.check(observation, name, said, observation.files, count=count)

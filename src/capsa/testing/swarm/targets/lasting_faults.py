@@ -14,7 +14,7 @@ from capsa.testing.swarm.years.cluster import Cluster
 from capsa.testing.swarm.years.plans import ActionKind
 
 
-class StandingFaults:
+class LastingFaults:
     """Remembers the faults of targets that each computer has reported, and compares its later statuses with them."""
 
     def __init__(self, cluster: Cluster, shelf: MediaSet) -> None:
@@ -44,7 +44,7 @@ class StandingFaults:
         self._damaged = {one for one in self._damaged if one[0] != home}
 
     def check(self, home: str, health: Health, targets: Collection[Target]) -> None:
-        """Raise a `ViolationError` if a health status is better than the standing faults allow."""
+        """Raise a `ViolationError` if a health status is better than the lasting faults allow."""
         said = f"{home} is {health.safety}, and says {health.sentence!r}"
         for target in targets:
             is_full = self._refusals.get((home, target.id)) == self._count_states(home, target.id)
