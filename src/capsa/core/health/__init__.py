@@ -7,5 +7,5 @@
 limit of that file system.
 
 May use, of the packages beside it: `backup`, `catalog`, `control`, `copies`, `files`, `keystore`, `peers`, `snapshots`,
-`store`, `text`.
+`store`, `targets`, `text`.
 """
