@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -11,6 +12,7 @@ from capsa.api.files.remove import remove
 from capsa.core.backup.settings import DAY
 from capsa.core.catalog.histories import RetainedError
 from capsa.core.store.collection import compute_clock_lead
+from capsa.node.peers.clocks import Clocks
 from capsa.testing.world.world import simulate
 from tests.scenarios.household import Household, take_inventory
 
@@ -62,6 +64,18 @@ def test_a_host_whose_clock_is_ahead_does_not_move_a_retained_file(tmp_path):
         ann = await cluster_with_retained_record(world, tmp_path)
         with pytest.raises(RetainedError):
             await ann.at("second", copy_or_move, "record", "moved", move=True)
+        assert [*(await ann.at("second", take_inventory)).files] == ["record"]
+
+    simulate(main, 0)
+
+
+@pytest.mark.gate
+def test_peers_that_claim_a_time_before_1970_do_not_stop_changes_to_files_without_retention(tmp_path, monkeypatch):
+    async def main(world):
+        ann = await cluster_with_retained_record(world, tmp_path, ["second"])
+        monkeypatch.setattr(Clocks, "find_lead", AsyncMock(return_value=compute_clock_lead([-1e12])))
+        await ann.put("note", size=100, at="second")
+        await ann.at("second", remove, "note", version=None, recursive=False, expected=None)
         assert [*(await ann.at("second", take_inventory)).files] == ["record"]
 
     simulate(main, 0)

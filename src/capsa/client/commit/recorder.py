@@ -309,7 +309,8 @@ class CatalogTransaction:
     @property
     def retention_time(self) -> float:
         """The Unix time by which retention ends: this computer's, or that of most other nodes if theirs is earlier."""
-        return self._recorder.clock.now() - self._taken.clock_lead
+        # A version without retention has the deadline 0, which must have passed even by a clock that was never set.
+        return max(0.0, self._recorder.clock.now() - self._taken.clock_lead)
 
     def check_clock(self, path: str, layers: Iterable[HistoryItem]) -> None:
         """Raise `RetainedError` if a version's retention has ended only by this computer's clock, which is ahead."""
