@@ -39,14 +39,14 @@ def home_root(options: Namespace) -> Path:
 
 
 def home_to_suggest(options: Namespace) -> str:
-    """Return the absolute path that `--home` names; empty if it is missing, or the same as without that option."""
+    """Return the absolute path that `--home` names; empty if it is missing, or the same as `CAPSA_HOME`."""
     try:
         given = home_root(options) if options.home else ""
     except HomeError:
         # A command that needs its data directory reports this error itself.
         return ""
-    with suppress(HomeError, UsageError):
-        if given and given == home_root(Namespace(home=None)):
+    with suppress(HomeError):
+        if given and given == home_from_environment():
             return ""
     return str(given)
 
