@@ -76,9 +76,9 @@ def test_a_failed_daily_check_of_a_disk_shows_in_the_status_until_it_succeeds(te
     @tell
     async def story(ann):
         await fail_daily_check(ann, BucketError("The target does not answer."))
-        assert not await is_green(ann)
-        [line] = await ann.lines()
-        assert line.failure == f"{line.name} does not answer."
+        health = await ann.at("ann", ask_health)
+        assert health.safety != "safe"
+        assert "The check of usb has failed. The target does not answer." in health.sentence
 
         await asyncio.sleep(REST_SECONDS_MAX + LOOK_SECONDS)
         assert await is_green(ann)

@@ -196,6 +196,8 @@ async def test_a_node_knows_the_battery_before_its_first_scheduled_backup(tmp_pa
 )
 async def test_a_bucket_is_not_updated_during_the_pause_but_a_disk_is(kind, reason, updates):
     keeper = Mock(work=AsyncMock(), _pause=SimpleNamespace(reason=reason), is_current=AsyncMock(return_value=False))
+    keeper._return_if_idle = AsyncMock()
+    keeper.observations.of.return_value.is_daily_check = False
     keeper._clock.now.return_value = keeper.registry.get.return_value.upkeep = 0
     connection = Mock(address=Mock(kind=kind), locate=AsyncMock(), next_update_at=0, update_delay_s=0)
     await TargetKeeper._catch_up(keeper, connection)
