@@ -524,7 +524,7 @@ class OldHeads(Message, frozen=True, array_like=True):
     first: Count
     """The Unix time at which the oldest catalog head (root pointer) that the node still keeps arrived; 0 if none."""
     dropped_since: Count = 0
-    """If the node had no room for heads at the requested time, the Unix time at which it began to drop them; else 0."""
+    """If the node's history was full at the requested time, the Unix time at which it began to drop heads; else 0."""
 
 
 class GetSums(Message, frozen=True, array_like=True):

@@ -29,7 +29,7 @@ async def find_expired(
 ) -> list[FailedFile]:
     """Return a failure for each computer whose catalog as of the Unix time `before` has expired, or may have.
 
-    There is also a failure if a node had no room for the catalogs of that time.
+    There is also a failure if a node dropped the catalogs of that time because its history was full.
 
     `past` is the catalog that was found for that time. `nodes` are the nodes that were asked for it; empty means all.
     `folder` is the folder to restore, for the advice.
@@ -66,7 +66,7 @@ async def find_expired(
 
 def _report_gap(start: int, folder: str) -> FailedFile:
     error = NotFoundError(
-        "A computer had no room for the history of your catalog at that time, so an earlier state may have been used.",
+        "The history of your catalog was full on a computer at that time, so an earlier state may have been used.",
         advise(
             "The last time that is certain is {time}: restore it with `capsa bin restore {folder} --at={at}`, and "
             "restore later files by their names.",

@@ -35,7 +35,7 @@ class PastContents(CatalogView):
         self.heads = heads
         """The last few catalog heads of each device before the chosen time, as far as nodes have kept them."""
         self.dropped_since = dropped_since
-        """The Unix time since which a node had no room for further heads, so that these may be too old; else 0."""
+        """The Unix time at which a node's history of heads became full, so that these may be too old; else 0."""
 
 
 async def read_past(

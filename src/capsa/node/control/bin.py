@@ -59,7 +59,7 @@ class _History(Struct, frozen=True):
     failure: CapsaError | None = None
     """Why the node's history could not be read."""
     dropped_since: int = 0
-    """The Unix time since which the node had no room for heads, if that was so at the requested time; otherwise 0."""
+    """The Unix time at which the node's history of heads became full, if it was at the requested time; otherwise 0."""
 
 
 class BinHandlers(Component):

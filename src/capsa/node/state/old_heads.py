@@ -84,7 +84,7 @@ class OldHeads:
             self._keep(head, time)
 
     def _keep(self, head: Head, arrived: float) -> bool:
-        """Store a head if its owner's history has room for it, and return whether it had. Otherwise record a gap."""
+        """Store a head if it fits into its owner's history, and return whether it did. Otherwise record a gap."""
         time = max(1, int(arrived))
         if not self._make_room(head, arrived):
             gaps = self._gaps(head.owner)

@@ -230,7 +230,7 @@ def dropped_time(alone, tmp_path, monkeypatch, days):
 def test_a_program_that_restores_a_time_whose_history_was_dropped_gets_a_failure(alone, dropped_time):
     with Client(alone.home) as client:
         [failure] = [one for one in client.restore_at(dropped_time) if isinstance(one, FailedFile)]
-    assert "no room for the history" in failure.error.message
+    assert "history of your catalog was full" in failure.error.message
 
 
 @pytest.mark.safety
