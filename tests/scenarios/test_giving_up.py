@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -11,6 +12,7 @@ from capsa.core.control import commands as c
 from capsa.core.control import status as q
 from capsa.core.messages import Message
 from capsa.errors import CapsaError, LostConnectionError, NoSpaceError
+from capsa.node.store.collector import ActivePuts
 from capsa.testing.world.members import Grid, SimulatedClient
 from capsa.testing.world.world import World, simulate
 
@@ -188,7 +190,10 @@ def test_a_clock_that_jumps_gives_up_no_put_that_a_command_works_on() -> None:
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_what_a_put_shares_with_a_file_that_is_removed_meanwhile_is_sent_after_all(seed: int) -> None:
+def test_what_a_put_shares_with_a_file_that_is_removed_meanwhile_is_sent_after_all(seed, monkeypatch):
+    # Emptying the bin waits for running puts. The put must also cope by itself, since blocks can vanish in other ways.
+    monkeypatch.setattr(ActivePuts, "wait_for_running", AsyncMock())
+
     async def main(world: World) -> None:
         grid = Grid(world, ["ann"], copies=0)
         await grid.gather()
