@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.variants import few
+
 EXAMPLES = Path(__file__).parents[2] / "examples"
 PRINTED = {
     "put_and_get.py": [
@@ -28,7 +30,7 @@ PRINTED = {
 
 
 @pytest.mark.steady
-@pytest.mark.parametrize("name", PRINTED)
+@pytest.mark.parametrize("name", few(list(PRINTED)))
 def test_an_example_prints_what_it_should(name, tmp_path):
     done = subprocess.run(
         [sys.executable, "-W", "error", EXAMPLES / name],

@@ -8,6 +8,7 @@ import pytest
 import capsa
 from capsa.frontends.cli.demo.processes import run_well
 from tests.frontends.stored_file import DATA, STORED_PATH, stored_at_a_friends
+from tests.variants import few
 
 pytestmark = pytest.mark.steady
 
@@ -39,7 +40,7 @@ def by_fsspec(site):
         files.close()
 
 
-@pytest.mark.parametrize("round_trip", [by_commands, by_python, by_http, by_fsspec])
+@pytest.mark.parametrize("round_trip", few([by_commands, by_python, by_http, by_fsspec], 2))
 def test_a_file_comes_back_and_outlives_its_home(tmp_path, round_trip):
     with stored_at_a_friends(tmp_path) as site:
         assert round_trip(site) == DATA

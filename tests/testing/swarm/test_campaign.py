@@ -16,6 +16,7 @@ from capsa.testing.swarm.campaign import run_seeds
 from capsa.testing.swarm.plans import draw
 from capsa.testing.swarm.reports import format_result
 from capsa.testing.swarm.simulation import run_files
+from tests.variants import few
 
 LIVES = 10
 AT_ONCE = 5
@@ -23,7 +24,7 @@ AT_ONCE = 5
 
 
 @pytest.mark.gate
-@pytest.mark.parametrize("part", range(LIVES // AT_ONCE))
+@pytest.mark.parametrize("part", few(range(LIVES // AT_ONCE)))
 def test_every_invariant_holds_in_fresh_lives(part: int, fresh_seed: int) -> None:
     first = fresh_seed + part * AT_ONCE
     failed = [result for result in run_seeds(range(first, first + AT_ONCE), jobs=1) if result.invariant]

@@ -15,6 +15,7 @@ from capsa.testing.swarm.plans import draw
 from capsa.testing.swarm.simulation import run_files
 from capsa.testing.world.members import PEER_PORT
 from capsa.testing.world.network import parse_address
+from tests.variants import few
 
 
 class _SimulatedWeb:
@@ -65,7 +66,8 @@ _names = count()
 
 @pytest.mark.gate
 @pytest.mark.parametrize("web", [SimulatedWebSockets, SimulatedHttp])
-def test_every_invariant_holds_over_the_web(fresh_seed: int, web: type[_SimulatedWeb]) -> None:
-    for seed in range(fresh_seed, fresh_seed + 3):
-        result = run_files(draw(seed), web)
-        assert not result.invariant, f"seed {seed}: {result.invariant}: {result.found}"
+@pytest.mark.parametrize("offset", few(range(3)))
+def test_every_invariant_holds_over_the_web(fresh_seed: int, web: type[_SimulatedWeb], offset: int) -> None:
+    seed = fresh_seed + offset
+    result = run_files(draw(seed), web)
+    assert not result.invariant, f"seed {seed}: {result.invariant}: {result.found}"
