@@ -196,10 +196,19 @@ def test_a_new_marker_at_the_top_displaces_no_snapshot_until_it_is_acknowledged(
     assert ann.backup(*marked, "--acknowledge")["gone"] == 3 and ann.backup(*marked)
 
 
-def test_nothing_is_deleted_if_the_folders_with_a_path_marker_are_too_many_to_record(ann):
-    write(ann.docs, {f"{number:0200}/.git/HEAD": "" for number in range(70)})
+@pytest.mark.parametrize("is_marker_gone", [False, True])
+def test_nothing_is_deleted_in_folders_with_a_path_marker_that_are_too_many_to_record(ann, is_marker_gone):
+    folders = [f"{number:0200}" for number in range(70)]
+    write(ann.docs, {f"{folder}/{name}": "" for folder in folders for name in (".git/HEAD", ".git/config", "work")})
     ann.backup("--exclude-if-present", ".git/HEAD")
-    assert "not known" in ann("restore", "docs", "--in-place", "--delete", "--yes", code=7).stderr
+    if is_marker_gone:
+        for folder in folders:
+            (ann.docs / folder / ".git/HEAD").unlink()
+    restored = ann("restore", "docs", "--in-place", "--delete", "--yes", code=1 if is_marker_gone else 0)
+    assert ("They were not deleted" in restored.stderr) == is_marker_gone
+    for folder in folders:
+        assert (ann.docs / folder / "work").exists()
+        assert (ann.docs / folder / ".git/config").exists()
 
 
 def test_a_dump_file_that_has_become_an_empty_compressed_stream_is_refused(ann):
