@@ -59,6 +59,9 @@ def test_a_seed_is_the_same_each_time(seed):
         pytest.param(891243, id="the summary of an object begins in its first sector, and is unreadable"),
         pytest.param(891439, id="a computer joins the network, and is abandoned when its recovery fails"),
         pytest.param(891483, id="a locked second computer knows only a catalog with a list of targets"),
+        pytest.param(920032, id="a drill finds bad sectors in the files of another computer"),
+        pytest.param(920097, id="the summary of an object shares an unreadable sector with its records"),
+        pytest.param(920188, id="an object without live records has bad sectors"),
     ],
 )
 def test_a_seed_that_has_found_a_fault(seed):

@@ -170,7 +170,9 @@ class FaultInjector:
         medium.damage.append(damage := Damage(harm, name, range(start, start + size)))
         self._cluster.log(f"  {what} {name.rpartition('/')[2][:28]}: {harm}")
         if harm is not DamageKind.LOSS:
-            _ruin_parity(medium, name, rng)
+            # With checksums, capsa reads whole real sectors, and the summary's first one also has the last records.
+            is_shared_sector = what == "summary" and harm is DamageKind.BAD_SECTOR
+            _ruin_parity(medium, name, rng, may_keep_checksums=not is_shared_sector)
             await self._check_salvage(medium, damage, block, is_state=what == "state")
         return True
 
@@ -296,11 +298,11 @@ async def _revoke(connection: CommandContext, name: str) -> object:
     return await revoke(connection, name)
 
 
-def _ruin_parity(medium: Medium, name: str, rng: random.Random) -> None:
+def _ruin_parity(medium: Medium, name: str, rng: random.Random, *, may_keep_checksums: bool) -> None:
     """Delete a file's parity, if it has any, or overwrite all of that parity but the checksums."""
     if name == DESCRIPTOR or (parity := medium.objects.pop(parity_file_of(name), None)) is None:
         return
-    if rng.random() < 0.5:
+    if rng.random() < 0.5 and may_keep_checksums:
         index = parity[:SHARD_SIZE] if f"/{OBJECTS}/" in name else b""
         medium.objects[parity_file_of(name)] = index + rng.randbytes(len(parity) - 2 * len(index)) + index
 

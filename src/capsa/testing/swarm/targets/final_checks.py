@@ -101,7 +101,9 @@ class FinalChecks:
             if not alarm:
                 break
             cluster.log(f"  alarm: {alarm}")
-            if not (lack := await self._lack(home)) and not self._faults.has_harmed:
+            # A check reads only this computer's own files, so a drill can still find bad sectors in those of others.
+            has_found_wear = "bad sector" in alarm and any(medium.wear for medium in self._shelf)
+            if not (lack := await self._lack(home)) and not (self._faults.has_harmed or has_found_wear):
                 violated(Invariant.NO_FALSE_ALARM, f"every target has everything, but {home} {alarm}")
             if rounds == _ROUNDS_MAX:
                 violated(Invariant.BACKUP_HEALS if lack else Invariant.NO_FALSE_ALARM, f"{lack}{home} {alarm}")
