@@ -77,8 +77,12 @@ async def test_a_pack_travels_once_and_is_promised_once(tmp_path):
             async def copied() -> bool:
                 return set((await ann.link.ask(Copies(claims_of(first)), CopiesReply)).durable) == {3}
 
+            async def is_idle() -> bool:
+                return not any(one.under_way for one in (await ann.link.ask(Transfers(), TransfersReply)).nodes)
+
             await until(copied)
             assert await commit(ann, second) == {3}
+            await until(is_idle)  # a receipt can arrive before the reply to the upload, which is counted only then
             lines = (await ann.link.ask(Transfers(), TransfersReply)).nodes
         others = [(one.copies_size, one.promised_size) for one in lines if one.node != network.node("ann")]
         assert others == [(len(PACK), len(PACK))] * 2
