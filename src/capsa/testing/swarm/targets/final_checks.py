@@ -101,9 +101,7 @@ class FinalChecks:
             if not alarm:
                 break
             cluster.log(f"  alarm: {alarm}")
-            # A check reads only this computer's own files, so a drill can still find bad sectors in those of others.
-            has_found_wear = "bad sector" in alarm and any(medium.wear for medium in self._shelf)
-            if not (lack := await self._lack(home)) and not (self._faults.has_harmed or has_found_wear):
+            if not (lack := await self._lack(home)) and not self._may_have_cause(alarm):
                 violated(Invariant.NO_FALSE_ALARM, f"every target has everything, but {home} {alarm}")
             if rounds == _ROUNDS_MAX:
                 violated(Invariant.BACKUP_HEALS if lack else Invariant.NO_FALSE_ALARM, f"{lack}{home} {alarm}")
@@ -111,6 +109,14 @@ class FinalChecks:
         cluster.coverage.note(RareEvent.NO_FALSE_ALARM)
         if ends_with_clearance(cluster.plan):
             await self._check_space_returns(home)
+
+    def _may_have_cause(self, alarm: str) -> bool:
+        """Whether an alarm can be true although the targets lack nothing, so that its advice is to be followed."""
+        # A check reads only this computer's own files, so a drill can still find bad sectors in those of others.
+        is_worn = "bad sector" in alarm and any(medium.wear for medium in self._shelf)
+        # A disk that was added at the shared mount point ends at its own, which only the next update notices.
+        has_moved = "not at its usual place" in alarm and self._cluster.plan.has(ActionKind.SWAP)
+        return self._faults.has_harmed or is_worn or has_moved
 
     # --- the advice
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from capsa.advice import Advice, Remedy
+from capsa.api.backup.jobs.targets import use_target
 from capsa.api.backup.targets import sync_targets
 from capsa.api.health.acknowledgement import acknowledge
 from capsa.api.health.assessment import assess
@@ -17,7 +18,9 @@ async def follow_remedies(connection: CommandContext) -> Finding | None:
     Returns a warning that persists although its command has succeeded; None if there is no such warning.
     """
     for finding in (await assess(connection, None)).health_status.findings:
-        for remedy in Advice.of(finding.advice).remedies:
+        # No clone is left at the end of a run, so a disk in another place has moved, and is added there.
+        remedies = sorted(Advice.of(finding.advice).remedies, key=lambda remedy: remedy.action != "target add")
+        for remedy in remedies:
             if not remedy.placeholders and await _carry_out(connection, remedy):
                 if finding in (await assess(connection, None)).health_status.findings:
                     return finding
@@ -30,6 +33,8 @@ async def _carry_out(connection: CommandContext, remedy: Remedy) -> bool:
     match remedy.words:
         case ("target", "sync"):
             return all(update.state == "current" for update in await sync_targets(connection))
+        case ("target", "add", place):
+            await use_target(connection, place, {})
         case ("restore", folder, "--dismiss"):
             await dismiss_restore(connection, folder)
         case ("acknowledge",):
