@@ -16,7 +16,7 @@ from capsa.core.store.segments import RecordKind
 from capsa.errors import CapsaError, IntegrityError
 from capsa.runtime import Lane, in_parallel, loop_time
 from capsa.stores.base import Scrubbed
-from capsa.stores.bucket.base import BucketError, ObjectInfo, UnreadableError, copy_error, drive_seconds_of
+from capsa.stores.bucket.base import BucketError, ObjectInfo, UnreadableError, copy_error
 from capsa.stores.bucket.context import BucketContext, OpenSegments
 from capsa.stores.bucket.lease import Lease
 from capsa.stores.bucket.listing import find_records, sector_cuts
@@ -183,9 +183,8 @@ class Inspection:
             if size <= 0 or self._lease.outage:
                 break
             contents = await self._upkeep.contents(stored)
-            # Reading from a drive costs no money, and a recovery also reads the objects that have no live records.
-            is_wanted = bool(contents.blocks or contents.others or drive_seconds_of(self._requests.bucket))
-            if is_wanted or await self._context.run(Lane.DISK, self._may_regain, stored):
+            is_needed = bool(contents.blocks or contents.others)
+            if is_needed or await self._context.run(Lane.DISK, self._may_regain, stored):
                 if not await self._upkeep.spend(stored.name.size, 1, scrubbing=True):
                     break
                 async with self.noting_failure(stored.number, 0, stored.name.size):
