@@ -222,7 +222,7 @@ class PeerHandlers(Component):
 
     async def _have(self, session: Session, message: Have, payload: memoryview) -> Answer:
         blocks = [BlockId(block) for block in message.ids]
-        held = await self._held(blocks)
+        held = await self._held(session, blocks)
         asked = [block for block in dict.fromkeys(blocks) if block in held]
         made = await in_parallel(partial(self._prove, nonce=message.nonce), asked, self._storage.segments.reads_at_once)
         proofs = dict(zip(asked, made, strict=True))
@@ -230,7 +230,7 @@ class PeerHandlers(Component):
 
     async def _have_whole(self, session: Session, message: HaveWhole, payload: memoryview) -> Answer:
         blocks = [BlockId(block) for block in message.ids]
-        held = await self._held(blocks)
+        held = await self._held(session, blocks)
         proofs, damaged, size = dict[BlockId, bytes](), set[BlockId](), 0
         # The reply is limited in time as well as in size, because a bucket takes long to read many small blocks.
         due = loop_time() + self._timing.transfer / 2
@@ -252,12 +252,15 @@ class PeerHandlers(Component):
         indexes = tuple(index for index, block in enumerate(read) if block in damaged)
         return HeldWhole(tuple(proofs[block] for block in read), indexes), ()
 
-    async def _held(self, blocks: Sequence[BlockId]) -> set[BlockId]:
+    async def _held(self, session: Session, blocks: Sequence[BlockId]) -> set[BlockId]:
         """Return the given blocks that this node will keep: claimed or retained, and not about to be moved away."""
         held = set(await self._store.claimed(blocks))
         if others := [block for block in blocks if block not in held]:
             held.update(await self._storage.segments.retained(others))
-        return {block for block in held - self._offloader.pending_deletion if not self._rebalancer.is_leaving(block)}
+        kept = {block for block in held - self._offloader.pending_deletion if not self._rebalancer.is_leaving(block)}
+        if kept != held:
+            self._reputations.note_withheld(session.peer.node)
+        return kept
 
     async def _prove(self, block: BlockId, nonce: bytes) -> bytes:
         """Return a block's proof of storage, or empty bytes if it is lost, so that the rest of the request succeeds."""
@@ -286,7 +289,7 @@ class PeerHandlers(Component):
             await self._guests.claim(part)
         except NoSpaceError as refusal:
             await self._allowance.claim(part, refusal)
-        held = await self._held(asked)
+        held = await self._held(session, asked)
         for item in part.items:
             self._unclaimed.note_claimed(item.claim, part.owner)
         missing = tuple([index for index in message.indexes if part.ids[index] not in held])

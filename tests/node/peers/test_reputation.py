@@ -116,3 +116,12 @@ async def test_a_member_that_misses_blocks_all_the_time_fills_no_log(caplog: pyt
     for missing in range(1, 100):
         reputations.reported(NodeId(bytes(32)), missing)
     assert len(caplog.records) == 1 and reputations.missed == 99
+
+
+async def test_only_the_report_of_a_member_that_was_denied_a_proof_is_ignored() -> None:
+    reputations = Reputations(stub_context(SimpleNamespace(timing=None)))
+    denied, other = NodeId(bytes(32)), NodeId(bytes([1]) * 32)
+    reputations.note_withheld(denied)
+    reputations.reported(denied, 5)
+    reputations.reported(other, 2)
+    assert reputations.missed == 2

@@ -24,6 +24,8 @@ _IDLE_AUDITS: Final = 24
 """The audit intervals after which a distrusted node without blocks is tried again, as its disk may be new."""
 _REPORT_SECONDS: Final = 24 * 3600.0
 """How long a peer's report that this node lost blocks is shown, unless the owner runs `capsa repair`."""
+_AUDIT_SECONDS: Final = 600.0
+"""How long after one of its requests an audit may still end with a report."""
 
 
 class _Kept(Struct, frozen=True, array_like=True):
@@ -41,6 +43,8 @@ class Reputations(Component):
         self._idle_since: dict[NodeId, float] = {}
         """The loop time since which each distrusted node has held no blocks. After a while, it gets another chance."""
         self._reports: dict[NodeId, tuple[float, int]] = {}
+        self._withheld_at: dict[NodeId, float] = {}
+        """The loop time at which this node last told each peer that it lacks a block which it still had."""
 
     async def open(self) -> None:
         """Load the saved reputations."""
@@ -80,8 +84,14 @@ class Reputations(Component):
         self._of = {node: reputation for node, reputation in self._of.items() if reputation != Reputation()}
         await self._save_value(_KEY, _Kept(tuple(self._of.items())))
 
+    def note_withheld(self, node: NodeId) -> None:
+        """Record that a peer was denied the proof of a block, because this node was about to give the block up."""
+        self._withheld_at[node] = loop_time()
+
     def reported(self, node: NodeId, missing: int) -> None:
-        """Record a peer's report that this node has lost some of that peer's blocks."""
+        """Record a peer's report that this node has lost some of its blocks, unless a withheld proof explains it."""
+        if loop_time() - self._withheld_at.get(node, -math.inf) < _AUDIT_SECONDS:
+            return
         if len(self._reports) >= LIST_MAX and node not in self._reports:
             return
         before, _ = self._reports.get(node, (-math.inf, 0))
