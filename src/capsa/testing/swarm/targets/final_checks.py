@@ -32,7 +32,7 @@ from capsa.api.targets.disks import acknowledge_bad_sectors
 from capsa.api.targets.listing import ask_targets
 from capsa.client.catalog.versions import version_id
 from capsa.core.backup.settings import DAY
-from capsa.core.bucket.objects import short_id
+from capsa.core.bucket.objects import OBJECTS, short_id
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.drill import Outcome
 from capsa.core.health.diagnosis.findings import Finding
@@ -150,10 +150,15 @@ class FinalChecks:
         """Check that `target sync --check` rewrites this computer's target files that have simulated bad sectors."""
         await self._owner.sync_targets(how, check=True)
         prefix = short_id(self._cluster.node(how.home))
-        left = [one.name for medium in self._shelf for one in medium.wear if f"/{prefix}" in one.name]
+        worn = {one.name: medium.objects.get(one.name, b"") for medium in self._shelf for one in medium.wear}
+        left = [name for name, data in worn.items() if f"/{prefix}" in name and not self._may_be_obsolete(name, data)]
         # Replacing a computer changes the prefix of the files that count as its own.
         if left and not self._faults.has_harmed and not self._cluster.plan.has(ActionKind.REPLACE):
             violated(Invariant.BACKUP_HEALS, f"a check by {how.home} has left the bad sectors in {left[0]}")
+
+    def _may_be_obsolete(self, name: str, data: bytes) -> bool:
+        """Whether a target's file is an object without blocks. A check skips it once its records are obsolete."""
+        return f"/{OBJECTS}/" in name and not self._cluster.disk_records.in_objects({name: data})
 
     async def _acknowledge(self, home: str, connection: CommandContext) -> None:
         """Dismiss, as the simulated owner, all health warnings that wait for the owner's decision.
