@@ -17,7 +17,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         Edit(
             "node/peer_handlers.py",
             """
-        held = await self._held(asked)
+        held = await self._held(session, asked)
 """,
             """
         held = set(asked)
@@ -33,7 +33,7 @@ NODE: Final[tuple[Mutant, ...]] = (
             await self._guests.claim(part)
         except NoSpaceError as refusal:
             await self._allowance.claim(part, refusal)
-        held = await self._held(asked)
+        held = await self._held(session, asked)
 """,
             """
         except NoSpaceError as refusal:
