@@ -63,6 +63,8 @@ def test_a_seed_is_the_same_each_time(seed):
         pytest.param(920097, id="the summary of an object shares an unreadable sector with its records"),
         pytest.param(920188, id="an object without live records has bad sectors"),
         pytest.param(921179, id="a disk is mounted at another place than where it was added"),
+        pytest.param(922048, id="a recovery is tried from a disk without a target"),
+        pytest.param(922087, id="a remote that a revoked computer has left behind is added again"),
     ],
 )
 def test_a_seed_that_has_found_a_fault(seed):

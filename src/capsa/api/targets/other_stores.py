@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 from dataclasses import dataclass
 from pathlib import Path
@@ -31,6 +30,7 @@ from capsa.runtime import loop_time
 from capsa.stores.bucket.base import FOLDER
 from capsa.stores.bucket.network_state import list_network_states
 from capsa.stores.bucket.requests import Requests
+from capsa.stores.targets.directory import in_own_thread
 
 _COUNT_SECONDS: Final = 20.0
 _NEEDS_CARD: Final = at_terminal("Give your recovery kit with --kit, or any member's contact card as CARD.")
@@ -101,7 +101,7 @@ async def find_other_store(
     Raises if the store cannot be used with the given contact card of the network, or if no card is given.
     """
     place, kind = os.fsdecode(address.location), address.kind
-    if not await (asyncio.to_thread(_has_home, Path(place), card) if kind.is_path else _has_bucket_store(address)):
+    if not await (in_own_thread(lambda: _has_home(Path(place), card)) if kind.is_path else _has_bucket_store(address)):
         return None
     if card is None:
         raise UsageError(f"{place} is the store of a node, not a target, so the words are not enough.", _NEEDS_CARD)

@@ -10,6 +10,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from functools import partial
 from typing import Final
+from unittest import mock
 
 from blake3 import blake3
 
@@ -93,7 +94,8 @@ class Owner:
     async def add_target(self, home: str, place: str, name: str) -> AddedTarget | CapsaError | None:
         """Run `target add PLACE --name NAME`."""
         work = partial(use_target, place=place, service={}, name=name, bin_days=BIN_DAYS)
-        return await self._cluster.command(Command(home), work)
+        with mock.patch("capsa.api.backup.jobs.targets.SystemPlaces", return_value=self._cluster.grid.places(home)):
+            return await self._cluster.command(Command(home), work)
 
     async def sync(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Run `target sync`, sometimes with `--check`."""

@@ -135,6 +135,7 @@ def run_with_targets(plan: YearsPlan) -> RunResult:
         # The real function would run rclone.
         mock.patch("capsa.api.targets.addresses._follow_remote", mock.AsyncMock(return_value=[])),
         mock.patch.multiple("capsa.api.targets.disks", in_own_thread=_at_once, is_on_fat=lambda folder: False),
+        mock.patch.multiple("capsa.api.targets.other_stores", in_own_thread=_at_once, _has_home=lambda *place: False),
     ):
         return run_years(plan, TargetsSimulation)
 
