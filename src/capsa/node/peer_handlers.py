@@ -259,7 +259,7 @@ class PeerHandlers(Component):
             held.update(await self._storage.segments.retained(others))
         kept = {block for block in held - self._offloader.pending_deletion if not self._rebalancer.is_leaving(block)}
         if kept != held:
-            self._reputations.note_withheld(session.peer.node)
+            self._reputations.note_withheld(session.peer.node, len(held - kept))
         return kept
 
     async def _prove(self, block: BlockId, nonce: bytes) -> bytes:

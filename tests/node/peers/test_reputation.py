@@ -118,10 +118,12 @@ async def test_a_member_that_misses_blocks_all_the_time_fills_no_log(caplog: pyt
     assert len(caplog.records) == 1 and reputations.missed == 99
 
 
-async def test_only_the_report_of_a_member_that_was_denied_a_proof_is_ignored() -> None:
+async def test_a_report_of_lost_blocks_is_ignored_only_if_as_many_proofs_were_withheld_from_that_peer() -> None:
     reputations = Reputations(stub_context(SimpleNamespace(timing=None)))
     denied, other = NodeId(bytes(32)), NodeId(bytes([1]) * 32)
-    reputations.note_withheld(denied)
+    reputations.note_withheld(denied, 5)
     reputations.reported(denied, 5)
     reputations.reported(other, 2)
     assert reputations.missed == 2
+    reputations.reported(denied, 6)
+    assert reputations.missed == 6

@@ -25,7 +25,7 @@ _IDLE_AUDITS: Final = 24
 _REPORT_SECONDS: Final = 24 * 3600.0
 """How long a peer's report that this node lost blocks is shown, unless the owner runs `capsa repair`."""
 _AUDIT_SECONDS: Final = 600.0
-"""How long after one of its requests an audit may still end with a report."""
+"""The longest expected time between a peer's request for proofs and its report of the blocks that were missing."""
 
 
 class _Kept(Struct, frozen=True, array_like=True):
@@ -43,8 +43,8 @@ class Reputations(Component):
         self._idle_since: dict[NodeId, float] = {}
         """The loop time since which each distrusted node has held no blocks. After a while, it gets another chance."""
         self._reports: dict[NodeId, tuple[float, int]] = {}
-        self._withheld_at: dict[NodeId, float] = {}
-        """The loop time at which this node last told each peer that it lacks a block which it still had."""
+        self._withheld: dict[NodeId, tuple[float, int]] = {}
+        """For each peer, the loop time at which this node last withheld proofs from it, and how many recently."""
 
     async def open(self) -> None:
         """Load the saved reputations."""
@@ -84,13 +84,21 @@ class Reputations(Component):
         self._of = {node: reputation for node, reputation in self._of.items() if reputation != Reputation()}
         await self._save_value(_KEY, _Kept(tuple(self._of.items())))
 
-    def note_withheld(self, node: NodeId) -> None:
-        """Record that a peer was denied the proof of a block, because this node was about to give the block up."""
-        self._withheld_at[node] = loop_time()
+    def note_withheld(self, node: NodeId, blocks: int) -> None:
+        """Record that this node gave a peer no proofs for some blocks that it has, since it may soon delete them."""
+        self._withheld[node] = (loop_time(), self._count_withheld(node) + blocks)
+
+    def _count_withheld(self, node: NodeId) -> int:
+        at, blocks = self._withheld.get(node, (-math.inf, 0))
+        return blocks if loop_time() - at < _AUDIT_SECONDS else 0
 
     def reported(self, node: NodeId, missing: int) -> None:
-        """Record a peer's report that this node has lost some of its blocks, unless a withheld proof explains it."""
-        if loop_time() - self._withheld_at.get(node, -math.inf) < _AUDIT_SECONDS:
+        """Record a peer's report that this node has lost `missing` of that peer's blocks.
+
+        The report is ignored if this node has just withheld the proofs of at least as many blocks from that peer,
+        because the peer takes those blocks for lost.
+        """
+        if missing <= self._count_withheld(node):
             return
         if len(self._reports) >= LIST_MAX and node not in self._reports:
             return
