@@ -190,7 +190,7 @@ def test_a_clock_that_jumps_gives_up_no_put_that_a_command_works_on() -> None:
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_what_a_put_shares_with_a_file_that_is_removed_meanwhile_is_sent_after_all(seed, monkeypatch):
+def test_a_put_uploads_deduplicated_blocks_again_if_they_are_deleted_while_it_runs(seed, monkeypatch):
     # Emptying the bin waits for running puts. The put must also cope by itself, since blocks can vanish in other ways.
     monkeypatch.setattr(ActivePuts, "wait_for_running", AsyncMock())
 

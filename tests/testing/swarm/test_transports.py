@@ -67,7 +67,9 @@ _names = count()
 @pytest.mark.gate
 @pytest.mark.parametrize("web", [SimulatedWebSockets, SimulatedHttp])
 @pytest.mark.parametrize("offset", few(range(3)))
-def test_every_invariant_holds_over_the_web(fresh_seed: int, web: type[_SimulatedWeb], offset: int) -> None:
+def test_every_invariant_holds_when_nodes_use_a_web_transport(
+    fresh_seed: int, web: type[_SimulatedWeb], offset: int
+) -> None:
     seed = fresh_seed + offset
     result = run_files(draw(seed), web)
     assert not result.invariant, f"seed {seed}: {result.invariant}: {result.found}"

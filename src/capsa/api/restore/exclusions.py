@@ -43,7 +43,7 @@ class SnapshotExclusions:
         self.scan_limits = self._outermost.scan_limits
         """The marker files and the size limit of the backup, which also spare what they match on the disk today."""
         self.unclear: dict[str, RefusedError] = {}
-        """Why the exclusions in a folder are unknown, by its stored path, for the folders that were asked about."""
+        """The errors to report for folders in which `judge` could not tell what the backup excluded, by stored path."""
 
     async def judge(self, stored_path: str, *, is_folder: bool) -> Inclusion:
         """Return whether the backup left out a path, or would have. What it could not read counts as excluded."""

@@ -53,9 +53,9 @@ class Evaluator(Struct, frozen=True):
     marker: str = ""
     """The name of the marker file that excludes the folder's other entries; empty if there is none."""
     settled: Inclusion | None = None
-    """The answer for everything in and below the folder; None if it depends on the entry."""
+    """What `judge` returns for all entries here and in subfolders, as in an excluded folder; None if it varies."""
     unmatched: Inclusion = Inclusion.INCLUDED
-    """The answer for an entry that nothing excludes."""
+    """What `judge` returns for an entry that no known exclusion matches."""
 
     @classmethod
     def of(cls, policy: ExclusionPolicy | None) -> Evaluator:
@@ -81,7 +81,10 @@ class Evaluator(Struct, frozen=True):
         return not (self.settled or self.marker or self.rules.has_patterns) and self.unmatched is Inclusion.INCLUDED
 
     def judge(self, name: str, *, is_folder: bool, status: Status | None = None) -> Inclusion:
-        """Say whether an entry of this folder is included. Without its `status`, only the name is considered."""
+        """Return whether a backup includes the file or subfolder `name` of this folder.
+
+        `status` is the entry's result of `stat`. Without it, exclusions such as the size limit are not applied.
+        """
         if self.settled:
             return self.settled
         if self.marker and name != self.marker:

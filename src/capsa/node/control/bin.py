@@ -59,7 +59,7 @@ class _History(Struct, frozen=True):
     failure: CapsaError | None = None
     """Why the node's history could not be read."""
     dropped_since: int = 0
-    """The Unix time at which the node's history of heads became full, if it was at the requested time; otherwise 0."""
+    """If the node was dropping heads for lack of space at the requested time, the Unix time when it began; else 0."""
 
 
 class BinHandlers(Component):

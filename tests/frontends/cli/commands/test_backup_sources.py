@@ -197,7 +197,7 @@ def test_a_new_marker_at_the_top_displaces_no_snapshot_until_it_is_acknowledged(
 
 
 @pytest.mark.parametrize("is_marker_gone", [False, True])
-def test_nothing_is_deleted_in_folders_with_a_path_marker_that_are_too_many_to_record(ann, is_marker_gone):
+def test_files_in_marked_folders_are_kept_if_the_snapshot_cannot_list_all_those_folders(ann, is_marker_gone):
     folders = [f"{number:0200}" for number in range(70)]
     write(ann.docs, {f"{folder}/{name}": "" for folder in folders for name in (".git/HEAD", ".git/config", "work")})
     ann.backup("--exclude-if-present", ".git/HEAD")

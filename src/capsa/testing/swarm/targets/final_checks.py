@@ -157,7 +157,7 @@ class FinalChecks:
             violated(Invariant.BACKUP_HEALS, f"a check by {how.home} has left the bad sectors in {left[0]}")
 
     def _may_be_obsolete(self, name: str, data: bytes) -> bool:
-        """Whether a target's file is an object without blocks. A check skips it once its records are obsolete."""
+        """Whether a file on a target is a segment without blocks, which `target sync --check` may skip as unneeded."""
         return f"/{OBJECTS}/" in name and not self._cluster.disk_records.in_objects({name: data})
 
     async def _acknowledge(self, home: str, connection: CommandContext) -> None:

@@ -44,7 +44,7 @@ class LastingFaults:
         self._damaged = {one for one in self._damaged if one[0] != home}
 
     def check(self, home: str, health: Health, targets: Collection[Target]) -> None:
-        """Raise a `ViolationError` if a health status is better than the lasting faults allow."""
+        """Raise a `ViolationError` if a health status hides that a target is still full, or was damaged."""
         said = f"{home} is {health.safety}, and says {health.sentence!r}"
         for target in targets:
             is_full = self._refusals.get((home, target.id)) == self._count_states(home, target.id)
