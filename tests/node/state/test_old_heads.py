@@ -159,6 +159,17 @@ def test_dropped_heads_leave_a_gap_that_ends_when_all_newest_heads_fit_again(mon
     assert rows.dropped_since(BEN.owner, NOW + 4) == 0
 
 
+@pytest.mark.safety
+@pytest.mark.parametrize(("heads", "gap_start"), [(16 * 1024, NOW - 1), (15 * 1024, 0)])
+def test_a_history_that_an_earlier_release_has_filled_gets_a_gap_until_the_upgrade(heads, gap_start):
+    state = State(apsw.Connection(":memory:"))
+    prefix, signed = f"old head {ANN.owner.hex()} {head(1).device.hex()} ", head(1).signed
+    for arrived in range(NOW - heads, NOW):
+        state.database.set_value(f"{prefix}{arrived:012}", signed)
+    state.old_heads.add([head(99)], NOW + HOUR, lambda owner: [head(99)])
+    assert [state.old_heads.dropped_since(ANN.owner, NOW + at) for at in (-1, 60, HOUR + 1)] == [0, gap_start, 0]
+
+
 def test_adding_a_head_reads_no_more_rows_in_a_longer_history():
     def count_steps(seconds):
         state, steps = State(connection := apsw.Connection(":memory:")), []

@@ -19,6 +19,8 @@ from capsa.core.messages import LIST_MAX
 
 OLD_HEADS_SIZE_MAX: Final = 64 * 1024 * 1024
 """The maximum bytes of old catalog heads kept for one owner. New heads are then dropped, so a flood evicts nothing."""
+_EARLIER_FULL_SIZES: Final = range(16 * 1024 * 1024 - 16 * 1024, 16 * 1024 * 1024 + 1025)
+"""The sizes at which a history of release 0.5.0 or older is full. Those releases drop heads without a record."""
 CHARGE_MIN: Final = 1024
 """The minimum number of bytes that a catalog head counts towards the size limit, which bounds the number of heads."""
 HEADS_PER_DEVICE_MAX: Final = 8
@@ -50,6 +52,11 @@ def with_open_gap(gaps: Sequence[HistoryGap], now: int) -> tuple[HistoryGap, ...
     if gaps and (gaps[-1].end is None or now <= gaps[-1].end or len(gaps) >= GAPS_MAX):
         return (*gaps[:-1], HistoryGap(min(now, gaps[-1].start)))
     return (*gaps, HistoryGap(now))
+
+
+def may_have_unrecorded_gap(size: int) -> bool:
+    """Whether an earlier release may have been dropping heads, given the size of the history that a node starts with."""
+    return size in _EARLIER_FULL_SIZES
 
 
 def find_gap_start(gaps: Iterable[HistoryGap], before: int) -> int:

@@ -23,6 +23,7 @@ from capsa.core.catalog.old_heads import (
     HistoryGap,
     find_gap_start,
     fit_into_reply,
+    may_have_unrecorded_gap,
     thin_bursts,
     thin_by_age,
     with_open_gap,
@@ -87,9 +88,7 @@ class OldHeads:
         """Store a head if it fits into its owner's history, and return whether it did. Otherwise record a gap."""
         time = max(1, int(arrived))
         if not self._make_room(head, arrived):
-            gaps = self._gaps(head.owner)
-            if (with_this := with_open_gap(gaps, time)) != gaps:
-                self._save_gaps(head.owner, with_this)
+            self._open_gap(head.owner, time)
             return False
         self._sizes[head.owner] += max(len(head.signed), CHARGE_MIN)
         last, previous = _keys(_device(head), time)
@@ -103,6 +102,8 @@ class OldHeads:
         owner, room = head.owner, OLD_HEADS_SIZE_MAX - len(head.signed)
         if owner not in self._sizes:
             self._sizes[owner] = self._measure(owner)
+            if may_have_unrecorded_gap(self._sizes[owner]):
+                self._open_gap(owner, max(times[-1] for times in self._arrivals(_owner(owner)).values()))
         if self._sizes[owner] > room and abs(now - self._thinned_at.get(owner, -math.inf)) >= _THINNING_SECONDS:
             self._thinned_at[owner] = now
             self._delete(self._find_bursts(self._arrivals(_owner(owner)), now))
@@ -120,6 +121,11 @@ class OldHeads:
         except FormatError:
             # Heads were dropped at some time, so no state until now is certain.
             return (HistoryGap(1),)
+
+    def _open_gap(self, owner: OwnerId, start: int) -> None:
+        gaps = self._gaps(owner)
+        if (with_this := with_open_gap(gaps, start)) != gaps:
+            self._save_gaps(owner, with_this)
 
     def _save_gaps(self, owner: OwnerId, gaps: tuple[HistoryGap, ...]) -> None:
         self._database.set_value(_GAPS + owner.hex(), encode(_Gaps(gaps)))
