@@ -22,6 +22,7 @@ from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.claims import counted_claims, page_claim
 from capsa.core.control.commands import Done, ForgetFiles, ForgetPuts, OpenPuts, PutsOpened, Recall, Recalled, Remember
+from capsa.core.files.names import folders_of
 from capsa.core.files.private import SECRET_SIZE, open_secret, seal_secret
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
 from capsa.core.keys import Label, OwnerKeys, derive, length_prefixed
@@ -180,7 +181,14 @@ class Journal:
         return {one.path for one in await self._recall(origins, self._restored_line)}
 
     async def note_restored(self, origins: Sequence[Origin]) -> None:
-        """Record the locations on disk to which files were restored, in addition to earlier locations."""
+        """Record the locations on disk to which files were restored, in addition to earlier locations.
+
+        The cached scans of their folders become invalid. No scan has seen these files, so an incremental backup would
+        not notice if they were deleted again before it.
+        """
+        folders = {folder for one in origins for folder in folders_of(one.path)}
+        for some in batched(sorted(folders), LIST_MAX):
+            await self._link.ask(ForgetFiles(tuple(map(self._folder_name, some))), Done)
         await self._remember(origins, self._restored_line)
 
     async def note_origins(self, origins: Sequence[Origin]) -> None:
