@@ -65,6 +65,8 @@ def test_a_seed_is_the_same_each_time(seed):
         pytest.param(921179, id="a disk is mounted at another place than where it was added"),
         pytest.param(922048, id="a recovery is tried from a disk without a target"),
         pytest.param(922087, id="a remote that a revoked computer has left behind is added again"),
+        pytest.param(923036, id="a restored file is deleted again before any backup has seen it"),
+        pytest.param(923059, id="another computer has removed the lost files that a target lacks"),
     ],
 )
 def test_a_seed_that_has_found_a_fault(seed):

@@ -148,6 +148,9 @@ def _explain(shortfall: Shortfall, line: TargetLine, *, has_revoked: bool) -> tu
             if has_revoked:
                 # An incomplete update passes on no releases, so a recovery may have brought claims that nothing needs.
                 advice += at_terminal("If `capsa verify` finds nothing missing, run `capsa repair --release-unneeded`.")
+            else:
+                # This computer may still claim the blocks of lost files that another computer has removed.
+                advice += at_terminal("If `capsa verify` finds nothing missing, run `capsa repair`.")
         case Shortfall.LOST_MEANWHILE:
             failure = f"{line.name} has lost data during its update."
             advice = advise("Run `capsa target sync --check`.", web="Update it again.")

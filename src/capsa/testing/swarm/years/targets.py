@@ -17,6 +17,7 @@ from blake3 import blake3
 from msgspec import Struct
 
 from capsa.api.backup.targets import sync_targets
+from capsa.api.copies.reconciliation import repair_copies
 from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.api.targets.listing import ask_targets
@@ -69,6 +70,7 @@ class Targets:
         self._copied: dict[str, Snapshot] = {}
         """The snapshots that a computer had made when it was told that the drive has everything, by their ids."""
         self._promises = list[_Promise]()
+        self._last_advice = ""
 
     async def plug(self, how: Command, rng: random.Random) -> bool:
         """Carry the drive to a computer, and run `target add`."""
@@ -123,6 +125,7 @@ class Targets:
             own = {one.id: one for one in await list_snapshots(connection) if one.device == node and not one.damaged}
             done = await sync_targets(connection, check=rng.random() < 0.2)
             self._cluster.log(f"  {[(one.state, one.failure) for one in done]}")
+            self._last_advice = " ".join(one.advice for one in done)
             if is_current := [one.state for one in done] == ["current"]:
                 self._copied |= own
             if any(one.freed for one in done):
@@ -162,7 +165,7 @@ class Targets:
         """Update the drive at each computer once all is healed: it must then have all files and snapshots."""
         cluster = self._cluster
         for home in cluster.in_use:
-            if not await self.plug(Command(home), rng) or not await self.sync(Command(home), rng):
+            if not await self.plug(Command(home), rng) or not await self._sync_as_advised(Command(home), rng):
                 violated(Invariant.TARGET_RECOVERS, f"{home} cannot update the target")
         self._pull()
         data_view = cluster.data_view(cluster.members)
@@ -170,6 +173,15 @@ class Targets:
         assert isinstance(listed, list)
         files = {one.key: one.digest for one in data_view.files}
         self._promises.append(_Promise(self._copy(), {one.id for one in listed if not one.damaged}, files))
+
+    async def _sync_as_advised(self, how: Command, rng: random.Random) -> bool:
+        """Run `target sync`. If it fails and advises a repair, run that, and then `target sync` again."""
+        if await self.sync(how, rng):
+            return True
+        if "capsa repair" not in self._last_advice:
+            return False
+        await self._cluster.command(how, repair_copies)
+        return await self.sync(how, rng)
 
     async def check(self) -> None:
         """Raise a `ViolationError` unless a computer without network recovers what each copy of the drive must have."""
