@@ -55,7 +55,7 @@ def with_open_gap(gaps: Sequence[HistoryGap], now: int) -> tuple[HistoryGap, ...
 
 
 def may_have_unrecorded_gap(size: int) -> bool:
-    """Whether an earlier release may have been dropping heads, given the size of the history that a node starts with."""
+    """Whether an earlier release may have been dropping heads, given the size of the history at a start."""
     return size in _EARLIER_FULL_SIZES
 
 
