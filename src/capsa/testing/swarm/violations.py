@@ -52,6 +52,7 @@ class Invariant(StrEnum):
     INDEX_REBUILT = "the index is what the segments say"
     BOUNDED = "tasks and memory are bounded"
     ALIVE = "every call ends, and every node goes on"
+    LIVENESS = "while enough healthy places remain, each operation ends within the bound for its bytes and the line"
     SAME_AGAIN = "a seed is the same in every run"
 
 
