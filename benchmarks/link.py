@@ -8,6 +8,7 @@ share LOSS of the others, by chance.
 
 from __future__ import annotations
 
+import ctypes
 import fcntl
 import json
 import os
@@ -30,6 +31,7 @@ _MTU = 1500
 _TUN = Path("/dev/net/tun")
 _TUNSETIFF = 0x400454CA
 _IFF_TUN_NO_PI = 0x1001
+_CLONE_NEWNET = 0x40000000
 
 
 @contextmanager
@@ -53,7 +55,31 @@ def slow_link(rate: float, delay_seconds: float, loss: float = 0.0) -> Iterator[
                 "This machine makes no slow link: that takes root, unshare, nsenter, ip and /dev/net/tun."
             )
         near, far = json.loads(line)
-        yield Place(_NEAR, _within(near)), Place(_FAR, _within(far))
+        yield Place(_NEAR, _within(near), namespace=near), Place(_FAR, _within(far), namespace=far)
+
+
+@contextmanager
+def entered(place: Place) -> Iterator[None]:
+    """Move this thread, and all that it starts, to one end of a link. This needs root."""
+    libc = ctypes.CDLL(None, use_errno=True)
+    with Path("/proc/thread-self/ns/net").open() as before, Path(f"/proc/{place.namespace}/ns/net").open() as inside:
+        if libc.setns(inside.fileno(), _CLONE_NEWNET):
+            raise FailedError(f"Cannot enter the link's network namespace: {os.strerror(ctypes.get_errno())}.")
+        try:
+            yield
+        finally:
+            libc.setns(before.fileno(), _CLONE_NEWNET)
+
+
+def carried_bytes(near: Place, far: Place) -> int:
+    """Return the bytes of all packets that have crossed a link in both directions, including their headers."""
+    return received_bytes("near", str(near.namespace)) + received_bytes("far", str(far.namespace))
+
+
+def received_bytes(device: str, process: str = "thread-self") -> int:
+    """Return the bytes that a device in the network namespace of a process has received."""
+    rows = (line.partition(":") for line in Path(f"/proc/{process}/net/dev").read_text().splitlines())
+    return next(int(counters.split()[0]) for name, _, counters in rows if name.strip() == device)
 
 
 def _within(namespace: int) -> tuple[str, ...]:

@@ -142,6 +142,8 @@ class Place:
     scheme: str = "tcp"
     settings: str = ""
     program: tuple[str, ...] = ()
+    namespace: int = 0
+    """The id of a process in the network namespace of this place, if the place has its own."""
 
 
 HERE = Place()

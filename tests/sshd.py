@@ -22,7 +22,8 @@ class Sshd:
 
     def __init__(self, folder, listener):
         self.folder, self._listener = folder, listener
-        self.port, self.user = listener.getsockname()[1], getpass.getuser()
+        self.host, self.port = listener.getsockname()
+        self.user = getpass.getuser()
         self.client_config, self.known_hosts = folder / "ssh_config", folder / "known_hosts"
         self.home = folder / "home"
         """The folder in which SFTP sessions start."""
@@ -40,7 +41,7 @@ class Sshd:
 
     def url(self, path, port=None):
         """Return the location of an absolute path on the server."""
-        return f"sftp://{self.user}@127.0.0.1:{port or self.port}{path}"
+        return f"sftp://{self.user}@{self.host}:{port or self.port}{path}"
 
     def make_key(self, name, passphrase=""):
         """Create or replace a key in `folder`, and return its public half."""
@@ -63,7 +64,7 @@ class Sshd:
     def configure_client(self, *lines):
         """Write the client's configuration, in which `lines` override the defaults."""
         defaults = [
-            *("Host *", "HostName 127.0.0.1", f"Port {self.port}", "HostKeyAlias nas"),
+            *("Host *", f"HostName {self.host}", f"Port {self.port}", "HostKeyAlias nas"),
             f"IdentityFile {self.folder}/user_key",
             f"UserKnownHostsFile {self.known_hosts}",
             "GlobalKnownHostsFile /dev/null",
@@ -86,11 +87,11 @@ class Sshd:
 
 
 @contextmanager
-def running_sshd(folder):
+def running_sshd(folder, host="127.0.0.1"):
     """Yield an `Sshd` whose keys and configuration are in a new folder. It serves the user who runs the tests."""
     if os.geteuid() == 0:
         Path("/run/sshd").mkdir(mode=0o755, exist_ok=True)  # root's sshd needs it, and only its service creates it
-    with socket.create_server(("127.0.0.1", 0)) as listener:
+    with socket.create_server((host, 0)) as listener:
         sshd = Sshd(folder, listener)
         (thread := Thread(target=sshd.serve)).start()
         try:

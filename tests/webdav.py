@@ -23,6 +23,7 @@ class WebDav:
     """The folder that is served, which is the root of the remote. The server caches what it has seen of it."""
     port: int
     config: Path
+    host: str = "127.0.0.1"
 
     @property
     def environment(self):
@@ -31,26 +32,27 @@ class WebDav:
 
     def change(self, method, path):
         """Change the files by a request without a body, so that the server's cache stays right."""
-        with closing(HTTPConnection("127.0.0.1", self.port)) as connection:
+        with closing(HTTPConnection(self.host, self.port)) as connection:
             connection.request(method, path)
             assert connection.getresponse().status in (201, 204)
 
     def configure(self, port):
         """Point the remote at a port, such as that of a proxy in front of the server."""
-        self.config.write_text(f"[{REMOTE}]\ntype = webdav\nurl = http://127.0.0.1:{port}\nvendor = other\n")
+        self.config.write_text(f"[{REMOTE}]\ntype = webdav\nurl = http://{self.host}:{port}\nvendor = other\n")
 
 
 @contextmanager
-def webdav_server(folder):
+def webdav_server(folder, host="127.0.0.1"):
     """Yield a running `WebDav` that keeps everything in a folder."""
     (files := folder / "files").mkdir(parents=True, exist_ok=True)
-    words = ["rclone", "serve", "webdav", "--addr=127.0.0.1:0", f"--config={os.devnull}", files]
+    words = ["rclone", "serve", "webdav", f"--addr={host}:0", f"--config={os.devnull}", files]
     with subprocess.Popen(words, stderr=subprocess.PIPE, env={"PATH": os.environ["PATH"], "HOME": folder}) as process:
         draining = threading.Thread(target=process.stderr.read)
         try:
-            port = next(int(found[1]) for line in process.stderr if (found := re.search(rb"127.0.0.1:(\d+)", line)))
+            address = re.compile(rf"{host}:(\d+)".encode())
+            port = next(int(found[1]) for line in process.stderr if (found := address.search(line)))
             draining.start()
-            server = WebDav(files, port, folder / "rclone.conf")
+            server = WebDav(files, port, folder / "rclone.conf", host)
             server.configure(port)
             yield server
         finally:

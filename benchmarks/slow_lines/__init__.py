@@ -1,0 +1,1 @@
+"""Backups and restores over a slow connection, for each kind of place that can keep a backup."""
