@@ -16,6 +16,7 @@ from capsa.errors import CapsaError
 from capsa.runtime import loop_time
 from capsa.stores.bucket.lag import ABSENCE_SECONDS, LAG_SECONDS_MAX
 from capsa.stores.targets.directory import OutOfReachError
+from capsa.testing.world.bucket import CutEnd
 from capsa.testing.world.world import simulate
 from tests.scenarios.cloud_household import CloudHousehold
 from tests.scenarios.household import LARGE, take_inventory
@@ -123,9 +124,12 @@ def test_many_lost_objects_share_one_wait(tell):
 
 
 @pytest.mark.parametrize("part", [OBJECTS, STATES, WRITERS, RESERVE])
-@pytest.mark.parametrize("lag", [0, 5])
-def test_an_interrupted_upload_keeps_the_last_update_and_does_not_hinder_the_next(tell, part, lag):
+@pytest.mark.parametrize(
+    ("lag", "cut_end"), [(0, CutEnd.READABLE), (5, CutEnd.READABLE), (0, CutEnd.UNDECRYPTABLE), (0, CutEnd.UNEXPLAINED)]
+)
+def test_an_interrupted_upload_keeps_the_last_update_and_does_not_hinder_the_next(tell, part, lag, cut_end):
     async def story(ann):
+        ann.service.cut_end = cut_end
         await ann.back_up()
         finished = ann.now
         await ann.restart()
@@ -138,6 +142,30 @@ def test_an_interrupted_upload_keeps_the_last_update_and_does_not_hinder_the_nex
         assert not (await ann.update()).repaired
         done = await ann.update(check=True)
         assert (done.repaired, list(done.warnings)) == (0, [])
+        await ann.check()
+
+    tell(story)
+
+
+@pytest.mark.parametrize("cut_end", CutEnd)
+@pytest.mark.parametrize("size", [0, 20, 5000, 70_000])
+def test_garbage_collection_deletes_what_an_interrupted_upload_has_left(tell, size, cut_end):
+    async def story(ann):
+        ann.service.cut_end = cut_end
+        await ann.back_up()
+        await ann.restart()
+        ann.drop_connection_at("upload", OBJECTS)
+        ann.service.rng.randrange = lambda length: size
+        await ann.put("new", size=2 * LARGE, local_copy=False)
+        del ann.service.rng.randrange
+        [cut] = ann.service.unfinished
+        await ann.reconnect()
+        await ann.update_without_alarm()
+        await ann.remove("new")
+        await ann.outlast_bin()
+        await ann.outlast_bin()
+        await ann.update_without_alarm()
+        assert cut not in ann.usb.objects
         await ann.check()
 
     tell(story)
@@ -201,8 +229,10 @@ def test_a_full_remote_keeps_its_last_update_and_the_blocks_that_only_it_has(tel
 
 
 @pytest.mark.parametrize("uploads", [1, 2, 3])
-def test_an_interrupted_creation_can_be_repeated(tell, uploads):
+@pytest.mark.parametrize("cut_end", [CutEnd.READABLE, CutEnd.UNDECRYPTABLE])
+def test_an_interrupted_creation_can_be_repeated(tell, uploads, cut_end):
     async def story(ann):
+        ann.service.cut_end = cut_end
         numbers = count(1)
 
         def drop(method, name):

@@ -77,7 +77,7 @@ def _rclone_location(data: bytes) -> None:
 
 def _rclone_log(data: bytes) -> None:
     (log := RcloneLog()).add_line(data)
-    assert "SECRET" not in log.explain_exit().message
+    assert "=" not in (message := log.explain_exit().message) and message.isprintable()
 
 
 def _http2(data: bytes) -> None:
@@ -102,6 +102,6 @@ TARGETS: Final = [
     Target("address of a bucket", _address, lambda: [b"s3://pool/a/b", b"https://example.net:9000/s3"], 1_000),
     Target("location for rclone", _rclone_location, lambda: [b"rclone:my drive:/a/b"], 1_000),
     Target("frames from rclone", _http2, lambda: [bytes.fromhex(_FRAMES)], 1_000),
-    Target("log of rclone", _rclone_log, lambda: [b'{"level":"error","msg":"dial tcp SECRET","object":""}'], 1_000),
+    Target("log of rclone", _rclone_log, lambda: [b'{"level":"error","msg":"bad token=SECRET","object":""}'], 1_000),
     Target("key of a bucket", _credentials, lambda: [b"[default]\naccess_key = a\nsecret_key = 'b' # c\n"], 1_000),
 ]

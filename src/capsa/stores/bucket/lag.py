@@ -25,6 +25,8 @@ LAG_SECONDS_MAX: Final = 300.0
 """How long a writer waits for a change to show. After that, its work fails, and can be continued later."""
 ABSENCE_SECONDS: Final = 30.0
 """For how long an object that should exist is asked for, before it counts as lost."""
+CUT_TAIL_SIZE: Final = 64 * 1024
+"""How many bytes at the end of an interrupted upload may be unreadable. rclone's crypt decrypts blocks of this size."""
 _PAUSE_SECONDS_MIN: Final = 0.25
 _PAUSE_SECONDS_MAX: Final = 15.0
 
@@ -32,7 +34,8 @@ _PAUSE_SECONDS_MAX: Final = 15.0
 def may_lag(bucket: Bucket) -> bool:
     """Whether a bucket is only eventually consistent. Such a bucket has the attribute `may_lag`.
 
-    An interrupted `put` may also leave the beginning of the object there, under its final name.
+    An interrupted `put` may also leave the beginning of the object there, under its final name. Its last
+    `CUT_TAIL_SIZE` bytes may be unreadable.
     """
     return getattr(bucket, "may_lag", False)
 

@@ -30,10 +30,12 @@ from capsa.errors import FormatError
 from capsa.runtime import Lane, in_parallel
 from capsa.stores.bucket.base import BucketError, ObjectInfo, UnreadableError
 from capsa.stores.bucket.context import BucketContext
+from capsa.stores.bucket.lag import CUT_TAIL_SIZE
 from capsa.stores.bucket.lease import Lease
 from capsa.stores.bucket.requests import AT_ONCE
 from capsa.stores.bucket.table import StoredObject
 from capsa.stores.scan import scan
+from capsa.suppression import suppress_and_log
 
 _SUMMARIES_SIZE: Final = 8 * 1024 * 1024
 """The maximum total size of the object summaries (their lists of records) that are downloaded in one batch."""
@@ -127,16 +129,20 @@ class Listing:
         new = [name for name in names if name.number not in uploading or name.node != context.node]
         self.postponed |= len(new) < len(names)
         for some in batched(new, 4 * AT_ONCE, size_max=_SUMMARIES_SIZE, size=lambda name: name.summary_size):
-            if found := [one for one in await in_parallel(self._fetch, some, AT_ONCE) if one]:
+            fetched = await in_parallel(lambda name: self._fetch(name, listed[str(name)]), some, AT_ONCE)
+            if found := [one for one in fetched if one]:
                 await context.run(Lane.DISK, self._take_in, found)
             if len(found) < len(some):
                 await self._lease.renew(marking=False)
         if new and before // _LOG_EVERY_OBJECTS < self.objects // _LOG_EVERY_OBJECTS:
             _log.info("the index has %d objects of the bucket so far", self.objects)
 
-    async def _fetch(self, name: ObjectName) -> DiscoveredObject | None:
+    async def _fetch(self, name: ObjectName, listed: ObjectInfo) -> DiscoveredObject | None:
         is_new = name.number > self._settled
         try:
+            if self._context.requests.may_lag and listed.size < name.size:
+                async with self._reading_whole:
+                    return await self._fetch_truncated(name, listed, is_new=is_new)
             if is_new and name.summary_size:
                 with suppress(FormatError, UnreadableError):
                     if (found := await self._context.requests.get(str(name), name.segment_size, name.size)) is None:
@@ -149,6 +155,24 @@ class Listing:
             self.unreadable.append(str(name))
             self.error = error
             return None
+
+    async def _fetch_truncated(self, name: ObjectName, listed: ObjectInfo, *, is_new: bool) -> DiscoveredObject | None:
+        """Scan an object that is listed as shorter than it should be. If that fails, do without its last bytes.
+
+        Otherwise an interrupted upload whose end cannot be read would fail every later update.
+        """
+        requests = self._context.requests
+        with suppress_and_log(BucketError, reason="The object is read again without its end."):
+            return await self._fetch_whole(name, is_new=is_new)
+        # The listing may have shown an upload that has been finished since.
+        if await requests.find_listed(listed.name) != listed:
+            return await self._fetch_whole(name, is_new=is_new)
+        stop = listed.size - CUT_TAIL_SIZE
+        found = await requests.get(listed.name, 0, stop) if stop > 0 else (b"", listed)
+        if found is None:
+            return None
+        records, wrong = await self._context.run(Lane.CARE, find_records, name, found[0])
+        return DiscoveredObject(name, listed.stamp, [one for one in records if one.offset not in wrong])
 
     async def _fetch_whole(self, name: ObjectName, *, is_new: bool) -> DiscoveredObject | None:
         """Download a whole bucket object, and scan it for the blocks and other records that it contains.

@@ -154,8 +154,10 @@ def _is_unfinished_copy(bucket: Bucket, name: str, data: bytes) -> bool:
 async def _get_descriptor(bucket: Bucket, name: str) -> tuple[bytes, ObjectInfo] | None:
     try:
         return await bucket.get(name, 0, DESCRIPTOR_SIZE_MAX)
-    except UnreadableError:
-        raise UnreadableError(f"The file {name} cannot be read.") from None
+    except UnreadableError as error:
+        if _is_unfinished_copy(bucket, name, b""):
+            return None
+        raise UnreadableError(f"The file {name} cannot be read.", error.hint) from None
     except (DriveError, LoginError, OutOfReachError):
         raise
     # The retry may succeed, because a service reports some settings, such as its region, only in a refusal.

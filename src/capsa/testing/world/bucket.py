@@ -17,7 +17,8 @@ from msgspec import Struct
 from capsa.core.bucket.objects import OBJECTS
 from capsa.errors import NoSpaceError
 from capsa.runtime import loop_time
-from capsa.stores.bucket.base import BucketError, BucketRefusedError, ObjectInfo
+from capsa.stores.bucket.base import BucketError, BucketRefusedError, ObjectInfo, UnreadableError
+from capsa.stores.bucket.lag import CUT_TAIL_SIZE
 
 _THROTTLED_SECONDS: Final = 15.0
 """How long a request waits after it has hit a rate limit."""
@@ -33,6 +34,16 @@ class RequestFault(Enum):
     HANGS = auto()
     UNANSWERED = auto()
     """The request is executed, but its response never arrives."""
+
+
+class CutEnd(Enum):
+    """What happens to a read of the end of an interrupted upload."""
+
+    READABLE = auto()
+    UNDECRYPTABLE = auto()
+    """It fails as with rclone's crypt, in words that capsa knows."""
+    UNEXPLAINED = auto()
+    """It fails, and for a segment in words that capsa does not know."""
 
 
 class SimBucket:
@@ -127,6 +138,18 @@ class SimService:
         """Whether reads and listings leave out an object now, although they have shown it before."""
         self.changes: dict[str, _Change] = {}
         """The last change of each object, by its name."""
+        self.cut_end = CutEnd.READABLE
+        self.unfinished = set[str]()
+        """The names of the objects whose last upload has not ended."""
+
+    def check_readable(self, found: ObjectInfo, start: int, stop: int) -> None:
+        """Raise if a range has a byte of the last block of an interrupted upload, and such blocks cannot be read."""
+        last_block = (found.size - 1) // CUT_TAIL_SIZE * CUT_TAIL_SIZE
+        if found.name in self.unfinished and start < found.size and stop > last_block:
+            if self.cut_end is CutEnd.UNEXPLAINED and f"/{OBJECTS}/" in found.name:
+                raise BucketError("A request to the remote has failed: bad block.")
+            if self.cut_end is not CutEnd.READABLE:
+                raise UnreadableError
 
     def hide(self, name: str, before: bytes | None, read_s: float, listed_s: float) -> None:
         """Keep showing an object's old content (None: no object) for `read_s` in reads and `listed_s` in listings."""
@@ -195,10 +218,12 @@ class SimRemote:
         async with self._request("put", name):
             self._note_change(name)
             await self._storage.put(name, [data[: self._service.rng.randrange(len(data))]])
+            self._service.unfinished.add(name)
             self.on_request("upload", name)
             await self._service.travel()
             self._note_change(name)
             await self._storage.put(name, [data])
+            self._service.unfinished.discard(name)
             return ""
 
     async def get(self, name: str, start: int, stop: int) -> tuple[bytes, ObjectInfo] | None:
@@ -206,6 +231,8 @@ class SimRemote:
             if self._service.denies(name):
                 return None
             found, change = await self._storage.get(name, start, stop), self._service.changes.get(name)
+            if found:
+                self._service.check_readable(found[1], start, stop)
             if change is None or loop_time() >= change.read_at:
                 return found
             data = change.before

@@ -12,7 +12,7 @@ import pytest
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.errors import CapsaError, NoSpaceError
 from capsa.runtime import concurrently
-from capsa.stores.bucket.base import BucketError, BucketRefusedError
+from capsa.stores.bucket.base import BucketError, BucketRefusedError, UnreadableError
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.directory import OutOfReachError, RemoteAbsentError
 from capsa.stores.targets.remote.rclone import RcloneRemote
@@ -142,16 +142,43 @@ async def test_a_vanished_folder_is_absent_and_is_not_created_again(ask):
         ("couldn't fetch token: invalid_grant: maybe token expired?", BucketRefusedError, "login"),
         ('refresh with "rclone config reconnect a:": dial tcp: no such host', OutOfReachError, "out of reach"),
         ("x509: certificate has expired", BucketRefusedError, "certificate"),
-        ("segments/507-401-403: something new", BucketError, "has failed"),
+        ("segments/507-401-403: something new", BucketError, "has failed: Put ... something new"),
     ],
 )
 @virtual
-async def test_a_cause_is_explained_but_never_quoted(cause, kind, words):
+async def test_a_cause_is_explained_or_quoted_without_its_secrets(cause, kind, words):
     async with opened() as (rclone, bucket):
         misbehave(rclone, (500, {}, b"", f"Put ?tempauth=SECRET: {cause}"))
         with pytest.raises(CapsaError, match=words) as raised:
             await put(bucket)
         assert raised.type is kind and "SECRET" not in raised.value.message + raised.value.hint
+
+
+@virtual
+async def test_an_unknown_cause_of_an_exit_is_quoted():
+    async with opened() as (rclone, bucket):
+        await get(bucket)
+        misbehave(rclone, seconds=2)
+        rclone.children[0].log(b"Failed to create file system: the vault is sealed, token=SECRET")
+        asyncio.get_running_loop().call_later(1, rclone.children[0].kill)
+        with pytest.raises(BucketError, match=r"unexpectedly: Failed to create file system: the vault is sealed,\.$"):
+            await get(bucket)
+
+
+@pytest.mark.parametrize(("failures", "kind"), [(1, BucketError), (2, UnreadableError)])
+@virtual
+async def test_a_file_is_unreadable_only_if_its_end_fails_to_decrypt_twice(failures, kind):
+    async with opened() as (rclone, bucket):
+        causes = ["failed to authenticate decrypted block - bad password?"] * failures
+
+        async def answer(method, *rest):
+            is_failing = method == "GET" and causes
+            return (404, {}, b"", causes.pop()) if is_failing else await rclone.answer_honestly(method, *rest)
+
+        rclone.answer = answer
+        with pytest.raises(BucketError) as raised:
+            await get(bucket)
+        assert raised.type is kind
 
 
 @pytest.mark.parametrize(

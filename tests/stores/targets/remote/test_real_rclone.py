@@ -8,6 +8,7 @@ import os
 import shutil
 import signal
 import socket
+import subprocess
 import threading
 from pathlib import Path
 from urllib.parse import quote
@@ -15,7 +16,7 @@ from urllib.parse import quote
 import pytest
 
 from capsa.errors import CapsaError, NoSpaceError
-from capsa.stores.bucket.base import BucketError, BucketRefusedError
+from capsa.stores.bucket.base import BucketError, BucketRefusedError, UnreadableError
 from capsa.stores.targets.directory import OutOfReachError, RemoteAbsentError
 from capsa.stores.targets.remote import rclone_process
 from capsa.stores.targets.remote.rclone import RcloneRemote
@@ -122,6 +123,23 @@ async def test_a_full_remote_can_free_space(gateway, bucket):
         await bucket.put("files/b", [bytes(3 << 20)])
     await bucket.delete("files/a")
     assert await bucket.page("files", "") == []
+
+
+@pytest.mark.parametrize(("size", "readable"), [(1000, 0), (70_000, 65_536)])
+async def test_only_the_end_of_a_truncated_file_of_a_crypt_remote_is_unreadable(tmp_path, monkeypatch, size, readable):
+    password = await asyncio.to_thread(subprocess.check_output, ["rclone", "obscure", "dummy"], text=True)
+    config = f"[secret]\ntype = crypt\nremote = {tmp_path}\nfilename_encryption = off\npassword = {password}"
+    (tmp_path / "rclone.conf").write_text(config)
+    monkeypatch.setenv("RCLONE_CONFIG", str(tmp_path / "rclone.conf"))
+    remote = RcloneRemote("rclone:secret:backups")
+    try:
+        await remote.bucket().put("a", [bytes(300_000)])
+        os.truncate(tmp_path / "backups/a.bin", size)
+        with pytest.raises(UnreadableError):
+            await read(remote.bucket(), "a")
+        assert not readable or (await remote.bucket().get("a", 0, readable))[0] == bytes(readable)
+    finally:
+        await remote.close()
 
 
 async def test_a_corrected_configuration_is_used_at_once(dav, bucket):

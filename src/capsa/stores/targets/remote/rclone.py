@@ -18,7 +18,8 @@ import msgspec
 
 from capsa.core.targets.layout import README_NAME, STATES
 from capsa.core.targets.rclone_location import parse_rclone_location
-from capsa.stores.bucket.base import BucketError, BucketRefusedError, ObjectInfo
+from capsa.stores.bucket.base import BucketError, BucketRefusedError, ObjectInfo, UnreadableError
+from capsa.stores.bucket.lag import CUT_TAIL_SIZE
 from capsa.stores.targets.directory import RemoteAbsentError
 from capsa.stores.targets.remote.child import Child
 from capsa.stores.targets.remote.rclone_log import CHECK_HINT
@@ -108,8 +109,7 @@ class RcloneBucket:
         return ""
 
     async def get(self, name: str, start: int, stop: int) -> tuple[bytes, ObjectInfo] | None:
-        headers = {"range": f"bytes={start}-{stop - 1}"}
-        response = await self._remote.ask(Request("GET", self._prefix + name, headers, size_max=stop - start))
+        response = await self._download(name, start, stop)
         if response.is_success and (sent := _CONTENT_RANGE.fullmatch(response.headers.get(b"content-range", b""))):
             info = ObjectInfo(name, int(sent[2]), "")
             if int(sent[1]) == start and len(response.body) == min(stop, info.size) - start:
@@ -122,6 +122,13 @@ class RcloneBucket:
             return None
         if size <= start:
             return b"", ObjectInfo(name, size, "")
+        # A lost connection can have the same cause in the log, so a download of the last byte must confirm it.
+        is_at_end = response.is_undecryptable and stop > size - CUT_TAIL_SIZE
+        if is_at_end and (await self._download(name, size - 1, size)).is_undecryptable:
+            raise UnreadableError(
+                "The target has a file whose end rclone cannot read.",
+                "Its upload may have been interrupted, or the password of a crypt remote may be wrong.",
+            )
         raise response.error
 
     async def page(self, folder: str, after: str) -> list[ObjectInfo]:
@@ -135,6 +142,10 @@ class RcloneBucket:
         if not response.is_success:
             await self._raise_unless_missing(name, response)
             await self._require_folder()
+
+    async def _download(self, name: str, start: int, stop: int) -> Response:
+        headers = {"range": f"bytes={start}-{stop - 1}"}
+        return await self._remote.ask(Request("GET", self._prefix + name, headers, size_max=stop - start))
 
     async def _size_of(self, name: str) -> int | None:
         """Return the size of a file, or None if there is no such file."""

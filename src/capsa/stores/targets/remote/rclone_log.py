@@ -1,7 +1,7 @@
 """Learn from rclone's log why a request has failed, or why rclone has exited.
 
 rclone's responses name no cause, and it answers 404 to many errors that have nothing to do with a missing file.
-Its log has the cause, but also tokens and signed URLs. So no text from the log ever becomes part of an error.
+Its log has the cause, but also tokens and signed URLs. So only redacted text from it becomes part of an error.
 """
 
 from __future__ import annotations
@@ -15,19 +15,25 @@ from typing import Final
 
 import msgspec
 
+from capsa.core.text.redaction import redact_message
 from capsa.errors import CapsaError, NoSpaceError
 from capsa.stores.bucket.base import WAIT_HINT, BucketError, BucketRefusedError, copy_error
 from capsa.stores.targets.directory import OutOfReachError
 
 NOT_FOUND: Final = "object not found"
 """The cause that rclone logs if the service has said that there is no such file."""
-CHECK_HINT: Final = "Test the remote with 'rclone lsd REMOTE:', which shows rclone's own message."
+CHECK_HINT: Final = "To test the remote, copy a large file to it and back with 'rclone copy -v'."
 _LAST_MESSAGES: Final = 3
 _FAILED_REQUEST: Final = re.compile(
     r"(?:(GET|HEAD|Post|Delete) request (?:rcat |remove )?error|list failed): |(?=Get request open|Didn't finish)"
 )
 """How a message on a failed request begins. The rest is the cause, and the method is GET unless the group has one."""
 
+_UNDECRYPTABLE: Final = re.compile(
+    r"failed to authenticate decrypted block|truncated block header|too short to be encrypted"
+    r"|^(Get request open error|Didn't finish writing GET request \([^)]*\)): unexpected EOF$"
+)
+"""Matches the causes that a crypt remote gives for the end of a truncated file. rclone 1.60 only reports an EOF."""
 _FULL: Final = re.compile(
     r"insufficient[ _]?(storage|space)|storageQuotaExceeded|quotaLimitReached|storage_(limit|cap)_exceeded"
     r"|no space left|not enough space|disk quota exceeded",
@@ -42,13 +48,16 @@ _CAUSES: Final[dict[str, CapsaError]] = {
         "rclone's configuration has no remote of this name.",
         "Create it with 'rclone config', as the user who runs capsa. 'rclone listremotes' shows the names.",
     ),
-    r"failed to load config file": BucketRefusedError("rclone cannot read its configuration file.", CHECK_HINT),
+    r"failed to load config file": BucketRefusedError(
+        "rclone cannot read its configuration file.", "'rclone listremotes' shows what is wrong with it."
+    ),
     r"unknown (flag|command)": BucketRefusedError(
         "This version of rclone lacks an option that capsa needs.", "Install rclone 1.60 or later."
     ),
     r"limit to single files": BucketRefusedError("The path on the remote is a file.", "Name a folder."),
     r"x509: |knownhosts: ": BucketRefusedError(
-        "rclone does not trust the certificate or the host key of the remote's server.", CHECK_HINT
+        "rclone does not trust the certificate or the host key of the remote's server.",
+        "'rclone lsd REMOTE:' shows what is wrong with it.",
     ),
     # This precedes the login, because rclone also advises a new login if it cannot reach the service to renew a token.
     r"dial tcp|no such host|network is unreachable": OutOfReachError(
@@ -83,6 +92,17 @@ def explain(cause: str, *, is_upload: bool = False) -> CapsaError | None:
     if is_upload and _FULL.search(cause):
         return NoSpaceError("The target is full.", "Free some space on the remote, and empty the service's trash.")
     return next((copy_error(error) for sign, error in _CAUSES.items() if re.search(sign, cause, re.IGNORECASE)), None)
+
+
+def is_undecryptable(cause: str) -> bool:
+    """Whether the logged cause of a failed download may be that a crypt remote cannot decrypt the file."""
+    return bool(_UNDECRYPTABLE.search(cause))
+
+
+def unknown_error(sentence: str, cause: str) -> BucketError:
+    """Return the error for a cause that `explain` does not know. It quotes the cause, without secrets."""
+    quoted = redact_message(cause).rstrip(". ")
+    return BucketError(f"{sentence}: {quoted}." if quoted else f"{sentence}.", CHECK_HINT)
 
 
 class _Line(msgspec.Struct):
@@ -128,4 +148,5 @@ class RcloneLog:
 
     def explain_exit(self) -> CapsaError:
         """Return the error for a process that has exited by itself."""
-        return explain("\n".join(self._last_messages)) or BucketError("rclone has stopped unexpectedly.", CHECK_HINT)
+        last = self._last_messages[-1] if self._last_messages else ""
+        return explain("\n".join(self._last_messages)) or unknown_error("rclone has stopped unexpectedly", last)

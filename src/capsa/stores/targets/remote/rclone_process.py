@@ -24,7 +24,7 @@ from capsa.runtime import loop_time, wait_at_most
 from capsa.stores.bucket.base import WAIT_HINT, BucketError, BucketRefusedError, copy_error
 from capsa.stores.targets.remote.child import Child
 from capsa.stores.targets.remote.http2 import Exchange, Http2Client
-from capsa.stores.targets.remote.rclone_log import CHECK_HINT, NOT_FOUND, RcloneLog, explain
+from capsa.stores.targets.remote.rclone_log import NOT_FOUND, RcloneLog, explain, is_undecryptable, unknown_error
 
 StartChild = Callable[[Sequence[str], Mapping[str, str | None], Callable[[bytes], None]], Awaitable[Child]]
 """A function that starts a subprocess, given its command, changes to its environment, and a callback for stderr
@@ -48,8 +48,21 @@ _OPTIONS: Final = (
     # If the path is a file, rclone serves the folder around it. With any filter, it refuses to start instead.
     "--exclude=/no-file-of-capsa",
 )
-_DEFAULTS: Final = {"RCLONE_DRIVE_USE_TRASH": "false", "RCLONE_B2_HARD_DELETE": "true"}
-"""These variables make deletions permanent. If the service kept deleted files, a full target could free no space."""
+_DEFAULTS: Final = {
+    "RCLONE_B2_HARD_DELETE": "true",
+    "RCLONE_DRIME_HARD_DELETE": "true",
+    "RCLONE_DRIVE_USE_TRASH": "false",
+    "RCLONE_JOTTACLOUD_HARD_DELETE": "true",
+    "RCLONE_MEGA_HARD_DELETE": "true",
+    "RCLONE_PIKPAK_USE_TRASH": "false",
+    "RCLONE_QUATRIX_HARD_DELETE": "true",
+    "RCLONE_SUGARSYNC_HARD_DELETE": "true",
+    "RCLONE_YANDEX_HARD_DELETE": "true",
+}
+"""These variables make deletions permanent. If the service kept deleted files, a full target could free no space.
+
+OneDrive is left out, because its personal accounts do not support that option.
+"""
 _INHERITED: Final = re.compile(
     r"RCLONE_(CONFIG(_.+)?|PASSWORD_COMMAND|BWLIMIT|TPSLIMIT(_BURST)?|CA_CERT|CLIENT_(CERT|KEY)|USER_AGENT)"
 )
@@ -90,6 +103,8 @@ class Response(NamedTuple):
     """Whether the log has a cause for the failure."""
     error: CapsaError
     """The error to raise if the response is of no use."""
+    is_undecryptable: bool
+    """Whether the cause in the log is one that a crypt remote gives for a truncated file."""
 
 
 def rclone_environment() -> dict[str, str | None]:
@@ -97,6 +112,12 @@ def rclone_environment() -> dict[str, str | None]:
     ignored = [name for name in os.environ if name.startswith("RCLONE_") and not _INHERITED.fullmatch(name)]
     defaults = {name: os.environ.get(name, value) for name, value in _DEFAULTS.items()}
     return {**dict.fromkeys(ignored), **defaults}
+
+
+def _is_short(exchange: Exchange) -> bool:
+    """Whether a response has fewer bytes than it has announced, because the download has failed on the way."""
+    announced = exchange.headers.get(b"content-length")
+    return announced is not None and announced != b"%d" % sum(map(len, exchange.body))
 
 
 class RcloneProcess:
@@ -163,7 +184,8 @@ class RcloneProcess:
             if self.has_ended and not exchange.is_complete:
                 await self.close()
                 raise copy_error(self._failure) if self._failure else self._log.explain_exit()
-            if not (is_success := exchange.status in (HTTPStatus.OK, HTTPStatus.PARTIAL_CONTENT)):
+            is_success = exchange.status in (HTTPStatus.OK, HTTPStatus.PARTIAL_CONTENT)
+            if not is_success or (request.method == "GET" and _is_short(exchange)):
                 await asyncio.wait([logged], timeout=_LOG_SECONDS)
             cause = logged.result() if logged.done() else ""
         return Response(
@@ -174,7 +196,8 @@ class RcloneProcess:
             is_missing=exchange.status == HTTPStatus.NOT_FOUND and cause == NOT_FOUND,
             is_explained=bool(cause),
             error=explain(cause, is_upload=request.method == "POST")
-            or BucketError("A request of rclone to the remote has failed.", CHECK_HINT),
+            or unknown_error("A request of rclone to the remote has failed", cause),
+            is_undecryptable=is_undecryptable(cause),
         )
 
     async def _exchange(self, request: Request) -> Exchange:

@@ -16,7 +16,7 @@ from capsa.stores.bucket.base import ObjectInfo, UnreadableError
 from capsa.testing.swarm.targets.plans import BUCKET, REMOTE
 from capsa.testing.swarm.years.cluster import Cluster
 from capsa.testing.swarm.years.plans import RareEvent
-from capsa.testing.world.bucket import RequestFault, SimRemote, SimService
+from capsa.testing.world.bucket import CutEnd, RequestFault, SimRemote, SimService
 from capsa.testing.world.machines import REMOTE_PATIENCE_SECONDS
 from capsa.testing.world.places import SimDrive
 from capsa.testing.world.sources import seeded_rng
@@ -186,6 +186,7 @@ class MediaSet:
             cluster.patience_s = REMOTE_PATIENCE_SECONDS
             remote.service = SimService(rng := seeded_rng(cluster.plan.seed, "remote of years"))
             remote.service.misbehave(_LAG_SECONDS[0] if cluster.plan.friends else rng.choice(_LAG_SECONDS))
+            remote.service.cut_end = seeded_rng(cluster.plan.seed, "cut uploads").choice(list(CutEnd))
         self.clones: dict[str, Medium] = {}
         """For each cloned disk, by name, whichever of the original and the clone is not in use."""
         self.will_be_pulled = set[str]()
