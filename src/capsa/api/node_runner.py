@@ -30,6 +30,7 @@ from capsa.api.web.endpoint import save_address
 from capsa.core.drill import SAMPLE_SIZE
 from capsa.core.members.statements import check_name
 from capsa.core.store.owner_limits import parse_limit
+from capsa.core.targets.typed_places import check_is_no_server
 from capsa.core.text.quantities import check_rate_limit, parse_rate_limit, parse_size
 from capsa.errors import CapsaError, HomeInUseError, UsageError
 from capsa.net.base import Transport
@@ -142,6 +143,8 @@ def merge_settings(given: HomeSettings, root: Path) -> HomeSettings:
         raise UsageError(
             "The options of a bucket need the bucket itself.", at_terminal("Add --store s3://BUCKET/PREFIX.")
         )
+    if options.store and options.store != before.store and not options.store_endpoint:
+        check_is_no_server(options.store, "--store-")
     if options.store and (options.capacity if before.store else given.capacity) is None:
         raise UsageError(
             "A store in a bucket needs a capacity: the service bills by size.", at_terminal("Add --capacity 500GB.")

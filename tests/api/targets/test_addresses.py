@@ -122,7 +122,7 @@ async def test_the_notation_of_another_program_is_no_folder_even_if_one_has_that
     (tmp_path / typed).mkdir(parents=True)
     with pytest.raises(UsageError) as caught:
         await parse_address(typed, {})
-    assert "sftp://USER@HOST/PATH" in caught.value.hint
+    assert "sftp://" in caught.value.hint
     assert (await parse_address(f"./{typed}", {})).kind.is_path
 
 

@@ -1,4 +1,4 @@
-"""Read the address of a bucket, and its credentials. No error repeats the input: it may contain a secret."""
+"""Read the address of a bucket, and its credentials. No error repeats a part that may be a secret."""
 
 from __future__ import annotations
 
@@ -8,8 +8,9 @@ import unicodedata
 from ipaddress import ip_address
 from typing import Final
 
-from capsa.advice import advise, at_terminal
+from capsa.advice import advise
 from capsa.core.bucket.credential_files import FORM_HINT, SUBJECT, find_access_key
+from capsa.core.targets.typed_places import foreign_bucket
 from capsa.core.text.charsets import decode_text
 from capsa.errors import UsageError, reason_of
 from capsa.platform.files import open_file
@@ -25,13 +26,13 @@ _ENDPOINT: Final = re.compile(
 )
 
 
-def check_store(text: str) -> str:
-    """Validate and normalise an `s3://BUCKET/PREFIX` address. Raises `UsageError`."""
+def check_store(text: str, option_prefix: str = "--store-") -> str:
+    """Validate and normalise an `s3://BUCKET/PREFIX` address.
+
+    Raises `UsageError`, whose advice names the options that begin with `option_prefix`.
+    """
     if not (match := _STORE.fullmatch(text.strip())):
-        raise UsageError(
-            "The store is not an address like s3://BUCKET/PREFIX.",
-            at_terminal("The service's address belongs in --store-endpoint."),
-        )
+        raise foreign_bucket(text, option_prefix)
     parts = [part for part in unicodedata.normalize("NFC", match[2] or "").split("/") if part]
     prefix = "/".join(parts)
     if {".", ".."} & {*parts} or not re.fullmatch(r"[\w ./=-]*", prefix) or len(prefix.encode()) > _PREFIX_SIZE_MAX:

@@ -5,24 +5,36 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import aclosing, suppress
 from functools import partial
 from pathlib import Path
 from typing import Final, TypedDict
 
 from msgspec.structs import replace
 
-from capsa.advice import Advice, at_terminal
+from capsa.advice import Advice, advise, at_terminal
 from capsa.api.home.bucket_settings import check_endpoint, check_region, check_store
 from capsa.api.home.places import absolute
-from capsa.api.home.target_places import ADAPTERS
+from capsa.api.home.target_places import ADAPTERS, SystemPlaces
 from capsa.api.keywords import check_keywords
 from capsa.core.control.targets import TargetAddress
-from capsa.core.target_kinds import S3_KIND, SFTP_KIND
+from capsa.core.target_kinds import RCLONE_KIND, S3_KIND, SFTP_KIND
 from capsa.core.targets.layout import DESCRIPTOR, DESCRIPTOR_COPY, FOLDER, is_target_id
-from capsa.core.targets.typed_places import looks_remote, missing_prefix, not_a_target, read_typed_place
-from capsa.errors import UnreachableError, UsageError
+from capsa.core.targets.rclone_location import RcloneLocation, parse_rclone_location
+from capsa.core.targets.restic_location import advise_to_write
+from capsa.core.targets.sftp_location import parse_sftp_location
+from capsa.core.targets.typed_places import (
+    advise_on_dotted_bucket,
+    check_is_no_server,
+    looks_remote,
+    missing_prefix,
+    not_a_target,
+    read_typed_place,
+)
+from capsa.errors import CapsaError, OverstrainedError, UnreachableError, UsageError
 from capsa.platform.machine.drives import disk_of, mount_of
+from capsa.shell import quote
+from capsa.stores.targets.contents import read_descriptor
 from capsa.stores.targets.directory import in_own_thread
 
 _ANSWER_SECONDS: Final = 20.0
@@ -41,28 +53,35 @@ class BucketArguments(TypedDict, total=False):
     """A file with the access key. Without one, the node reads `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`."""
 
 
-async def parse_address(place: str | os.PathLike[str], service: BucketArguments) -> TargetAddress:
+async def parse_address(
+    place: str | os.PathLike[str], service: BucketArguments, known: Sequence[TargetAddress] = ()
+) -> TargetAddress:
     """Return the address of a target; raises `UsageError`. A folder need not exist: its disk may be unplugged.
 
-    A place inside a target stands for that target, so that no target is created within another one.
+    A place inside a target stands for that target, so that no target is created within another one. `known` has the
+    addresses of this computer's targets, whose settings complete the result.
     """
     check_keywords(service, BucketArguments.__annotations__)
     kind, text = read_typed_place(os.fspath(place))
     if kind is S3_KIND:
         credentials = os.fsencode(absolute(os.fspath(service["credentials"]))) if service.get("credentials") else b""
         endpoint, region = check_endpoint(service.get("endpoint", "")), check_region(service.get("region", ""))
-        return TargetAddress(_enclosing_prefix(check_store(text)).encode(), b"", endpoint, region, credentials)
+        store = _enclosing_prefix(check_store(text, "--"))
+        address = with_known_service(TargetAddress(store.encode(), b"", endpoint, region, credentials), known)
+        if not address.endpoint and all(one.location != address.location for one in known):
+            check_is_no_server(store, "--")
+        return address
     if not text or "\0" in text or len(os.fsencode(text)) > _PATH_SIZE_MAX:
         raise not_a_target()
     if any(service.values()):
         raise UsageError("An endpoint, a region and credentials are only for a target in a bucket.", "Leave them out.")
     if not kind.is_path:
         parse = ADAPTERS[kind].parse
-        return TargetAddress(str(parse(_enclosing_location(str(parse(text))))).encode())
+        return with_known_service(TargetAddress(str(parse(_enclosing_location(str(parse(text))))).encode()), known)
     try:
         async with asyncio.timeout(_ANSWER_SECONDS):
             if looks_remote(text) and not await in_own_thread(partial(os.path.isdir, text)):
-                raise missing_prefix()
+                raise missing_prefix(text)
             path = await in_own_thread(lambda: _enclosing_folder(Path(os.path.realpath(absolute(text)))))
     except TimeoutError:
         raise UnreachableError(f"{text} does not answer.", "Check the share and the network.") from None
@@ -117,7 +136,58 @@ def advise_on_missing_folder(address: TargetAddress) -> Advice:
     """Suggest `/~/` for an absolute SFTP path, in case the home directory was meant; else return empty advice."""
     if address.kind is not SFTP_KIND or b"/~/" in address.location + b"/":
         return Advice()
-    return Advice.of("This path starts at the server's root. For a path in your login folder, put /~/ before it.")
+    location = parse_sftp_location(os.fsdecode(address.location))
+    in_login_folder = str(replace(location, path=f".{location.path}"))
+    return advise(
+        "This path starts at the server's root. For a path in your login folder, write: {word}",
+        web="This path starts at the server's root. For a path in your login folder, enter {text}",
+        word=quote(in_login_folder),
+        text=in_login_folder,
+    )
+
+
+def advise_on_refused_bucket(address: TargetAddress, error: CapsaError) -> Advice:
+    """Suggest an endpoint if Amazon S3 has refused a bucket whose name may be a server's; else return empty advice."""
+    if address.kind is not S3_KIND or address.endpoint or not isinstance(error, OverstrainedError):
+        return Advice()
+    return advise_on_dotted_bucket(address.location.decode())
+
+
+async def check_new_location(address: TargetAddress) -> None:
+    """Raise `UsageError` if a target would be created in another folder of an rclone remote than its owner expects.
+
+    A target that exists at such a location is accepted, because earlier releases have created some there.
+    """
+    if address.kind is not RCLONE_KIND:
+        return
+    folders = list[Path]()
+    with suppress(OSError, TimeoutError):
+        async with asyncio.timeout(_ANSWER_SECONDS):
+            folders = await _follow_remote(address, "")
+    if refusal := _refuse_rclone_path(parse_rclone_location(os.fsdecode(address.location)), folders):
+        async with aclosing(SystemPlaces()) as places:
+            if await read_descriptor(places, address) is None:
+                raise refusal
+
+
+def _refuse_rclone_path(location: RcloneLocation, folders: Sequence[Path]) -> UsageError | None:
+    """Return the error for a misleading path, if it is one. `folders` are the local folders to which it leads."""
+    first, _, below = location.path.removeprefix("/").partition("/")
+    is_local = Path(location.path) in folders
+    if first == "~":
+        meant = (Path.home() / below).as_posix() if is_local else below
+        return UsageError(
+            "rclone does not expand ~, and would create a folder of that name.",
+            advise_to_write(str(replace(location, path=meant))),
+        )
+    if all(folder.is_absolute() for folder in folders):
+        return None
+    return UsageError(
+        "This location leads to a relative path on this computer, so it would depend on the current folder.",
+        advise_to_write(str(replace(location, path=absolute(location.path or ".").as_posix())))
+        if is_local
+        else "Give the remote an absolute path with 'rclone config'.",
+    )
 
 
 def with_known_service(address: TargetAddress, known: Sequence[TargetAddress]) -> TargetAddress:

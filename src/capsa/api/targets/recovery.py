@@ -14,7 +14,7 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.home.create import SourceReport
 from capsa.api.home.target_places import SystemPlaces
 from capsa.api.runtime import SystemClock, SystemEntropy
-from capsa.api.targets.addresses import advise_on_missing_folder, is_on_same_disk
+from capsa.api.targets.addresses import advise_on_missing_folder, advise_on_refused_bucket, is_on_same_disk
 from capsa.api.targets.listing import ask_targets, check_node_knows
 from capsa.api.targets.tasks import note_shared_disk, run_task
 from capsa.client.scan.jobs import Progress, ignore_progress
@@ -29,7 +29,7 @@ from capsa.core.targets.state import state_key
 from capsa.core.text.quantities import count_of, show_age, show_size
 from capsa.core.text.times import rfc3339, show_moment
 from capsa.errors import FormatError, IntegrityError, NotFoundError, RefusedError
-from capsa.stores.bucket.base import UnreadableError
+from capsa.stores.bucket.base import BucketRefusedError, UnreadableError
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import Places, read_descriptor
 from capsa.stores.targets.directory import AbsentError, OutOfReachError
@@ -152,6 +152,9 @@ async def _read_own_descriptor(
             error.advice += IF_DESCRIPTOR_IS_LOST
             raise
         descriptor = None
+    except BucketRefusedError as error:
+        error.advice += advise_on_refused_bucket(address, error)
+        raise
     if descriptor is None:
         # `parse_address` cuts the id off a path inside a target. If the id is still there, the path is not in one.
         if is_target_id(last_name) and not place.endswith(last_name):

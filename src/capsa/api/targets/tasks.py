@@ -15,9 +15,10 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.targets.addresses import (
     BucketArguments,
     advise_on_missing_folder,
+    advise_on_refused_bucket,
+    check_new_location,
     is_on_same_disk,
     parse_address,
-    with_known_service,
 )
 from capsa.api.targets.disks import check_parity_choice, warn_of_file_system
 from capsa.api.targets.inheritance import count_catalogs_from_targets, count_inherited
@@ -110,12 +111,14 @@ async def add_target(
     lines = await ask_targets(connection)
     if source is not None and (known := find_target(lines, os.fspath(place))):
         return AddedTarget((await describe_targets(connection, [known]))[0], new=False, size=0)
-    address = with_known_service(await parse_address(place, service), [line.address for line in lines])
+    address = await parse_address(place, service, [line.address for line in lines])
     await check_parity_choice(connection, address, parity)
     await check_node_knows(connection, address.kind)
     if source is not None and (known := _find_on_server(lines, address)):
         # The server is not asked yet, so that the snapshot is made even if the server refuses or hangs.
         return AddedTarget((await describe_targets(connection, [known]))[0], new=False, size=0)
+    if all(line.address.location != address.location for line in lines):
+        await check_new_location(address)
     shares_disk = await is_on_same_disk(address, source or connection.home.root)
     request = AddTarget(
         address, state_key(connection.keys), name.strip(), bin_days or 0, shares_disk, source is None, parity
@@ -125,6 +128,7 @@ async def add_target(
     except CapsaError as error:
         if is_missing_folder(error):
             raise _refuse_missing_folder(os.fspath(place), address, lines) from None
+        error.advice += advise_on_refused_bucket(address, error)
         raise
     if not added.line.is_present and source is None:
         raise _refuse_empty_place(os.fspath(place), address.kind, added.line.name)

@@ -6,7 +6,8 @@
 - `update_plan` decides what follows the copying: another attempt, garbage collection, or a report of failure.
 - `record` tells the owner's other computers which targets a computer uses.
 - `sidecars` is the format of parity, `raid6` is its arithmetic, and `corrections` counts the corrected bad sectors.
-- `typed_places`, `sftp_location` and `rclone_location` parse locations. `skipped` reports unusable files.
+- `typed_places`, `sftp_location` and `rclone_location` parse locations, and `restic_location` translates restic's.
+- `skipped` reports unusable files.
 
 May use, of the packages beside it: `backup`, `bucket`, `catalog`, `control`, `files`, `text`.
 """

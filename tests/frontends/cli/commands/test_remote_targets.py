@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import zipfile
+from pathlib import Path
 from unittest.mock import AsyncMock
 
 import pytest
@@ -11,6 +12,7 @@ from msgspec.structs import replace
 import capsa
 from capsa.api.home import target_places
 from capsa.core.encoding import encode
+from capsa.core.target_kinds import RCLONE_KIND
 from capsa.core.targets.record import TargetsRecord
 from capsa.frontends.cli.exits import Exit
 from capsa.stores.bucket.base import BucketRefusedError
@@ -172,6 +174,32 @@ def test_no_command_repeats_a_password_in_a_location(ann, server, place):
     outcomes += [ann("target", action, place, code=Exit.NOT_FOUND) for action in ("sync", "remove")]
     outcomes += [ann.backup("--to", place, code=Exit.USAGE), ann.recover(place, code=Exit.USAGE)]
     assert "hunter2" not in str([(one.stderr, one.documents) for one in outcomes]) and not server.requests
+
+
+@pytest.mark.parametrize(
+    ("place", "folder", "advice"),
+    [
+        ("rclone:nas:~/attic", None, "write: rclone:nas:attic"),
+        ("rclone:nas:/~/attic", None, "write: rclone:nas:attic"),
+        ("rclone:disk:~/attic", "~/attic", "write: rclone:disk:{folder}/user/attic"),
+        ("rclone:disk:attic", "attic", "write: rclone:disk:{folder}/attic"),
+        ("rclone:alias:attic", "backups/attic", "Give the remote an absolute path with 'rclone config'."),
+    ],
+)
+def test_a_misleading_rclone_path_gets_no_new_target_but_keeps_its_old_one(
+    ann, server, monkeypatch, place, folder, advice
+):
+    monkeypatch.chdir(ann.folder)
+    monkeypatch.setenv("HOME", str(ann.folder / "user"))
+    target_places.ADAPTERS[RCLONE_KIND].find_local_folders.return_value = [Path(folder)] if folder else []
+    for refused in (ann.backup("--to", place, code=Exit.USAGE), ann("target", "add", place, code=Exit.USAGE)):
+        assert advice.format(folder=ann.folder) in str(refused) and not files_of(server.folder)
+    ann.backup("--to", server.folder)
+    ann.recover(server.folder, "--replaces", "Ann")
+    ann("target", "remove", "server")
+    ann("target", "add", place)
+    ann.recover(place)
+    assert ann.restored() == read(ann.docs)
 
 
 def test_a_support_bundle_names_no_server_or_account(ann, server):

@@ -54,7 +54,7 @@ async def use_target(
 async def _check_is_mounted(
     connection: CommandContext, place: str | os.PathLike[str], service: BucketArguments, left: Sequence[OtherTarget]
 ) -> None:
-    address = await parse_address(place, service)
+    address = await parse_address(place, service, [line.address for line in await ask_targets(connection)])
     expected = next((one for one in left if one.location == os.fsdecode(address.location)), None)
     if expected is None or not address.kind.may_be_absent:
         return

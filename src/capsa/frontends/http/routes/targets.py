@@ -46,7 +46,7 @@ class TargetPlace(Struct, frozen=True):
         else:
             kind, place = read_typed_place(bare)
             if kind.is_path:
-                raise missing_prefix()
+                raise missing_prefix(bare)
         credentials = self.credentials and str(typed_folder(self.credentials))
         return place, BucketArguments(endpoint=self.endpoint, region=self.region, credentials=credentials)
 
