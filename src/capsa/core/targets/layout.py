@@ -33,6 +33,8 @@ STATES: Final = "states"
 SPARES: Final = "spare-states"
 SIDECARS: Final = "parity"
 RESERVE: Final = "reserve"
+PROBE: Final = "probe-"
+"""How the name of a file begins that exists for a moment, to find out whether two locations lead to one folder."""
 VERSION: Final = 1
 ID_SIZE: Final = 8
 NAME_SIZE_MAX: Final = 64

@@ -19,7 +19,7 @@ from capsa.core.copies.grades import TARGETS_MAX
 from capsa.core.ids import ClaimId
 from capsa.core.messages import LIST_MAX
 from capsa.core.target_kinds import KINDS
-from capsa.core.targets.layout import ID_SIZE, NAME_SIZE_MAX, VERSION, Descriptor
+from capsa.core.targets.layout import FOLDER, ID_SIZE, NAME_SIZE_MAX, VERSION, Descriptor
 from capsa.core.targets.typed_places import default_name
 from capsa.core.text.advice import DISCONNECTED_HINT, OLDER_COPY_HINT, UNPLUGGED_HINT
 from capsa.core.text.quantities import join
@@ -33,10 +33,12 @@ from capsa.node.targets.registry import Listing, TargetRecord
 from capsa.platform.folders import last_name
 from capsa.runtime import concurrently
 from capsa.stores.bucket.requests import Requests
+from capsa.stores.targets.aliases import is_same_folder
 from capsa.stores.targets.contents import create_target, read_descriptor
 from capsa.stores.targets.directory import AbsentError, OutOfReachError
 from capsa.suppression import suppress_and_log
 
+_PROBE_SIZE: Final = 16
 _ANSWER_SECONDS: Final = 0.25
 """How long a poll waits for a task to finish before it replies with the task's progress."""
 
@@ -255,7 +257,8 @@ class TargetHandlers(Component):
     async def _check_is_no_clone(self, known: TargetRecord, message: t.AddTarget) -> None:
         """Raise `RefusedError` if a known target turns up at a second place, and has not simply moved there.
 
-        Both places would share one record, so one of them would silently stop being updated.
+        Both places would share one record, so one of them would silently stop being updated. A second name for the
+        same folder is no second place.
         """
         if message.address.location == known.address.location:
             return
@@ -263,7 +266,8 @@ class TargetHandlers(Component):
         with suppress_and_log(CapsaError, reason="A target whose old place cannot be read counts as moved."):
             there = await read_descriptor(self._keeper.places, known.address)
             is_at_both_places = there is not None and there.id == known.id
-        if is_at_both_places or message.name.casefold() not in ("", known.name.casefold()):
+        is_renamed = message.name.casefold() not in ("", known.name.casefold())
+        if is_renamed or (is_at_both_places and not await self._is_second_name(known, message.address)):
             raise RefusedError(
                 f"This is {known.name} or a copy of it, and capsa cannot update a copy as a second target.",
                 "For a second target, add an empty folder."
@@ -274,6 +278,13 @@ class TargetHandlers(Component):
                     how="without --name" if message.name else "again",
                 ),
             )
+
+    async def _is_second_name(self, known: TargetRecord, address: t.TargetAddress) -> bool:
+        original, other = (
+            Requests(self._keeper.places.open(one, f"{FOLDER}/{known.id}"), self._clock, self._entropy)
+            for one in (known.address, address)
+        )
+        return await is_same_folder(original, other, self._entropy.take(_PROBE_SIZE))
 
     async def _create(self, message: t.AddTarget) -> Descriptor:
         config, address = self._config, message.address

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import zipfile
 from pathlib import Path
 from unittest.mock import AsyncMock
@@ -200,6 +201,18 @@ def test_a_misleading_rclone_path_gets_no_new_target_but_keeps_its_old_one(
     ann("target", "add", place)
     ann.recover(place)
     assert ann.restored() == read(ann.docs)
+
+
+@pytest.mark.parametrize("alias", ["sftp://zelda@quokka-by-tunnel/srv/attic", "rclone:quokka:attic"])
+def test_a_second_name_of_a_server_is_used_but_a_copy_is_refused_and_left_unchanged(ann, server, alias):
+    ann.backup("--to", NAS)
+    ann.backup("--to", alias)
+    copy = shutil.copytree(server.folder, ann.folder / "disks" / "copy")
+    before = files_of(copy)
+    ann("target", "add", copy, code=Exit.REFUSED)
+    ann("target", "add", NAS, "--name", "second", code=Exit.REFUSED)
+    assert [one["location"] for one in ann("target", "list").documents] == [alias]
+    assert files_of(copy) == before and not [*server.folder.rglob("probe*")]
 
 
 def test_a_support_bundle_names_no_server_or_account(ann, server):
