@@ -16,6 +16,7 @@ from capsa.stores.bucket.base import BucketError, BucketRefusedError, Unreadable
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.directory import OutOfReachError, RemoteAbsentError
 from capsa.stores.targets.remote.rclone import RcloneRemote
+from capsa.stores.targets.remote.rclone_log import explain
 from capsa.testing.targets import TARGET_CHECKS
 from tests.stores.bucket.steps import virtual
 from tests.stores.targets.remote.fake_rclone import FakeRclone
@@ -260,3 +261,30 @@ async def test_a_cancelled_write_cannot_undo_a_later_one(seconds, processes):
         await put(Requests(bucket, SystemClock(), SystemEntropy()))  # the attempt that kills rclone fails
         await asyncio.sleep(seconds)
         assert await get(bucket) and len(rclone.children) == processes
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        'failed to open directory "id/files": open /srv/id/files: permission denied',
+        'failed to get info about directory entry "/srv/id/files/b": lstat /srv/id/files/b: input/output error',
+    ],
+)
+@virtual
+async def test_a_listing_fails_if_rclone_has_logged_that_it_left_out_files(message):
+    async with opened() as (rclone, bucket):
+
+        async def answer(*request):
+            rclone.children[-1].log(json.dumps({"level": "error", "msg": message, "object": "id/files"}).encode())
+            return await rclone.answer_honestly(*request)
+
+        rclone.answer = answer
+        with pytest.raises(BucketError):
+            await page(bucket)
+        assert await get(bucket)
+
+
+@pytest.mark.parametrize(("reason", "is_final"), [("read f: input/output error", True), ("connection lost", False)])
+def test_a_download_is_not_repeated_if_the_servers_disk_has_failed(reason, is_final):
+    error = explain(f"Didn't finish writing GET request (wrote 0/9 bytes): {reason}")
+    assert isinstance(error, BucketRefusedError) == is_final

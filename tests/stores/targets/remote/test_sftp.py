@@ -272,3 +272,13 @@ async def test_a_slow_connection_is_kept_and_serves_small_requests_during_upload
     assert not uploads.done()
     await uploads
     assert len(server.connections) == 1
+
+
+@simulated
+async def test_a_read_that_the_server_has_failed_is_not_repeated_but_a_failed_open_is(server):
+    await server.bucket.put("a/b", [b"data"])
+    for request, is_final in (("read", True), ("open", False)):
+        server.intercept = {request: status(4)}.get
+        with pytest.raises(BucketError) as caught:
+            await server.bucket.get("a/b", 0, 4)
+        assert (type(caught.value) is BucketRefusedError) == is_final

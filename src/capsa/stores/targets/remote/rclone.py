@@ -166,8 +166,10 @@ class RcloneBucket:
     async def _list(self, folder: str) -> dict[str, int]:
         """Return the sizes of the files in a folder, by their names. `folder` is empty, or ends with a slash."""
         request = Request("GET", self._prefix + folder, _LISTING_HEADERS, size_max=_LISTING_SIZE_MAX)
-        if not (response := await self._remote.ask(request)).is_success:
-            # Even the status 404 is a failure here, because rclone lists a missing folder as an empty one.
+        response = await self._remote.ask(request)
+        # Even the status 404 is a failure here, because rclone lists a missing folder as an empty one. A success with a
+        # logged error lacks files. rclone logs that before it responds.
+        if not response.is_success or response.is_explained:
             raise response.error
         try:
             entries = msgspec.json.decode(response.body, type=list[_Entry])

@@ -29,6 +29,8 @@ _FAILED_REQUEST: Final = re.compile(
 )
 """How a message on a failed request begins. The rest is the cause, and the method is GET unless the group has one."""
 
+_SKIPPED_ENTRIES: Final = re.compile(r"failed to (open directory|get info about directory entry) ")
+"""How a message begins if rclone's local backend leaves files out of a listing, which it still reports as a success."""
 _UNDECRYPTABLE: Final = re.compile(
     r"failed to authenticate decrypted block|truncated block header|too short to be encrypted"
     r"|^(Get request open error|Didn't finish writing GET request \([^)]*\)): unexpected EOF$"
@@ -76,6 +78,10 @@ _CAUSES: Final[dict[str, CapsaError]] = {
     ),
     r"413 (Request Entity|Payload|Content) Too Large": BucketRefusedError(
         "The remote's server refuses files of the size that capsa writes.", "Raise the server's limit for uploads."
+    ),
+    # The server's drive has already repeated the read, and would take as long to fail again.
+    r"^Didn't finish writing GET.*(input/output error|SSH_FX_FAILURE)": BucketRefusedError(
+        "The remote's server cannot read a file.", "Check its disks."
     ),
     r"Internal Server Error|Bad Gateway|Service Unavailable|Gateway Time-?out|error 50\d\b": BucketError(
         "The remote's service is busy or down.", WAIT_HINT
@@ -130,9 +136,14 @@ class RcloneLog:
             line = _Line(data.decode(errors="replace"), "debug" if b" DEBUG : " in data else "")
         if failed := _FAILED_REQUEST.match(line.msg):
             request = (failed[1] or "GET").upper(), line.object
-            for cause, watched in self._watchers.items():
-                if watched == request and not cause.done():
+            for cause, (method, path) in self._watchers.items():
+                if (method, path.strip("/")) == request and not cause.done():
                     cause.set_result(line.msg[failed.end() :])
+        elif _SKIPPED_ENTRIES.match(line.msg):
+            # The message may name a subfolder, or an encrypted name, so it counts for every running listing.
+            for cause, (_, path) in self._watchers.items():
+                if path.endswith("/") and not cause.done():
+                    cause.set_result(line.msg)
         elif line.level not in ("debug", "info") and not line.object:
             self._last_messages.append(line.msg)
 
@@ -140,7 +151,7 @@ class RcloneLog:
     def watch(self, method: str, path: str) -> Iterator[asyncio.Future[str]]:
         """Yield a future for the next cause that is logged for a request with this method and path."""
         cause: asyncio.Future[str] = asyncio.get_running_loop().create_future()
-        self._watchers[cause] = method, path.strip("/")
+        self._watchers[cause] = method, path
         try:
             yield cause
         finally:

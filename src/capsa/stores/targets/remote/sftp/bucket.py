@@ -112,7 +112,12 @@ class SftpBucket:
                 if not (found := await attributes_of(session, status)) or (size := file_size(found)) is None:
                     return None
                 handle = await session.expect(Handle, opening)
-                return await read_range(session, handle, start, stop, size), ObjectInfo(name, size, "")
+                try:
+                    return await read_range(session, handle, start, stop, size), ObjectInfo(name, size, "")
+                except StatusError as error:
+                    # The server's drive has already repeated the read, and would take as long to fail again.
+                    failure = _explain(error.status)
+                    raise BucketRefusedError(failure.message, failure.advice) from None
 
     async def page(self, folder: str, after: str) -> list[ObjectInfo]:
         async with self._remote.connected() as session:
