@@ -1,6 +1,6 @@
 """The layer that needs the owner's keys: it encrypts and decrypts files, and signs claims and catalog heads.
 
-It stores and fetches everything through the local node, to which `link` connects.
+It stores and fetches everything through the local node, to which `link` connects. `waits` keeps slow requests alive.
 
 - A backup passes through the stages `scan` → `changes` → `encode` → `claim` → `commit` → `listings`. `puts` runs the
   stages up to the commit, for backups and all other writes. `snapshots` runs the last stage.

@@ -10,6 +10,7 @@ from typing import Final, TypeVar
 from capsa.advice import advise
 from capsa.client.gaps import GapLog
 from capsa.client.pack_cache import PackCache
+from capsa.client.waits import WaitWatcher
 from capsa.core.batches import unpack
 from capsa.core.catalog.chains import TellChain
 from capsa.core.catalog.entries import Entry
@@ -18,14 +19,14 @@ from capsa.core.control.packs import CheckFormats
 from capsa.core.ids import BlockId, Buffer
 from capsa.core.keys import OwnerKeys
 from capsa.core.messages import Got, GotSeveral, Message
-from capsa.errors import LostConnectionError, ProtocolError, UnknownKindError, UnreachableError
+from capsa.errors import DeadlineError, LostConnectionError, ProtocolError, UnknownKindError, UnreachableError
 from capsa.net.rpc import Reply
 from capsa.net.session import Handler, Session
 
 PATIENCE_SECONDS = 30.0
 """How long a command waits for a node that vanished."""
 ANSWER_SECONDS = 600.0
-"""The timeout for any request to the local node. It is long, as a commit may wait for several slow holders."""
+"""The timeout for a request to a node that transfers nothing. It is long, as a commit may wait for several holders."""
 _RETRY_SECONDS = 0.2
 _QUESTIONS: Final = frozenset((Fetch, Heads, TellChain, CheckFormats))
 """The request types that bypass the socket if the node runs in the same event loop.
@@ -70,6 +71,8 @@ class ControlClient:
         """A callback that gets the new entries after each catalog commit over this connection."""
         self.shortcut: Handler | None = None
         """The node's request handler, if it runs in this event loop. Calling it halves the cost of a small read."""
+        self.waits = WaitWatcher(connect, ANSWER_SECONDS)
+        """Extends the timeouts of requests during slow transfers, if the client's owner runs it."""
         self._packs = PackCache()
         self.gaps = GapLog()
         """The log of catalogs that could not be read over this connection, for warnings about incomplete results."""
@@ -88,7 +91,7 @@ class ControlClient:
 
         Use this if it needs a lock that the session holds.
         """
-        return _expected(await session.call(message, timeout=ANSWER_SECONDS), answer)
+        return _expected(await self._call_patiently(session, message, ()), answer)
 
     async def fetch(self, block: BlockId, size: int = 0, /, *, keep: bool = False) -> memoryview:
         """Return a block's bytes, which the node gets from its store or another node, and verifies against the id.
@@ -119,10 +122,11 @@ class ControlClient:
             try:
                 session = await self._open()
                 if self.shortcut is not None and type(message) in _QUESTIONS:
-                    body, parts = await self.shortcut(session, message, memoryview(b""))
+                    with self.waits.watching():
+                        body, parts = await self.shortcut(session, message, memoryview(b""))
                     reply = Reply(body, memoryview(parts[0] if parts else b""))
                 else:
-                    reply = await session.call(message, payload, timeout=ANSWER_SECONDS)
+                    reply = await self._call_patiently(session, message, payload)
                 self._has_waited_in_vain = False
                 return _expected(reply, answer), reply.payload, session
             except LostConnectionError:
@@ -140,6 +144,14 @@ class ControlClient:
                 raise UnknownKindError(
                     "The running node is older than this command.", "Restart it with this version of capsa."
                 ) from None
+
+    async def _call_patiently(self, session: Session, message: Message, payload: Sequence[Buffer]) -> Reply:
+        try:
+            async with asyncio.timeout(ANSWER_SECONDS) as deadline:
+                with self.waits.watching(deadline):
+                    return await session.call(message, payload, timeout=None)
+        except TimeoutError:
+            raise DeadlineError(f"No answer came within {ANSWER_SECONDS:g} seconds.") from None
 
     def close(self) -> None:
         """End the session."""

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import ExitStack, asynccontextmanager, closing, nullcontext
+from contextvars import ContextVar
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeAlias
@@ -44,6 +46,9 @@ if TYPE_CHECKING:
 SETTLE_SECONDS: Final = 5.0
 """How long a command that runs its own temporary node waits to reach other members before it proceeds."""
 _ADMISSION_POLL_SECONDS: Final = 0.1
+
+report_outage: Final = ContextVar[Callable[[str], None]]("report_outage", default=logging.getLogger(__name__).warning)
+"""The function that gets a sentence when the node begins to wait for an outage to end. A frontend may set its own."""
 
 Unlock: TypeAlias = Callable[[DataDirectory, ControlClient], Awaitable[OwnerKeys]]
 """A function that unlocks the owner's keys, or gets them from the node if it has them. It raises `LockedError`."""
@@ -176,6 +181,7 @@ async def connect_home(
             session, facts = joined or await _connect_with_retries(home)
             link = link_to_node(home, session, patience=PATIENCE_SECONDS, on_lost=on_lost)
             catalog, commits = CatalogCache(SpentIndex(home.root)), CommitQueue()
+            watching = group.create_task(link.waits.run(report_outage.get()))
             try:
                 keys = None if unlock is None else await unlock(home, link)
                 facts = facts if lasting else await _wait_until_settled(link, facts, settle)
@@ -185,6 +191,7 @@ async def connect_home(
                     )
             finally:
                 await commits.close()
+                watching.cancel()
                 catalog.clear()
                 link.close()
                 done.set()

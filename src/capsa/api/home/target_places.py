@@ -22,6 +22,7 @@ from capsa.core.targets.sftp_location import parse_sftp_location
 from capsa.platform.machine.drives import other_mounts, suppress_drive_dialogs
 from capsa.runtime import concurrently
 from capsa.stores.bucket.base import Bucket, BucketRefusedError
+from capsa.stores.bucket.pacing import Pacer
 from capsa.stores.targets.connections import Remote, SharedRemote
 from capsa.stores.targets.contents import BorrowedDisk
 from capsa.stores.targets.directory import DirectoryBucket
@@ -86,6 +87,7 @@ class SystemPlaces:
         self._authorities = authorities
         self._buckets: dict[tuple[TargetAddress, str], Bucket] = {}
         self._remotes: dict[str, SharedRemote] = {}
+        self._s3_pacers: dict[TargetAddress, Pacer] = {}
 
     def open(self, address: TargetAddress, folder: str = "") -> Bucket:
         if len(self._buckets) > 4 * _MOUNTS_MAX:
@@ -112,7 +114,8 @@ class SystemPlaces:
 
         credentials = partial(read_credentials, os.fsdecode(address.credentials))
         region = region_of(address.region)
-        bucket = S3Bucket(store, address.endpoint, region, credentials, read_authorities(self._authorities))
+        pacer = self._s3_pacers.setdefault(address, Pacer(shows_downloads=True, is_remote_target=True))
+        bucket = S3Bucket(store, address.endpoint, region, credentials, read_authorities(self._authorities), pacer)
         bucket.check()
         return bucket
 

@@ -739,6 +739,7 @@ _REPLIES: Replies = {
     targets.AddTarget: targets.TargetAdded,
     targets.WorkOnTarget: targets.TargetWork,
     targets.ListTargetKinds: targets.TargetKinds,
+    targets.DescribeWaits: targets.Waits,
     targets.RelyOnTarget: Done,
     targets.AcknowledgeCorrections: Done,
     targets.RemovalsCopied: Done,

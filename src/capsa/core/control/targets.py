@@ -379,6 +379,20 @@ class TargetKinds(Message, frozen=True, array_like=True):
     names: Annotated[tuple[Text, ...], Meta(max_length=64)]
 
 
+class DescribeWaits(Message, frozen=True, array_like=True):
+    """Ask why the node may be slow to answer other requests. The reply is `Waits`."""
+
+    code = 352
+
+
+class Waits(Message, frozen=True, array_like=True):
+    code = 353
+    is_transferring: bool
+    """Whether requests to other computers are under way, or wait out an outage. Each of them has its own deadline."""
+    silent: Annotated[tuple[Text, ...], Meta(max_length=TARGETS_MAX)] = ()
+    """The names of the places whose outage the node is waiting out."""
+
+
 class SeenCorrections(Struct, frozen=True, array_like=True):
     """The number of bad sectors, corrected by parity on one target, that the owner acknowledges."""
 

@@ -72,11 +72,12 @@ def _run_command(options: Namespace, screen: Screen) -> int:
     read_local_paths_as_stored(options)
     code = load(options.command).main(options, screen)
     if isinstance(code, Coroutine):
-        from capsa.frontends.cli.gaps import run_reporting_gaps
-
         # Imported lazily, because help needs no event loop.
+        from capsa.api.home.connection import report_outage
+        from capsa.frontends.cli.gaps import run_reporting_gaps
         from capsa.frontends.cli.runner import run
 
+        report_outage.set(screen.note)
         code = run(run_reporting_gaps(code, options, screen))
     return code or Exit.DONE
 

@@ -25,19 +25,22 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.targets.parity_records import ParityRecords
 from capsa.runtime import concurrently, in_parallel, loop_time
 from capsa.stores.bucket.base import Bucket, BucketError, BucketRefusedError, MissingBucketError
+from capsa.stores.bucket.pacing import Pacer, pacer_of
 from capsa.stores.bucket.requests import AT_ONCE, Requests
 from capsa.stores.targets.contents import Places, Subfolder, read_descriptor
 from capsa.stores.targets.correction import Spawn
 from capsa.stores.targets.directory import AbsentError, absence_of
 from capsa.stores.targets.parity import ParityBucket, ParityContext
 from capsa.stores.targets.states import StateCache, StateListing, list_states
-from capsa.stores.targets.store import DiskFolder, TargetStore, list_known_objects, remove_local_files
+from capsa.stores.targets.store import DiskFolder, TargetStore, has_object_table, list_known_objects, remove_local_files
 from capsa.suppression import suppress_and_log
 
 _LOOK_AGAIN_SECONDS: Final = 2.0
 """How long a target's absence is cached, so that a restore does not search for it once per block."""
 _TRY_AGAIN_SECONDS: Final = 60.0
 """How long the failure of a target is cached, because a hanging network share takes long to time out."""
+_LISTING_SECONDS: Final = 120.0
+"""How long a listing is reused. After a longer backup, a second one costs little, and shows that its objects stayed."""
 _log = logging.getLogger(__name__)
 _REFILL: Final = advise("Run `capsa target sync` to fill it again.", web="Update it to fill it again.")
 
@@ -74,6 +77,8 @@ class _OpenStore(Struct):
     """Whether the store has been used since the last check for idle stores."""
     is_stale: bool = False
     """Whether the store must be reopened before its next use, because it has failed or the target has moved."""
+    listed_until: float = -math.inf
+    """The event loop's time until which the next update may rely on the listing with which the store was opened."""
 
 
 class TargetConnection(Component):
@@ -160,6 +165,13 @@ class TargetConnection(Component):
         """Return a client for reading and writing the files in the target's folder."""
         return Requests(self._open_bucket(), self._clock, self._entropy)
 
+    @property
+    def pacer(self) -> Pacer:
+        """Return the pacer of the connection to a remote target. It is a new one for a drive or a bad address."""
+        with suppress(CapsaError):
+            return pacer_of(self._places.open(self.address))
+        return Pacer()
+
     def _open_bucket(self) -> Bucket:
         bucket = self._places.open(self.address, f"{FOLDER}/{self.id}")
         return ParityBucket(bucket, self._parity_context) if self.address.kind.has_parity else bucket
@@ -195,12 +207,15 @@ class TargetConnection(Component):
                 await self._note_corrected(str(name), [0])
         return listing
 
-    async def locate(self) -> Descriptor:
-        """Find the target, wherever it is mounted; raises `AbsentError`, or why its usual place cannot be read."""
+    async def locate(self, *, is_in_task: bool = False) -> Descriptor:
+        """Find the target, wherever it is mounted; raises `AbsentError`, or why its usual place cannot be read.
+
+        `is_in_task` says that the caller has been using the target, and so waits out an outage of its server.
+        """
         failure: CapsaError = absence_of(self.address.kind)
         found = None
         try:
-            found = await read_descriptor(self._places, self.address)
+            found = await self._read_descriptor(is_in_task=is_in_task)
             if not self.address.kind.may_be_absent and (found is None or found.id != self.id):
                 failure = EmptiedError() if found is None else _replaced()
                 if self.losses is not None:
@@ -226,6 +241,16 @@ class TargetConnection(Component):
             self.next_update_at, self.are_states_followed = -math.inf, False
             self.reopen()
         return found
+
+    async def _read_descriptor(self, *, is_in_task: bool) -> Descriptor | None:
+        began = loop_time()
+        try:
+            return await read_descriptor(self._places, self.address)
+        except BucketError as error:
+            if not (is_in_task and await self.requests.wait_out_outage(began, error)):
+                self.pacer.note_absent()
+                raise
+        return await read_descriptor(self._places, self.address)
 
     async def return_to(self, recorded: TargetAddress) -> None:
         """Leave any other place if the target is at its recorded address again. The other place may be only a copy.
@@ -253,13 +278,22 @@ class TargetConnection(Component):
         for one in self._open.values():
             one.is_stale = True
 
+    def expire_listings(self) -> None:
+        """Have the next update list the target again, because a command has ended."""
+        for one in self._open.values():
+            one.listed_until = -math.inf
+
     # --- its stores
 
     @asynccontextmanager
-    async def using(self, prefix: str, predecessors: Collection[NodeId] | None = None) -> AsyncIterator[TargetStore]:
+    async def using(
+        self, prefix: str, predecessors: Collection[NodeId] | None = None, *, compare: bool = False
+    ) -> AsyncIterator[TargetStore]:
         """Open the block store in one computer's subfolder (`prefix`) of the target, for the duration of the context.
 
-        The store is read-only unless `predecessors`, the computers that this one replaces, is given.
+        The store is read-only unless `predecessors`, the computers that this one replaces, is given. With `compare`,
+        its index is compared with a listing of the target. Opening a store does that anyway. The listing for a backup's
+        first writes also serves the update that ends that backup, if it follows soon.
         """
         async with self._opening:
             one = self._open.get(prefix)
@@ -267,9 +301,15 @@ class TargetConnection(Component):
             is_writer = predecessors is not None
             if one and (one.is_stale or one.store.is_read_only if is_writer else one.is_stale and not one.users):
                 await self._close(prefix)
-            one = self._open.get(prefix) or await self._open_store(prefix, predecessors)
+            if (one := self._open.get(prefix)) is None:
+                one = await self._open_store(prefix, predecessors)
+                one.listed_until = loop_time() + _LISTING_SECONDS if is_writer and not compare else -math.inf
+                compare = False
             one.users, one.is_used = one.users + 1, True
         try:
+            if compare:
+                is_listed, one.listed_until = loop_time() < one.listed_until, -math.inf
+                await (one.store.compare_if_suspect() if is_listed else one.store.compare())
             yield one.store
         except CapsaError as error:
             one.is_stale |= not isinstance(error, NotFoundError)
@@ -312,7 +352,7 @@ class TargetConnection(Component):
             raise
         one = self._open[prefix] = _OpenStore(store, self._spawn(self._serve(store)), predecessors, whole_target)
         try:
-            await store.compare()
+            await store.compare_after_opening()
         except BaseException:
             one.is_stale = True
             raise
@@ -320,10 +360,20 @@ class TargetConnection(Component):
         return one
 
     async def _is_empty(self, requests: Requests, disk: DiskFolder) -> bool:
-        """Whether a store has no objects. A listing can be incomplete, so the known objects are asked for by name."""
+        """Whether a store that this computer has indexed has no objects.
+
+        The newest known object usually shows that without a listing. A listing can be incomplete, so the others are
+        asked for by name, too.
+        """
+        if not await self._on_disk(has_object_table, disk):
+            return False
+        known = await self._on_disk(list_known_objects, disk)
+        with suppress_and_log(BucketError, reason="The listing shows whether the store can be used."):
+            if known and await requests.look_up(known[-1]):
+                return False
         if await requests.page(OBJECTS):
             return False
-        for names in batched(await self._on_disk(list_known_objects, disk), AT_ONCE):
+        for names in batched(known, AT_ONCE):
             if any(await in_parallel(requests.look_up, names, AT_ONCE)):
                 return False
         return True

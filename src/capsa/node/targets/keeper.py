@@ -137,6 +137,11 @@ class TargetKeeper(Component, TaskOwner):
             self._connections[target] = self.make_connection(target, record.address)
         return self._connections[target]
 
+    def expire_listings(self) -> None:
+        """Make sure that no later command relies on a listing that was made for an earlier one."""
+        for connection in self._connections.values():
+            connection.expire_listings()
+
     def make_connection(self, target: str, address: TargetAddress, suffix: str = "") -> TargetConnection:
         """Create a new connection to one of this computer's targets, which records any losses that its reads find."""
         connection = TargetConnection(
@@ -149,7 +154,7 @@ class TargetKeeper(Component, TaskOwner):
         """Find a target for a task that holds its write lock, and record whether it was unreadable or unreachable."""
         await connection.return_to(self.registry.get(connection.id).address)
         try:
-            descriptor = await connection.locate()
+            descriptor = await connection.locate(is_in_task=bool(connection.copied_early))
         except CapsaError as error:
             await self._note_attempt(connection, error)
             raise
@@ -332,8 +337,7 @@ class TargetKeeper(Component, TaskOwner):
         unreadable = set[BlockId]()
         with suppress_and_log(CapsaError, reason="The losses that are known already can be repaired all the same."):
             for prefix in await connection.used_prefixes():
-                async with connection.using(prefix) as store:
-                    await store.compare()
+                async with connection.using(prefix, compare=True) as store:
                     for path in self.observations.of(connection.id).unreadable:
                         unreadable.update(await store.blocks_in(path.removeprefix(f"{prefix}/")))
             await connection.report_losses(own_prefix=short_id(self._config.node))

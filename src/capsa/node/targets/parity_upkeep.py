@@ -37,7 +37,6 @@ from capsa.suppression import log_suppressed
 
 _CATCH_UP_SIZE: Final = 64 * 1024 * 1024
 """The most bytes that an update reads to add missing parity files, for example after an interruption."""
-_UPLOAD_RATE_MIN: Final = 50_000
 
 _log = logging.getLogger(__name__)
 
@@ -234,7 +233,7 @@ class ParityUpkeep:
             await fill_reserve(self._plain, self._prefix, sum(reserved.values()))
 
     async def _put(self, path: str, pieces: Sequence[bytes]) -> None:
-        await self._plain.put(path, pieces, sum(map(len, pieces)) / _UPLOAD_RATE_MIN)
+        await self._plain.put(path, pieces)
 
     async def _note_settled(self, *paths: str) -> None:
         await self._records.note_rewritten(self._target, paths)

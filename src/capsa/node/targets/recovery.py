@@ -116,8 +116,7 @@ class TargetRecovery(Component):
             if states.newest:
                 await self._last_count.acknowledge(states.newest.state.acknowledged)
             try:
-                async with connection.using(prefix) as store:
-                    await store.compare()
+                async with connection.using(prefix, compare=True) as store:
                     await store.salvage_again()
                     heads += await self._take_in(connection, store, states, progress, unreadable_in_original)
                     progress.skipped.update(f"{prefix}/{name}" for name in store.skipped_objects)

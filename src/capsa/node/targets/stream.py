@@ -37,7 +37,7 @@ from capsa.suppression import suppress_and_log
 _LOCK_TIMEOUT_SECONDS: Final = 20.0
 """How long a backup waits for another task on a target. An update may take hours."""
 _WRITE_SECONDS: Final = 120.0
-"""The limit for one step on a target. A command's request may wait for several steps, and has ten minutes."""
+"""The limit for one step on a drive. A remote target needs none, since its requests fail when they are silent."""
 _IDLE_SECONDS: Final = 3600.0
 """The time without new blocks after which the sending command is presumed dead, and its buffered blocks are dropped."""
 
@@ -87,7 +87,7 @@ class TargetStream(Component):
                 if not (self.unsettled and connection.is_present):
                     with suppress_and_log(CapsaError, TimeoutError, reason="The blocks go to the local store instead."):
                         async with self._guarding(connection):
-                            await connection.locate()
+                            await connection.locate(is_in_task=bool(connection.copied_early))
             if not self._are_all_usable():
                 return False
             check(blocks)
@@ -215,7 +215,7 @@ class TargetStream(Component):
             waiting.reschedule(None)
             # This raises an error if the target was removed while this task waited for the lock.
             self._registry.get(connection.id)
-            await connection.locate()
+            await connection.locate(is_in_task=True)
             async with self._updater.writing(connection, compare=False) as (store, prefix, _):
                 yield store, prefix
 
@@ -223,7 +223,7 @@ class TargetStream(Component):
     async def _guarding(self, connection: TargetConnection) -> AsyncIterator[None]:
         """Stop streaming to a target if the context fails or hangs. The update after the backup reports why."""
         try:
-            async with asyncio.timeout(_WRITE_SECONDS):
+            async with asyncio.timeout(None if connection.address.kind.uses_network else _WRITE_SECONDS):
                 yield
         except (CapsaError, TimeoutError) as error:
             if isinstance(error, TimeoutError):

@@ -65,7 +65,6 @@ _HELD_PARTS_MAX: Final = 64
 """The maximum number of block lists (claim parts) that a target's update loads at once in its last copying round."""
 _ROUNDS_MAX: Final = 50
 _BATCHES_AT_ONCE: Final = 2
-_UPLOAD_RATE_MIN: Final = 50_000
 _SCRUB_SIZE: Final = 64 * 1024 * 1024
 
 
@@ -207,9 +206,8 @@ class TargetUpdater(Component):
         is cached.
         """
         states = await self.own_states(connection, use_cache=not compare)
-        async with connection.using(states.prefix, self._members.roster.predecessors(self._config.node)) as store:
-            if compare:
-                await store.compare()
+        predecessors = self._members.roster.predecessors(self._config.node)
+        async with connection.using(states.prefix, predecessors, compare=compare) as store:
             yield store, states.prefix, states
 
     async def update(
@@ -375,8 +373,7 @@ class TargetUpdater(Component):
         for prefix, states in (await connection.states(others)).authentic.items():
             taken = self._registry.get(connection.id).taken
             if states.newest and str(states.newest.name) not in taken:
-                async with connection.using(prefix) as store:
-                    await store.compare()
+                async with connection.using(prefix, compare=True) as store:
                     if await self._recovery.take_in(connection, store, states, Progress()):
                         await self._registry.change(connection.id, taken=(*taken, str(states.newest.name)))
 
@@ -395,8 +392,7 @@ class TargetUpdater(Component):
             is_ahead = any(head.sequence > known.get(head.device, head.sequence) for head in heads)
             if not is_ahead and prefix not in await connection.used_prefixes():
                 continue
-            async with connection.using(prefix) as store:
-                await store.compare()
+            async with connection.using(prefix, compare=True) as store:
                 if is_ahead:
                     await self._recovered.note(heads)
                     await self._recovery.take_in(connection, store, states, Progress())
@@ -427,8 +423,7 @@ class TargetUpdater(Component):
                 await self.scrub(store, 0, None, parity)
         used = sorted({one.name.prefix for one in others}.intersection(await connection.used_prefixes()))
         for prefix in used:
-            async with connection.using(prefix) as other:
-                await other.compare()
+            async with connection.using(prefix, compare=True) as other:
                 if check:
                     async with self.checking(connection.id, is_daily=False):
                         await self.scrub(other, 0, None)
@@ -706,7 +701,7 @@ class TargetUpdater(Component):
     ) -> None:
         await store.hold()
         sealed = seal_state(state, self._registry.key, name, self._entropy.take(NONCE_SIZE))
-        await connection.requests.publish(str(name), [sealed], len(sealed) / _UPLOAD_RATE_MIN)
+        await connection.requests.publish(str(name), [sealed])
 
     async def unlist_spent_parts(self, connection: TargetConnection, store: TargetStore, states: States) -> None:
         """Rewrite a target's newest manifest without the block lists (claim parts) that keep no data any more.

@@ -108,7 +108,7 @@ class TargetWrites(Component):
 
     async def stage(self, claim: ClaimId, blocks: Sequence[BlockId]) -> None:
         """Copy an upload's blocks to one available target, which keeps them temporarily until their claim is signed."""
-        await self._on_any(partial(self._stage, claim, blocks))
+        await self._on_any(partial(self._stage, claim, blocks), is_transfer=True)
 
     async def hold_head(self, head: Head, claims: Sequence[bytes]) -> None:
         """Update one target so that it stores a catalog head that is not committed yet, and that head's new claims."""
@@ -120,12 +120,20 @@ class TargetWrites(Component):
 
     # --- choosing a target
 
-    async def _on_any(self, attempt: Callable[[TargetConnection], Awaitable[None]]) -> None:
+    async def _on_any(
+        self, attempt: Callable[[TargetConnection], Awaitable[None]], *, is_transfer: bool = False
+    ) -> None:
+        """Try the targets in turn. `is_transfer` says that an attempt sends only the caller's own data."""
         failures = dict[str, CapsaError]()
         deadline = asyncio.get_running_loop().time() + _PATIENCE_SECONDS
         for record in self._candidates():
             try:
-                return await self._on_one(attempt, self._keeper.connection(record.id), deadline)
+                connection = self._keeper.connection(record.id)
+                if is_transfer and connection.address.kind.uses_network:
+                    # Only the wait for other tasks is limited. The transfer fails by itself if it makes no progress.
+                    await self._on_one(_wait_until_idle, connection, deadline)
+                    return await attempt(connection)
+                return await self._on_one(attempt, connection, deadline)
             except CapsaError as error:
                 failures[record.name] = error
         raise _explain(failures)
@@ -249,6 +257,11 @@ def _incomplete() -> IntegrityError:
             "Run `capsa target sync` to see what it lacks.", web="Choose Update now under Backups to see what it lacks."
         ),
     )
+
+
+async def _wait_until_idle(connection: TargetConnection) -> None:
+    async with connection.write_lock:
+        pass
 
 
 def _explain(failures: dict[str, CapsaError]) -> NoTargetError:

@@ -1,7 +1,7 @@
 """A block store that keeps its segments as objects in a bucket (`store`).
 
-`base` is the interface to an object store, and `s3` implements it. Every call to the bucket passes through `requests`.
-No worker thread ever waits for the network.
+`base` is the interface to an object store, and `s3` implements it. Every call to the bucket passes through `requests`,
+with the deadlines of `pacing`. No worker thread ever waits for the network.
 
 - Writing: records are first written to segment files on the local disk (`spool`). `uploader` turns each segment into an
   object, and `table` records the object's name and summary.

@@ -1,7 +1,8 @@
 """The `Bucket` interface to the objects below one prefix of an object store. The simulation implements it, too.
 
-A call is one attempt, without a time limit; it may have happened though it failed or was cancelled. Names are relative
-to the prefix. Errors reach other members, so they name neither the bucket nor its key.
+A call is one attempt, without a time limit; it may have happened though it failed or was cancelled. It may report its
+progress to `capsa.stores.bucket.pacing`. Names are relative to the prefix. Errors reach other members, so they name
+neither the bucket nor its key.
 """
 
 from __future__ import annotations
@@ -24,8 +25,16 @@ class BucketError(OverstrainedError):
     """The bucket cannot be used now. That says nothing about its objects."""
 
 
+class SilenceError(BucketError):
+    """A request has timed out."""
+
+
 class BucketRefusedError(BucketError):
     """The bucket cannot be used now, and an immediate retry would fail as well."""
+
+
+class UnansweredError(BucketRefusedError):
+    """No connection to the service can be made. Only a task that has already begun waits for it."""
 
 
 class MissingBucketError(BucketRefusedError):
@@ -47,7 +56,7 @@ class UnreadableError(BucketRefusedError):
 
 def timeout_error() -> BucketError:
     """Return the error for a request to a bucket that has timed out."""
-    return BucketError("The bucket does not answer in time.", WAIT_HINT)
+    return SilenceError("The bucket does not answer in time.", WAIT_HINT)
 
 
 def copy_error(error: CapsaError) -> CapsaError:

@@ -41,7 +41,6 @@ An earlier process that is still running, but idle, needs up to 90 seconds to no
 _BUSY_SECONDS: Final = 180.0
 """How long a store renews its bucket's write lock at the full rate after its start, a write, or a lost lock object."""
 _SILENT_SECONDS: Final = 30.0
-"""The time after which an unanswered renewal of the lease counts as an outage, until it succeeds."""
 _BRIEF_SECONDS: Final = 8.0
 _LIST_SECONDS: Final = 3600.0
 _REFUSED_SECONDS: Final = 300.0
@@ -87,6 +86,8 @@ class Lease:
 
         That is enough for a process that never writes.
         """
+        self.silent_s = _SILENT_SECONDS
+        """The time after which an unanswered renewal of the lease counts as an outage, until it succeeds."""
         self.since = math.inf
         """The event loop's time since which no other writer was seen; infinite while the lease is not held."""
         self.found_empty = False
@@ -177,15 +178,12 @@ class Lease:
             if unless_fresh and self._is_fresh:
                 return
             # A renewal may write one marker and delete another, and a lagging service may delay both.
-            silent_s = _SILENT_SECONDS + (2 * LAG_SECONDS_MAX if self._requests.may_lag else 0)
+            silent_s = self.silent_s + (2 * LAG_SECONDS_MAX if self._requests.may_lag else 0)
             patience = asyncio.get_running_loop().call_later(silent_s, self._begin_outage, timeout_error())
             try:
-                if self.ignores_markers and self._requests.may_lag:
-                    # A cloud drive lists a whole folder for each page, so the small folder of the markers is used.
+                if self.ignores_markers:
+                    # Many services list a whole folder for each page, so the small folder of the markers is used.
                     await self._requests.page(WRITERS)
-                elif self.ignores_markers:
-                    # A listing that starts after the last object is empty, and therefore the cheapest.
-                    await self._requests.page(OBJECTS, after=f"{OBJECTS}/~")
                 else:
                     await (self._renew() if marking or self._own else self._list())
             except BucketError as error:

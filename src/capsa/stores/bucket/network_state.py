@@ -23,8 +23,6 @@ from capsa.stores.bucket.base import BucketError, ObjectInfo
 from capsa.stores.bucket.requests import Requests
 
 _LISTED_MAX: Final = 100_000
-_UPLOAD_RATE: Final = 50_000
-"""The upload rate, in bytes per second, from which the timeout of a first attempt is computed."""
 
 
 async def list_network_states(requests: Requests) -> dict[NetworkStateName, int]:
@@ -59,7 +57,7 @@ async def replace_network_states(
     """
     name = NetworkStateName(older[-1].number + 1 if older else 1, state.fingerprint(secrets))
     data = seal_network_state(state, secrets, name, key)
-    await requests.put(str(name), [data], len(data) / _UPLOAD_RATE)
+    await requests.put(str(name), [data])
     # Failures are ignored, so that an access key without permission to delete can still store data.
     with suppress(BucketError):
         for one in older:

@@ -13,33 +13,39 @@ from msgspec import Struct
 
 from capsa.core.bucket.budget import Usage, month_of
 from capsa.core.bucket.objects import OBJECTS
+from capsa.core.bucket.writers import WRITERS
 from capsa.runtime import Clock, Entropy, flat_task_group, loop_time
 from capsa.stores.bucket.base import (
     Bucket,
     BucketError,
     BucketRefusedError,
     ObjectInfo,
+    UnansweredError,
     UnreadableError,
     drive_seconds_of,
-    timeout_error,
 )
 from capsa.stores.bucket.lag import ABSENCE_SECONDS, may_lag, poll, wait_until_shown
+from capsa.stores.bucket.pacing import BULK_SIZE_MIN, Direction, pacer_of
 
 R = TypeVar("R")
 
 AT_ONCE: Final = 32
 """The number of small reads that one caller runs in parallel. An audit needs a thousand within ten seconds."""
 _ANSWER_SECONDS: Final = (6.0, 12.0, 24.0, 30.0)
-"""The base timeout of each successive attempt at a request. The time for transferring the data is added to it."""
+"""The time that each successive attempt at a request has for its first sign of life."""
 _LAGGING_FACTOR: Final = 5
 """Multiplies `_ANSWER_SECONDS` for an eventually consistent bucket, whose client waits out rate limits by itself."""
 _TAIL_SIZE: Final = 4096
 """The bytes that are read back from the end of a new object, to tell it from a truncated or an earlier one."""
 _PAGE_SECONDS: Final = 2.0
-_LAGGING_OBJECTS_SECONDS: Final = 30.0
-"""The extra time for listing an eventually consistent bucket's objects. A cloud drive lists all of them at once."""
-_DOWNLOAD_RATE: Final = 200_000
-"""The download rate, in bytes per second, that sets a first attempt's timeout. Each retry has twice the time."""
+_OBJECTS_PAGE_SECONDS: Final = 15.0
+"""The extra time for a page of the data objects, which S3 sends as about 350 kB without showing progress."""
+_LAGGING_OBJECTS_SECONDS: Final = 300.0
+"""The extra time for listing an eventually consistent bucket's objects. rclone is silent until it has all of them."""
+_COMMIT_SECONDS: Final = 10.0
+"""The extra time for a bulk upload, in which the service makes it durable."""
+_SMALL_RATE: Final = 10_000
+"""The rate, in bytes per second, that sets the extra time of a request which is too small for a bulk transfer."""
 _PAUSES: Final = (0.25, 1.0, 4.0)
 """The maximum pause before each retry, in seconds."""
 _PIECES_AT_ONCE: Final = 16
@@ -59,6 +65,9 @@ class Salvaged(Struct, frozen=True):
 class Requests:
     """Wraps a bucket with timeouts, retries and usage counters. A method raises after four failed attempts.
 
+    The bucket's `Pacer` times each attempt. If a remote target stops answering in the middle of a task, the next
+    attempt waits until it is back.
+
     A read from a drive has one long attempt instead. The drive repeats it by itself, and further attempts would only
     wait behind the first one.
 
@@ -67,6 +76,7 @@ class Requests:
 
     def __init__(self, bucket: Bucket, clock: Clock, entropy: Entropy) -> None:
         self._bucket = bucket
+        self._pacer = pacer_of(bucket)
         self._clock = clock
         self._entropy = entropy
         self._missing_since: dict[str, float] = {}
@@ -90,35 +100,34 @@ class Requests:
         month = month_of(self._clock.now())
         return self.months.setdefault(month, Usage(month))
 
-    async def put(self, name: str, pieces: Sequence[bytes], seconds: float = 0.0) -> str:
-        """Write an object, and wait until it can be read. `seconds` is the first attempt's time for the upload."""
-        etag = await self.send(name, pieces, seconds)
+    async def put(self, name: str, pieces: Sequence[bytes]) -> str:
+        """Write an object, and wait until it can be read."""
+        etag = await self.send(name, pieces)
         await self.wait_until_readable(name, pieces)
         return etag
 
-    async def publish(self, name: str, pieces: Sequence[bytes], seconds: float = 0.0) -> None:
+    async def publish(self, name: str, pieces: Sequence[bytes]) -> None:
         """Upload the joined `pieces` as an object, and wait until it is readable and appears in listings.
 
-        Its folder is listed for that, and so should be small. `seconds` is the first attempt's time for the upload.
+        Its folder is listed for that, and so should be small.
         """
-        await self.send(name, pieces, seconds)
+        await self.send(name, pieces)
         if self.may_lag:
             async with flat_task_group() as group:
                 group.create_task(self.wait_until_readable(name, pieces))
                 group.create_task(self.wait_until_listed(name.rpartition("/")[0]))
 
-    async def send(self, name: str, pieces: Sequence[bytes], seconds: float = 0.0) -> str:
-        """Upload the joined `pieces` as an object, and return its ETag without waiting until it is readable.
-
-        `seconds` is the first attempt's time for the upload.
-        """
+    async def send(self, name: str, pieces: Sequence[bytes]) -> str:
+        """Upload the joined `pieces` as an object, and return its ETag without waiting until it is readable."""
 
         async def attempt() -> str:
             self.usage.puts += 1
             return await self._bucket.put(name, pieces)
 
-        etag = await self._with_retries(attempt, seconds)
-        self.usage.uploaded_bytes += sum(map(len, pieces))
+        size = sum(map(len, pieces))
+        extra_s = _COMMIT_SECONDS if size >= BULK_SIZE_MIN else size / _SMALL_RATE
+        etag = await self._with_retries(attempt, extra_s, self._pacer.uploads, size)
+        self.usage.uploaded_bytes += size
         if self.may_lag:
             self._unlisted.add(name)
         return etag
@@ -179,8 +188,13 @@ class Requests:
             self.usage.gets += 1
             return await self._bucket.get(name, start, stop)
 
-        seconds, drive_s = (stop - start) / _DOWNLOAD_RATE, drive_seconds_of(self._bucket)
-        found = await (_with_timeout(attempt, drive_s + seconds) if drive_s else self._with_retries(attempt, seconds))
+        size = stop - start
+        extra_s = 0.0 if size >= BULK_SIZE_MIN else size / _SMALL_RATE
+        if drive_s := drive_seconds_of(self._bucket):
+            async with self._pacer.attempt(drive_s + extra_s, self._pacer.downloads, size):
+                found = await attempt()
+        else:
+            found = await self._with_retries(attempt, extra_s, self._pacer.downloads, size)
         if found:
             self._missing_since.pop(name, None)
             self.usage.downloaded_bytes += len(found[0])
@@ -243,7 +257,8 @@ class Requests:
             self.usage.lists += 1
             return await self._bucket.page(folder, after)
 
-        seconds = _LAGGING_OBJECTS_SECONDS if self.may_lag and folder.endswith(OBJECTS) else _PAGE_SECONDS
+        objects_s = _LAGGING_OBJECTS_SECONDS if self.may_lag else _OBJECTS_PAGE_SECONDS
+        seconds = objects_s if folder.endswith(OBJECTS) else _PAGE_SECONDS
         page = [] if 0 < len(last) < self._bucket.page_size else await self._with_retries(attempt, seconds)
         if page and page[-1].name <= after:
             raise BucketRefusedError("The bucket does not list its objects in order.", "Use an ordinary bucket.")
@@ -267,17 +282,50 @@ class Requests:
             self._unlisted.discard(name)
             self._missing_since[name] = -math.inf
 
-    async def _with_retries(self, attempt: Callable[[], Awaitable[R]], seconds: float) -> R:
-        factor = _LAGGING_FACTOR if self.may_lag else 1
-        for answer_s, pause in zip(_ANSWER_SECONDS[:-1], _PAUSES, strict=True):
+    async def _with_retries(
+        self, attempt: Callable[[], Awaitable[R]], extra_s: float, direction: Direction | None = None, size: int = 0
+    ) -> R:
+        """Repeat a request until it succeeds. `extra_s` is added to its first timeout, and doubles with each retry."""
+        began, factor = loop_time(), _LAGGING_FACTOR if self.may_lag else 1
+        pauses = iter(_PAUSES)
+        for answer_s in _ANSWER_SECONDS:
             try:
-                return await _with_timeout(attempt, factor * answer_s + seconds)
-            except BucketRefusedError:
-                raise
-            except BucketError:
+                async with self._pacer.attempt(factor * answer_s + extra_s, direction, size):
+                    return await attempt()
+            except BucketError as error:
+                failed_at = loop_time()
+                is_in_task = self._pacer.is_in_task(began)
+                is_absent = isinstance(error, UnansweredError) and not is_in_task
+                if is_absent or _is_refusal(error) or (pause := next(pauses, None)) is None:
+                    raise
                 await asyncio.sleep(pause * (0.5 + self._entropy.take(1)[0] / 512))
-            seconds *= 2
-        return await _with_timeout(attempt, factor * _ANSWER_SECONDS[-1] + seconds)
+                if is_in_task and not await self._pacer.wait_for_answer(failed_at, self._is_answering):
+                    raise
+            extra_s *= 2
+        raise AssertionError("the last attempt has no pause")
+
+    async def wait_out_outage(self, began: float, error: BucketError) -> bool:
+        """Wait until a target is back, for a caller whose own request from the time `began` has failed with `error`.
+
+        Returns whether the request should be repeated.
+        """
+        may_wait = self._pacer.is_in_task(began) and not _is_refusal(error)
+        return may_wait and await self._pacer.wait_for_answer(loop_time(), self._is_answering)
+
+    async def _is_answering(self) -> bool:
+        """Whether the service answers a small request, even if with a refusal."""
+        try:
+            async with self._pacer.attempt(_ANSWER_SECONDS[-1]):
+                self.usage.lists += 1
+                await self._bucket.page(WRITERS, "")
+        except BucketError as error:
+            return _is_refusal(error)
+        return True
+
+
+def _is_refusal(error: BucketError) -> bool:
+    """Whether an error is the service's answer, which a retry would get again."""
+    return isinstance(error, BucketRefusedError) and not isinstance(error, UnansweredError)
 
 
 def _tail_of(pieces: Sequence[bytes]) -> bytes:
@@ -287,11 +335,3 @@ def _tail_of(pieces: Sequence[bytes]) -> bytes:
         if len(tail := bytes(piece[len(tail) - _TAIL_SIZE :]) + tail) == _TAIL_SIZE:
             break
     return tail
-
-
-async def _with_timeout(attempt: Callable[[], Awaitable[R]], seconds: float) -> R:
-    try:
-        async with asyncio.timeout(seconds):
-            return await attempt()
-    except TimeoutError:
-        raise timeout_error() from None

@@ -26,9 +26,10 @@ from capsa.stores.bucket.base import (
     MissingBucketError,
     ObjectInfo,
 )
+from capsa.stores.bucket.pacing import Pacer, current_attempt
 
 if TYPE_CHECKING:
-    from obstore import ObjectMeta
+    from obstore import GetResult, ObjectMeta
     from obstore.store import ClientConfig, S3Config, S3Store
 
 _STATUS: Final = re.compile(r"non-2xx status code: (\d{3})")
@@ -54,6 +55,8 @@ _CAUSES: Final = {
     "InvalidListResponse": "its answer is not S3",
     "TimedOut": "the connection timed out",
 }
+_PIECE_SIZE: Final = 64 * 1024
+"""The bytes of a download after which its progress is reported. Smaller pieces would cost CPU time."""
 _EXIT_POLL_SECONDS: Final = 0.002
 _EXIT_POLLS_MAX: Final = 1000
 _Call = TypeVar("_Call")
@@ -88,12 +91,19 @@ class S3Bucket:
     """A `Bucket` for the objects below `s3://BUCKET/PREFIX`. If `endpoint` is empty, the service is Amazon S3.
 
     `credentials` is called again whenever the service refuses them. `authorities` are further certificates (PEM).
+    `pacer` is that of the other buckets for the same target. obstore hides the progress of uploads.
     """
 
     page_size = 1000
 
     def __init__(
-        self, store: str, endpoint: str, region: str, credentials: Callable[[], Credentials], authorities: bytes = b""
+        self,
+        store: str,
+        endpoint: str,
+        region: str,
+        credentials: Callable[[], Credentials],
+        authorities: bytes = b"",
+        pacer: Pacer | None = None,
     ) -> None:
         self.location = f"{store} {endpoint}"
         self._bucket, _, self._prefix = store.removeprefix("s3://").partition("/")
@@ -102,6 +112,7 @@ class S3Bucket:
         self._credentials = credentials
         self._authorities = authorities
         self._sends_checksum = False
+        self.pacer = pacer or Pacer(shows_downloads=True)
         self._client: tuple[S3Store, Credentials, str, bool] | None = None
         self.billed_days_min = _WASABI_DAYS if (urlsplit(endpoint).hostname or "").endswith(".wasabisys.com") else 0
 
@@ -130,14 +141,10 @@ class S3Bucket:
                     return b"", ObjectInfo(name, 0, "")
                 raise
             info = _info(answer.meta)
-            data = b""
-            # Only the stream's first chunk is read. It contains the whole of a correct response, and limits the memory
-            # that an endless response can take.
-            with suppress(StopAsyncIteration):
-                data = await _tracked(anext(aiter(answer.stream(stop - start + 1))))
+            data = await _read_body(answer, size_max=stop - start)
         if len(data) != min(stop, info.size) - start:
             raise BucketError("The bucket sent an answer of the wrong length.", WAIT_HINT)
-        return bytes(data), info
+        return data, info
 
     async def page(self, folder: str, after: str) -> list[ObjectInfo]:
         with self._using_client() as client, suppress(StopAsyncIteration):
@@ -211,6 +218,19 @@ class S3Bucket:
             ) from None
         self._client = client, key, self._region, self._sends_checksum
         return client
+
+
+async def _read_body(answer: GetResult, *, size_max: int) -> bytes:
+    """Return the body of a response, and report its progress. A longer body than `size_max` is not read to its end."""
+    attempt, stream = current_attempt(), aiter(answer.stream(_PIECE_SIZE))
+    pieces, size = list[memoryview](), 0
+    attempt.note_progress(0)
+    with suppress(StopAsyncIteration):
+        while size <= size_max:
+            pieces.append(memoryview(await _tracked(anext(stream))))
+            size += len(pieces[-1])
+            attempt.note_progress(len(pieces[-1]))
+    return b"".join(pieces)
 
 
 @contextmanager

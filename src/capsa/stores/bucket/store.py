@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import groupby
@@ -210,7 +210,7 @@ class BucketStore(SegmentStore):
         if location != self._location:
             suspects = await self._fill_table()
         else:
-            await lease.renew_briefly(marking=self._serving)
+            await self._renew_at_start()
         await super().open()
         segments = await context.run(Lane.DISK, self._take_over)
         self._uploader = Uploader(context, segments, lease)
@@ -220,6 +220,10 @@ class BucketStore(SegmentStore):
         self._object_compaction.old = set() if self._billed_s_min else None
         self._inspection.suspects = suspects
         await self._uploader.look()
+
+    async def _renew_at_start(self) -> None:
+        """Find out whether the bucket is down, without letting that delay the node's start."""
+        await self._lease.renew_briefly(marking=self._serving)
 
     async def size(self) -> int:
         """Return about how many bytes the bucket holds, with those that compaction has not freed yet."""
@@ -388,11 +392,15 @@ class BucketStore(SegmentStore):
             await listing.compare()
             self._object_compaction.old = listing.old if self._billed_s_min else None
         self._record_listing(listing)
-        self._inspection.suspects |= listing.suspects
-        if is_alarmed:
-            await self._inspection.verify_unchanged(number for number, info in listing.suspects.items() if info is None)
+        await self._check_listed(listing.suspects, alarms if is_alarmed else None)
+
+    async def _check_listed(self, suspects: Mapping[int, ObjectInfo | None], alarms: int | None) -> None:
+        """Examine the suspects of a listing. `alarms` is the alarm's count if it was triggered before that listing."""
+        self._inspection.suspects |= suspects
+        if alarms is not None:
+            await self._inspection.verify_unchanged(number for number, info in suspects.items() if info is None)
             self._signal_lost_files()
-            await alarm.clear(alarms)
+            await self._lease.alarm.clear(alarms)
         await self._inspection.check_suspects()
 
     def _record_listing(self, listing: Listing) -> None:

@@ -240,7 +240,7 @@ class Uploader:
         """
         began, most = loop_time(), self._rate
         try:
-            etag = await self._context.requests.send(str(name), pieces, _SPOOL_SECONDS + 4 * name.size / self._rate)
+            etag = await self._context.requests.send(str(name), pieces)
             most = math.inf
         finally:
             if 2 * name.size >= _SPOOL_SIZE_MIN:

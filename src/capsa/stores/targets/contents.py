@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
 from typing import Final, Protocol
@@ -23,15 +22,16 @@ from capsa.core.targets.layout import (
     prefix_of,
 )
 from capsa.errors import CapsaError, FormatError, HomeError
-from capsa.stores.bucket.base import Bucket, BucketError, ObjectInfo, UnreadableError, drive_seconds_of, timeout_error
+from capsa.stores.bucket.base import Bucket, BucketError, ObjectInfo, SilenceError, UnreadableError, drive_seconds_of
 from capsa.stores.bucket.lag import may_lag
+from capsa.stores.bucket.pacing import pacer_of
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.disk import Disk
 from capsa.stores.targets.connections import LoginError
 from capsa.stores.targets.directory import DriveError, OutOfReachError
 
 _DESCRIPTOR_SECONDS: Final = 20.0
-"""The timeout for reading a target's descriptor. It allows for a sleeping disk to spin up."""
+"""The timeout for reading a target's descriptor, after any login. It allows for a sleeping disk to spin up."""
 _COPY_SECONDS: Final = 50.0
 """The timeout for reading the descriptor's spare copy, while the drive may still be busy with a bad sector."""
 _OPTIONS: Final = {"'capsa up --store-credentials FILE'": "--credentials", "--store-": "--", "--store ": "the address "}
@@ -82,6 +82,7 @@ class Subfolder:
         self.billed_days_min = bucket.billed_days_min
         self.drive_seconds = drive_seconds_of(bucket)
         self.may_lag = may_lag(bucket)
+        self.pacer = pacer_of(bucket)
         self._bucket = bucket
         self._prefix = f"{folder}/"
 
@@ -125,14 +126,14 @@ async def _read_descriptor(bucket: Bucket, *, is_glance: bool) -> Descriptor | N
         (DESCRIPTOR_COPY, _COPY_SECONDS if is_patient else _DESCRIPTOR_SECONDS),
     ):
         try:
-            async with asyncio.timeout(seconds):
+            async with pacer_of(bucket).attempt(seconds):
                 found = await _get_descriptor(bucket, name)
-                if found and not _is_unfinished_copy(bucket, name, found[0]):
-                    return Descriptor.parse(found[0])
-        except TimeoutError:
+            if found and not _is_unfinished_copy(bucket, name, found[0]):
+                return Descriptor.parse(found[0])
+        except SilenceError as error:
             if not is_patient:
-                raise timeout_error() from None
-            failure = timeout_error()
+                raise
+            failure = error
         except DriveError as error:
             failure = error
         # The copy is also tried for a descriptor of a newer format (`HomeError`), since its version may be damaged.

@@ -40,7 +40,7 @@ from capsa.platform.folders import Entry, list_folder, make_folder, remove
 from capsa.platform.machine.drives import is_drive_missing, is_on_fat, may_be_media_error
 from capsa.platform.space import disk_space
 from capsa.platform.status import read_status
-from capsa.stores.bucket.base import BucketRefusedError, ObjectInfo, UnreadableError, timeout_error
+from capsa.stores.bucket.base import BucketRefusedError, ObjectInfo, UnansweredError, UnreadableError, timeout_error
 from capsa.stores.disk import FILE_IN_USE_HINT
 
 R = TypeVar("R")
@@ -81,7 +81,7 @@ class RemoteAbsentError(AbsentError):
         super().__init__(message, hint)
 
 
-class OutOfReachError(AbsentError):
+class OutOfReachError(AbsentError, UnansweredError):
     """No connection to the target's server can be made. That is normal for a household's NAS while a laptop travels.
 
     A server that answers and then refuses the user, or whose identity is wrong, is never reported with this class.

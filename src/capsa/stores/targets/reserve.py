@@ -26,7 +26,6 @@ _PIECE_SIZE_MIN: Final = 512
 _PIECE_SIZE_MAX: Final = 4 * 1024 * 1024
 _TRIAL_NUMBER: Final = 999_999
 _TRIAL_SIZE_MAX: Final = 64 * 1024 * 1024
-_UPLOAD_RATE_MIN: Final = 50_000
 
 
 async def fill_reserve(requests: Requests, prefix: str, size: int) -> None:
@@ -41,7 +40,7 @@ async def fill_reserve(requests: Requests, prefix: str, size: int) -> None:
         # The content is pseudorandom, because a file system may compress zeros.
         noise = blake3(name.encode()).digest(piece_size)
         with suppress(NoSpaceError):
-            await requests.send(name, [noise], piece_size / _UPLOAD_RATE_MIN)
+            await requests.send(name, [noise])
             return True
         return False
 
@@ -64,7 +63,7 @@ async def try_to_fill(requests: Requests, prefix: str, size: int) -> None:
     After a crash, the file counts as a part of the reserve.
     """
     name, size = f"{prefix}/{RESERVE}/{_TRIAL_NUMBER}", min(size, _TRIAL_SIZE_MAX)
-    await requests.put(name, [blake3(name.encode()).digest(size)], size / _UPLOAD_RATE_MIN)
+    await requests.put(name, [blake3(name.encode()).digest(size)])
     await requests.delete(name)
 
 

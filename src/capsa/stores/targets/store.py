@@ -38,6 +38,8 @@ _RESERVE_SIZE: Final = 64 * 1024
 """The local disk space that a target's store reserves. It is small, because the node's main store has a reserve."""
 _INDEX_CACHE_KIB: Final = 4096
 """The size of SQLite's cache for one index. It is small, because a process may have many target stores open."""
+_SILENT_SECONDS: Final = 86400.0
+"""How long a renewal of the lease may take. It is practically unlimited, since each request has its own deadline."""
 _NO_BUDGET: Final = Budget(2**62, 2**62)
 """An unlimited maintenance budget. A target is only read or rewritten on request, or to free space."""
 
@@ -89,9 +91,14 @@ def remove_local_files(disk: Disk) -> None:
             disk.remove(name)
 
 
+def has_object_table(disk: Disk) -> bool:
+    """Whether a `TargetStore` was opened with these local files before. This blocks."""
+    return file_status(disk, TABLE_NAME) is not None
+
+
 def list_known_objects(disk: Disk) -> list[str]:
     """Return the names in the object table of a closed `TargetStore`; none if it is missing or damaged. This blocks."""
-    if file_status(disk, TABLE_NAME) is None:
+    if not has_object_table(disk):
         return []
     with suppress(*ERRORS), closing(ObjectTable()) as table:
         table.open(disk)
@@ -153,7 +160,9 @@ class TargetStore(BucketStore):
         self.reserve = Reserve(disk, f"{FOLDER}/reserve", _RESERVE_SIZE)
         self._ranges = RangeReader(self.requests, segment_size, is_wide=has_slow_requests)
         self._lease.ignores_markers = predecessors is None and not checks_format
+        self._lease.silent_s = _SILENT_SECONDS
         self._doubted_at = doubted_at
+        self._is_listed = False
         self._unlisted_objects: Sequence[str] = ()
         """The objects that the last listing could not take in, because requests for them failed."""
         self._listing_error = BucketError("")
@@ -180,8 +189,26 @@ class TargetStore(BucketStore):
         await super().open()
         self._inspection.patience_s = math.inf
 
+    async def _renew_at_start(self) -> None:
+        """Do nothing, because `compare` follows, and waits for a slow target."""
+
+    async def compare_after_opening(self) -> None:
+        """Do what `compare` does, but reuse the listing that `open` has made if it had to build the index."""
+        if not self._is_listed or self._unlisted_objects:
+            await self.compare()
+            return
+        alarm = self._lease.alarm
+        await self._check_listed(dict(self._inspection.suspects), alarm.count if alarm.triggered.is_set() else None)
+
+    async def compare_if_suspect(self) -> None:
+        """Check this process's marker, and list the target again only if that suggests a loss."""
+        await self._lease.renew(marking=False)
+        if self._lease.alarm.triggered.is_set():
+            await self.compare()
+
     def _record_listing(self, listing: Listing) -> None:
         super()._record_listing(listing)
+        self._is_listed = True
         self._unlisted_objects, self._listing_error = listing.unreadable, listing.error
 
     async def compare(self) -> None:

@@ -19,9 +19,13 @@ from capsa.errors import NoSpaceError
 from capsa.runtime import loop_time
 from capsa.stores.bucket.base import BucketError, BucketRefusedError, ObjectInfo, UnreadableError
 from capsa.stores.bucket.lag import CUT_TAIL_SIZE
+from capsa.stores.bucket.pacing import Pacer, current_attempt
 
 _THROTTLED_SECONDS: Final = 15.0
 """How long a request waits after it has hit a rate limit."""
+_PIECE_SECONDS: Final = 0.5
+_LISTED_SIZE: Final = 244
+"""The bytes that a listing takes for each object, as with SFTP."""
 _CALM_SECONDS: Final = 60.0
 """The time after a fault in which there is no other one, so that a repeated request succeeds."""
 
@@ -123,12 +127,37 @@ class _Change(Struct, frozen=True):
     """The event loop time from which listings show the change."""
 
 
+class SimBandwidth:
+    """One direction of a connection, whose bytes per second all transfers share equally."""
+
+    def __init__(self, rate: float = math.inf) -> None:
+        self.rate = rate
+        self.carried = 0
+        """The bytes that have crossed the connection, including those of transfers that were given up."""
+        self._turn = asyncio.Lock()
+
+    async def carry(self, size: int, on_progress: Callable[[int], None] = lambda size: None) -> None:
+        """Wait until `size` bytes have crossed the connection, piece by piece."""
+        if self.rate == math.inf:
+            self.carried += size
+            return
+        while size:
+            piece = min(size, max(1, int(self.rate * _PIECE_SECONDS)))
+            async with self._turn:
+                await asyncio.sleep(piece / self.rate)
+            size -= piece
+            self.carried += piece
+            on_progress(piece)
+
+
 class SimService:
     """The simulated delays and failures of a cloud drive. By default it is consistent, and never fails."""
 
     def __init__(self, rng: random.Random) -> None:
         self.rng = rng
         self.latency_s = 0.05
+        self.uplink = SimBandwidth()
+        self.downlink = SimBandwidth()
         self.lag: Callable[[str], tuple[float, float]] = lambda name: (0.0, 0.0)
         """Returns for how many seconds a change to an object stays hidden from reads, and from listings."""
         self.fault_share = 0.0
@@ -199,7 +228,8 @@ class SimRemote:
     """One client's connection to a simulated, eventually consistent cloud drive, with the `Bucket` interface.
 
     `service` adds the delays and failures, and `storage` keeps the objects and the quota. There are no etags. An upload
-    overwrites the object in place, so an interrupted one leaves a truncated object.
+    overwrites the object in place, so an interrupted one leaves a truncated object. As with rclone, only downloads show
+    their progress.
     """
 
     location = "simulated remote"
@@ -210,6 +240,7 @@ class SimRemote:
     def __init__(self, service: SimService, storage: SimBucket) -> None:
         self._service = service
         self._storage = storage
+        self.pacer = Pacer(shows_downloads=True, is_remote_target=True)
         self.on_request: Callable[[str, str], None] = lambda method, name: None
         """Is called as each request begins, and in the middle of each upload. It may raise, or cut the power."""
 
@@ -220,6 +251,7 @@ class SimRemote:
             await self._storage.put(name, [data[: self._service.rng.randrange(len(data))]])
             self._service.unfinished.add(name)
             self.on_request("upload", name)
+            await self._service.uplink.carry(len(data))
             await self._service.travel()
             self._note_change(name)
             await self._storage.put(name, [data])
@@ -233,10 +265,11 @@ class SimRemote:
             found, change = await self._storage.get(name, start, stop), self._service.changes.get(name)
             if found:
                 self._service.check_readable(found[1], start, stop)
-            if change is None or loop_time() >= change.read_at:
-                return found
-            data = change.before
-            return None if data is None else (data[start:stop], ObjectInfo(name, len(data), ""))
+            if change is not None and loop_time() < change.read_at:
+                data = change.before
+                found = None if data is None else (data[start:stop], ObjectInfo(name, len(data), ""))
+            await self._service.downlink.carry(len(found[0]) if found else 0, current_attempt().note_progress)
+            return found
 
     async def page(self, folder: str, after: str) -> list[ObjectInfo]:
         async with self._request("list", folder):
@@ -249,6 +282,7 @@ class SimRemote:
                     if change.before is not None:
                         sizes[name] = len(change.before)
             names = sorted(name for name in sizes if not self._service.denies(name))
+            await self._service.downlink.carry(_LISTED_SIZE * len(names[: self.page_size]))
             return [ObjectInfo(name, sizes[name], "") for name in names[: self.page_size]]
 
     async def delete(self, name: str) -> None:

@@ -43,6 +43,9 @@ class FakeServer:
         self.extensions, self.greeting = extensions, b""
         self.read_size_max, self.free_blocks, self.mount_flags = 1 << 20, 10**6, 0
         self.round_trip_seconds, self.bytes_per_second = 0, float("inf")
+        self.limits = (101_000, 100_000, 100_000, 0)
+        """The largest packet, read and write, and the most open handles, that the server announces."""
+        self.login_seconds = 0
         self.intercept = lambda request: None
         """Is called with the name of each request before it is handled. It may return a reply in its place."""
         self.garble = lambda packet: packet
@@ -52,6 +55,8 @@ class FakeServer:
         self.bucket = self.remote.bucket()
 
     async def _start(self, location):
+        if self.login_seconds:
+            await asyncio.sleep(self.login_seconds)
         self.connections.append(FakeSsh(self))
         return self.connections[-1]
 
@@ -103,7 +108,11 @@ class FakeSsh:
 
     def _answer(self, packet):
         server = self._server
-        assert int.from_bytes(packet[:4]) + 4 == len(packet) <= (101_000 if "limits" in server.extensions else 34_000)
+        assert (
+            int.from_bytes(packet[:4]) + 4
+            == len(packet)
+            <= (server.limits[0] if "limits" in server.extensions else 34_000)
+        )
         if packet[4] == 1:
             offers = (string(f"{name}@openssh.com".encode()) + string(b"1") for name in server.extensions)
             return server.greeting + string(b"\2\0\0\0\3" + b"".join(offers))
@@ -174,7 +183,7 @@ class FakeSsh:
         return None if "fsync" in self._server.extensions and handle in self.handles else status(4)
 
     def _limits(self, nothing, rest):
-        return 201, struct.pack(">4Q", 101_000, 100_000, 100_000, 0)
+        return 201, struct.pack(">4Q", *self._server.limits)
 
     def _statvfs(self, path, rest):
         server = self._server

@@ -10,11 +10,13 @@ from types import SimpleNamespace
 
 import pytest
 
+from capsa.core.control.targets import TargetAddress
 from capsa.core.targets.layout import prefix_of
 from capsa.errors import NoSpaceError
 from capsa.runtime import concurrently, loop_time
 from capsa.stores.bucket.base import BucketError, BucketRefusedError
 from capsa.stores.bucket.requests import Requests
+from capsa.stores.targets.contents import read_descriptor
 from capsa.stores.targets.directory import RemoteAbsentError
 from capsa.testing.targets import TARGET_CHECKS
 from capsa.testing.world.loop import run
@@ -282,3 +284,32 @@ async def test_a_read_that_the_server_has_failed_is_not_repeated_but_a_failed_op
         with pytest.raises(BucketError) as caught:
             await server.bucket.get("a/b", 0, 4)
         assert (type(caught.value) is BucketRefusedError) == is_final
+
+
+@pytest.mark.parametrize("limits", [(17_408, 16_384, 16_384, 8), (9000, 0, 0, 8)], ids=["data", "packets"])
+@simulated
+async def test_small_announced_limits_are_kept(server, limits):
+    server.limits, server.round_trip_seconds, handles = limits, 0.1, []
+    server.intercept = lambda _: handles.append(len(server.connections[0].handles))
+    await asyncio.gather(*(server.bucket.put(f"a/{number}", [DATA]) for number in range(8)))
+    assert list(server.files.values()) == [DATA] * 8
+    assert max(handles) <= 8
+
+
+@simulated
+async def test_a_slow_login_is_waited_for(server):
+    server.login_seconds = 80
+    assert await read_descriptor(SimpleNamespace(open=lambda _: server.bucket), TargetAddress(b"sftp://nas/")) is None
+    assert len(server.connections) == 1
+
+
+@simulated
+async def test_transfers_and_listings_that_progress_slowly_are_not_repeated(server):
+    server.bytes_per_second = 5000
+    requests = retrying(server)
+    await asyncio.gather(*(requests.put(f"a/{number}", [DATA]) for number in range(3)))
+    await asyncio.gather(*(requests.get(f"a/{number}", 0, len(DATA)) for number in range(3)))
+    server.entries |= {f"/nas/a/empty {number}": bytearray() for number in range(200)}
+    server.round_trip_seconds = 5
+    assert len(await requests.page("a")) == 203
+    assert (requests.usage.puts, requests.usage.gets, requests.usage.lists) == (3, 3, 1)

@@ -57,6 +57,8 @@ class Exchange:
         """Whether the server has answered "100 Continue"."""
         self.is_complete = False
         """Whether the end of the response has arrived."""
+        self.on_progress: Callable[[int], None] = lambda size: None
+        """Is called with the size of each piece of either body that is sent or received."""
         self.ended = asyncio.Event()
         """Is set once the response is complete, the stream is reset, or the connection is lost."""
 
@@ -176,6 +178,7 @@ class Http2Client:
             self._send_window -= size
             exchange.window_used += size
             self._send(_DATA, 0, exchange.stream, data[:size])
+            exchange.on_progress(size)
             return size
 
     async def _wait_until(self, exchange: Exchange, condition: Callable[[], bool]) -> bool:
@@ -250,6 +253,7 @@ class Http2Client:
         elif payload:
             exchange.body.append(payload)
             exchange.size_left -= len(payload)
+            exchange.on_progress(len(payload))
         if flags & _END_STREAM or exchange.size_left < 0:
             exchange.is_complete = exchange.size_left >= 0
             self.end(exchange)

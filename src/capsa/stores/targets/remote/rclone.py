@@ -10,7 +10,8 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
 from http import HTTPStatus
 from typing import Final
 
@@ -20,6 +21,7 @@ from capsa.core.targets.layout import README_NAME, STATES
 from capsa.core.targets.rclone_location import parse_rclone_location
 from capsa.stores.bucket.base import BucketError, BucketRefusedError, ObjectInfo, UnreadableError
 from capsa.stores.bucket.lag import CUT_TAIL_SIZE
+from capsa.stores.bucket.pacing import Pacer, current_attempt
 from capsa.stores.targets.directory import RemoteAbsentError
 from capsa.stores.targets.remote.child import Child
 from capsa.stores.targets.remote.rclone_log import CHECK_HINT
@@ -53,6 +55,8 @@ class RcloneRemote:
         self._running_requests = 0
         self._replacing = asyncio.Lock()
         self._slots = asyncio.Semaphore(_AT_ONCE)
+        self.pacer = Pacer(shows_downloads=True, is_remote_target=True)
+        """rclone may buffer a whole upload before it sends anything, so uploads do not show all their progress."""
 
     def bucket(self, folder: str = "") -> RcloneBucket:
         return RcloneBucket(self, folder)
@@ -63,7 +67,7 @@ class RcloneRemote:
 
     async def ask(self, request: Request) -> Response:
         """Send a request to rclone, which is started if necessary. Raises `BucketError` if rclone itself fails."""
-        async with self._slots:
+        async with self._slot():
             process = await self._usable_process()
             self._running_requests += 1
             try:
@@ -72,6 +76,15 @@ class RcloneRemote:
                 self._running_requests -= 1
         self._is_refused |= isinstance(response.error, BucketRefusedError)
         return response
+
+    @asynccontextmanager
+    async def _slot(self) -> AsyncIterator[None]:
+        with current_attempt().paused():
+            await self._slots.acquire()
+        try:
+            yield
+        finally:
+            self._slots.release()
 
     async def _usable_process(self) -> RcloneProcess:
         async with self._replacing:
@@ -98,6 +111,7 @@ class RcloneBucket:
 
     def __init__(self, remote: RcloneRemote, folder: str) -> None:
         self.location = f"{remote.location}/{folder}"
+        self.pacer = remote.pacer
         self._remote = remote
         self._prefix = f"{folder}/" if folder else ""
 

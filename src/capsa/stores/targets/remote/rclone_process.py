@@ -22,6 +22,7 @@ from capsa.core.targets.rclone_location import RcloneLocation
 from capsa.errors import CapsaError, reason_of
 from capsa.runtime import loop_time, wait_at_most
 from capsa.stores.bucket.base import WAIT_HINT, BucketError, BucketRefusedError, copy_error
+from capsa.stores.bucket.pacing import current_attempt
 from capsa.stores.targets.remote.child import Child
 from capsa.stores.targets.remote.http2 import Exchange, Http2Client
 from capsa.stores.targets.remote.rclone_log import NOT_FOUND, RcloneLog, explain, is_undecryptable, unknown_error
@@ -204,6 +205,7 @@ class RcloneProcess:
         began, size, size_max = loop_time(), sum(map(len, request.body)), max(request.size_max, _ERROR_SIZE_MAX)
         path = f"/{quote(request.path)}"
         exchange = self._client.begin(request.method, path, request.headers, body_size=size, size_max=size_max)
+        exchange.on_progress = current_attempt().note_progress
         if is_write := request.method in _WRITES:
             self._writes[request.path] = exchange
         try:

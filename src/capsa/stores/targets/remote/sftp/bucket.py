@@ -7,7 +7,6 @@ further if one of them is a link.
 
 from __future__ import annotations
 
-import asyncio
 import re
 from collections.abc import AsyncIterator, Sequence
 from contextlib import ExitStack, asynccontextmanager, closing
@@ -19,6 +18,7 @@ from capsa.core.targets.sftp_location import SftpLocation
 from capsa.errors import CapsaError, NoSpaceError
 from capsa.runtime import Entropy, in_parallel
 from capsa.stores.bucket.base import BucketError, BucketRefusedError, ObjectInfo
+from capsa.stores.bucket.pacing import Pacer, current_attempt
 from capsa.stores.targets.directory import RemoteAbsentError, wrong_entry_error
 from capsa.stores.targets.remote.sftp.files import (
     Upload,
@@ -46,8 +46,6 @@ from capsa.stores.targets.remote.sftp.packets import (
 from capsa.stores.targets.remote.sftp.session import SERVER_HINT, Session, Starter, StatusError
 from capsa.stores.targets.remote.sftp.ssh import start_ssh
 
-_CALLS_AT_ONCE: Final = 32
-"""The maximum number of concurrent bucket calls. Each holds one or two of the server's limited file handles."""
 _SPARE_SIZE: Final = 1 << 20
 """The free space that still counts as a full disk, since a file system may refuse writes before it reports 0."""
 _FULL: Final = re.compile(r"no space|quota|disk (is )?full|space limit", re.IGNORECASE)
@@ -61,7 +59,7 @@ class SftpRemote:
         self._entropy = entropy
         self._start = start
         self._session: Session | None = None
-        self._calls = asyncio.Semaphore(_CALLS_AT_ONCE)
+        self.pacer = Pacer(shows_uploads=True, shows_downloads=True, is_remote_target=True)
 
     def bucket(self, folder: str = "") -> SftpBucket:
         return SftpBucket(self, folder, self._entropy)
@@ -78,8 +76,7 @@ class SftpRemote:
         if self._session and self._session.has_ended:
             await self.close()
         session = self._session = self._session or Session(self.location, self._start)
-        await session.wait_for_login()
-        async with self._calls:
+        async with session.call(current_attempt()):
             try:
                 yield session
             except StatusError as error:
@@ -97,6 +94,7 @@ class SftpBucket:
 
     def __init__(self, remote: SftpRemote, folder: str, entropy: Entropy) -> None:
         self.location = f"{remote.location}/{folder}"
+        self.pacer = remote.pacer
         self._remote = remote
         self._folder = folder
         self._entropy = entropy

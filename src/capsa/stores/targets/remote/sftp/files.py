@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
+from functools import partial
 from typing import Final
 
 from capsa.stores.bucket.base import BucketError, BucketRefusedError
@@ -201,6 +202,7 @@ class Upload:
                 size = sum(map(len, parts))
                 unconfirmed.append(session.send(Kind.WRITE, handle.field, extent(offset, size), *parts))
                 session.uploads.occupy(size, unconfirmed[-1])
+                unconfirmed[-1].add_done_callback(partial(_note_written, session, size))
                 offset += size
             sync = session.send(Kind.EXTENDED, text(FSYNC), handle.field) if session.offers(FSYNC) else None
             self._is_open = False
@@ -228,6 +230,10 @@ class Upload:
             if self._is_open:
                 self._session.send_and_forget(Kind.CLOSE, handle.field)
             self._session.send_and_forget(Kind.REMOVE, text(self._path))
+
+
+def _note_written(session: Session, size: int, _: Pending) -> None:
+    session.note_progress(size)
 
 
 def _chunks(pieces: Sequence[bytes], window: Window) -> Iterator[list[memoryview]]:

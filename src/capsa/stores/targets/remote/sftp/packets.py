@@ -32,7 +32,10 @@ FOR_CREATING: Final = struct.pack(">I", 0x02 | 0x08 | 0x20)
 NO_ATTRIBUTES: Final = bytes(4)
 
 _VERSION_START: Final = re.compile(rb"\x00\x00..\x02\x00\x00\x00\x03", re.DOTALL)
-_LIMITS: Final = struct.Struct(">8xQQ8x")
+_CHUNK_SIZE_MIN: Final = 512
+_WRITE_HEADER_SIZE_MAX: Final = 512
+"""More than the bytes of a write request before its data, which include a handle of up to 256 bytes."""
+_LIMITS: Final = struct.Struct(">QQQQ")
 _HANDLE_SIZE_MAX: Final = 256
 _NAME_SIZE_MAX: Final = 1024
 _MESSAGE_LENGTH_MAX: Final = 200
@@ -124,12 +127,20 @@ class Space(Struct, frozen=True):
 
 
 class Limits(Struct, frozen=True):
-    """The largest reads and writes that the server accepts, from the reply to a `LIMITS` request."""
+    """What the server accepts, from the reply to a `LIMITS` request. Each limit is 0 if the server does not say."""
 
-    read_size: int
-    """The most data in one read; 0 if the server does not say."""
-    write_size: int
-    """The most data in one write; 0 if the server does not say."""
+    packet_size: int = 0
+    read_size: int = 0
+    """The most data in one read."""
+    write_size: int = 0
+    """The most data in one write."""
+    handles: int = 0
+    """The most files and folders that may be open at once."""
+
+    def fit_chunk(self, size: int) -> int:
+        """Return the most data for one request, given `read_size` or `write_size`."""
+        in_packet = self.packet_size - _WRITE_HEADER_SIZE_MAX if self.packet_size else PACKET_SIZE_MAX
+        return max(_CHUNK_SIZE_MIN, min(size or CHUNK_SIZE, in_packet))
 
 
 Reply: TypeAlias = Status | Limits | Handle | Attributes | Names | Space | bytes

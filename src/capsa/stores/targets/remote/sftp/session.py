@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
 from itertools import count
 from typing import Final, TypeAlias, TypeVar
 
 from capsa.core.targets.sftp_location import SftpLocation
 from capsa.errors import ProtocolError
-from capsa.runtime import loop_time, shielded
-from capsa.stores.bucket.base import BucketError, BucketRefusedError, copy_error
+from capsa.runtime import Signal, loop_time, shielded
+from capsa.stores.bucket.base import BucketError, BucketRefusedError, UnansweredError, copy_error
+from capsa.stores.bucket.pacing import SILENCE_SECONDS, Attempt
 from capsa.stores.targets.remote.child import Child
 from capsa.stores.targets.remote.sftp.packets import (
-    CHUNK_SIZE,
     INIT,
     LIMITS,
     Code,
@@ -33,12 +34,12 @@ Pending: TypeAlias = asyncio.Future[Reply | None]
 """A reply that is yet to come, or None if the session ends first. It never holds an exception, so it may be ignored."""
 Starter: TypeAlias = Callable[[SftpLocation], Awaitable[Child]]
 
-SILENCE_SECONDS: Final = 40.0
-"""How long the server may stay silent while a reply is outstanding, before the session counts as hung.
-
-That is long enough for disks to spin up, and short enough for the last attempt of `Requests` to get a new session.
-"""
+LOGIN_SECONDS: Final = 90.0
+"""How long a login may take. ssh shows no progress, but gives up by itself on a server that does not greet it."""
 SERVER_HINT: Final = "Check the server's log, and that the program sftp works with this account."
+_CALLS_MAX: Final = 32
+_HANDLES_PER_CALL: Final = 4
+"""The most file handles that a call usually holds on the server, including those whose closing is under way."""
 _CLOSE_SECONDS: Final = 2.0
 _READ_SIZE: Final = 1 << 20
 
@@ -70,13 +71,35 @@ class Session:
         self._login: Pending = self._loop.create_future()
         self._failure = BucketError("The target's connection was closed.", NETWORK_HINT)
         self._child: Child | None = None
-        self._deadline = asyncio.timeout(SILENCE_SECONDS)
+        self._calls = list[Attempt]()
+        self._calls_max = 1
+        """How many calls may run at once. It is 1 until the server's limits are known."""
+        self._call_may_begin = Signal()
+        self._deadline = asyncio.timeout(LOGIN_SECONDS)
         self._task = asyncio.create_task(self._run(start))
         self._task.add_done_callback(self._fail_pending)
 
-    async def wait_for_login(self) -> None:
-        """Wait until requests can be sent; raises `BucketError`. The login goes on if the caller is cancelled."""
-        await self.reply(self._login)
+    @asynccontextmanager
+    async def call(self, attempt: Attempt) -> AsyncIterator[None]:
+        """Wait for the login and for a turn, and then report the session's progress to a call of the bucket.
+
+        All calls share one stream, so each byte on it brings them all closer to their replies. Raises `BucketError`.
+        The login goes on if the caller is cancelled.
+        """
+        with attempt.paused():
+            await self.reply(self._login)
+            await self._call_may_begin.until(lambda: len(self._calls) < self._calls_max)
+        self._calls.append(attempt)
+        try:
+            yield
+        finally:
+            self._calls.remove(attempt)
+            self._call_may_begin.fire()
+
+    def note_progress(self, size: int) -> None:
+        """Tell the running calls that `size` bytes have crossed the connection."""
+        for attempt in self._calls:
+            attempt.note_progress(size, is_shared=True)
 
     def offers(self, extension: str) -> bool:
         """Whether the server has announced an extension of the protocol."""
@@ -144,7 +167,8 @@ class Session:
             await self._child.close()
             self._failure = self._explain_end(self._child)
         except TimeoutError:
-            self._failure = BucketError("The target's server does not answer.", NETWORK_HINT)
+            silence = BucketError if self._login.done() else UnansweredError
+            self._failure = silence("The target's server does not answer.", NETWORK_HINT)
         except ProtocolError as error:
             self._failure = BucketRefusedError(error.message, SERVER_HINT)
         except BucketError as error:
@@ -158,6 +182,7 @@ class Session:
         """Pass each reply to its request, until ssh closes its stdout."""
         child.stdin.write(INIT)
         while data := await _read(child):
+            self.note_progress(len(data))
             for number, reply in self._decoder.feed(data):
                 if (pending := self._pending.pop(number, None)) is None:
                     raise ProtocolError("The target's server has answered a request that was not made.")
@@ -169,15 +194,18 @@ class Session:
                 self._renew_deadline()
 
     def _ask_for_limits(self) -> None:
-        """Allow larger requests once the server has agreed to them. No call waits for that."""
-
-        def apply(pending: Pending) -> None:
-            if isinstance(limits := pending.result(), Limits):
-                self.downloads.chunk_size_max = max(CHUNK_SIZE, limits.read_size)
-                self.uploads.chunk_size_max = max(CHUNK_SIZE, limits.write_size)
-
+        """Ask for the server's limits. The first call need not wait: it sends no data before a later reply."""
         if self.offers(LIMITS):
-            self.send(Kind.EXTENDED, text(LIMITS)).add_done_callback(apply)
+            self.send(Kind.EXTENDED, text(LIMITS)).add_done_callback(lambda asked: self._apply_limits(asked.result()))
+        else:
+            self._apply_limits(None)
+
+    def _apply_limits(self, reply: Reply | None) -> None:
+        limits = reply if isinstance(reply, Limits) else Limits()
+        self.downloads.chunk_size_max = limits.fit_chunk(limits.read_size)
+        self.uploads.chunk_size_max = limits.fit_chunk(limits.write_size)
+        self._calls_max = min(_CALLS_MAX, max(1, limits.handles // _HANDLES_PER_CALL)) if limits.handles else _CALLS_MAX
+        self._call_may_begin.fire()
 
     def _explain_end(self, child: Child) -> BucketError:
         if self._login.done():
