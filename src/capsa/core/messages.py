@@ -177,6 +177,29 @@ class Sync(Message, frozen=True, array_like=True):
     """
 
 
+class Notice(Message, frozen=True, array_like=True):
+    """Tell a node whose disk hangs or crawls of new gossip values, which it acknowledges before it has saved them.
+
+    The node's commands see the values from then on. The reply is a `Pong`, which never counts as a stored copy.
+    """
+
+    code = 82
+    values: Blobs
+
+
+class CheckDisk(Message, frozen=True, array_like=True):
+    """Ask a node to test how promptly its disk completes a durable write. The reply is `DiskChecked`."""
+
+    code = 83
+
+
+class DiskChecked(Message, frozen=True, array_like=True):
+    """The reply to `CheckDisk`: a value of `capsa.core.peers.disk_states.DiskState`."""
+
+    code = 84
+    state: Count
+
+
 class Admit(Message, frozen=True, array_like=True):
     """Ask a member for admission to the network, with the signed invite, join and device certificate."""
 
@@ -567,6 +590,8 @@ _REPLIES: Replies = {
     Hello: Hello,
     Ping: Pong,
     Sync: Sync,
+    Notice: Pong,
+    CheckDisk: DiskChecked,
     Admit: Admitted,
     FindName: NameFound,
     Duplicate: Present,

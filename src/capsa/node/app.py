@@ -28,6 +28,7 @@ from capsa.node.blocks.pause import MachineProbe, Pause
 from capsa.node.context import NodeContext
 from capsa.node.control.server import CommandHandlers, Shutdown
 from capsa.node.copies.stack import ReplicationStack
+from capsa.node.disk_watch import DiskWatch, WatchedWorkers
 from capsa.node.maintenance import Maintenance
 from capsa.node.observer import NodeObserver
 from capsa.node.peer_handlers import PeerHandlers
@@ -79,6 +80,7 @@ class Node:
         sockets must not be in `transports`, because those dial addresses that other nodes supply.
         """
         self._config = config
+        self._workers = workers = WatchedWorkers(workers)
         self._control_transport = control
         self.open_storage = partial(
             Storage.open, config, disk=disk, clock=clock, entropy=entropy, workers=workers, bucket=bucket
@@ -87,7 +89,6 @@ class Node:
         self._transports = transports
         self._clock = clock
         self._entropy = entropy
-        self._workers = workers
         self._discovery = discovery
         self._router = router
         self._upload = upload
@@ -147,13 +148,15 @@ class Node:
         replication.pause.stores_remotely = stores_remotely
         control = CommandHandlers(context, peers, replication, maintenance, targets, self.shutdown, self._upload)
         self._observer = NodeObserver(context, peers, replication, maintenance, targets)
-        handlers = PeerHandlers(context, peers, replication, maintenance)
+        disk_watch = DiskWatch(context, self._workers)
+        handlers = PeerHandlers(context, peers, replication, maintenance, disk_watch)
         self.answer = control.handle
         self._maintenance, self._control = maintenance, control
         commands = self._commands = CommandServer(control.handle, COMMAND_MESSAGES, on_close=control.closed)
 
         async with asyncio.TaskGroup() as group:
             group.create_task(context.storage.guests.run())
+            group.create_task(disk_watch.run())
             group.create_task(peers.serve(handlers.handle, replication.on_connected))
             if targets:
                 group.create_task(targets.run())

@@ -19,9 +19,11 @@ from capsa.core.messages import (
     RELEASES_MAX,
     WHOLE_SIZE_MAX,
     Admit,
+    CheckDisk,
     Claim,
     Claimed,
     DialBack,
+    DiskChecked,
     Duplicate,
     Find,
     FindName,
@@ -46,6 +48,7 @@ from capsa.core.messages import (
     Message,
     Missed,
     NameFound,
+    Notice,
     Parts,
     PassedOn,
     PassOn,
@@ -78,6 +81,7 @@ from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
+from capsa.node.disk_watch import DiskWatch
 from capsa.node.maintenance import Maintenance
 from capsa.node.peer_stack import PeerStack
 from capsa.runtime import in_parallel, loop_time
@@ -87,9 +91,15 @@ class PeerHandlers(Component):
     """Answers the nodes of members, and joiners that ask to be admitted."""
 
     def __init__(
-        self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, maintenance: Maintenance
+        self,
+        context: NodeContext,
+        peers: PeerStack,
+        replication: ReplicationStack,
+        maintenance: Maintenance,
+        disk_watch: DiskWatch,
     ) -> None:
         super().__init__(context)
+        self._disk_watch = disk_watch
         self._store = self._storage.store
         self._guests = self._storage.guests
         self._members = peers.members
@@ -116,6 +126,8 @@ class PeerHandlers(Component):
         self._handlers: Handlers = {
             Ping: self._ping,
             Sync: self._sync,
+            Notice: self._notice,
+            CheckDisk: self._check_disk,
             Admit: self._admit,
             FindName: self._find_name,
             Duplicate: self._duplicate,
@@ -165,13 +177,25 @@ class PeerHandlers(Component):
             session.retire()
             raise NotMemberError("This node belongs to no member of the network.")
         self._gossiper.prober.heard(session)
+        if isinstance(message, Put | PassOn | Claim | Release):
+            self._disk_watch.check_writes()
         return await handler(session, message, payload)
 
     async def _ping(self, session: Session, message: Ping, payload: memoryview) -> Answer:
         return Pong(), ()
 
     async def _sync(self, session: Session, message: Sync, payload: memoryview) -> Answer:
+        if self._disk_watch.refuses_writes:
+            await self._gossiper.take_notice(session, message)
+            self._disk_watch.check_writes()
         return await self._gossiper.answer(session, message), ()
+
+    async def _notice(self, session: Session, message: Notice, payload: memoryview) -> Answer:
+        await self._gossiper.take_notice(session, Sync(others=message.values))
+        return Pong(), ()
+
+    async def _check_disk(self, session: Session, message: CheckDisk, payload: memoryview) -> Answer:
+        return DiskChecked(await self._disk_watch.examine()), ()
 
     async def _admit(self, session: Session, message: Admit, payload: memoryview) -> Answer:
         admitted, news = await self._admissions.admit(session.peer, message)

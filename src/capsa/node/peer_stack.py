@@ -33,6 +33,7 @@ from capsa.node.members.membership import Members
 from capsa.node.members.secrets import NetworkSecrets
 from capsa.node.peers.addresses import AddressBookStore
 from capsa.node.peers.clocks import Clocks
+from capsa.node.peers.disks import PeerDisks
 from capsa.node.peers.links import Links
 from capsa.node.peers.listeners import Listeners
 from capsa.node.peers.liveness import Liveness
@@ -88,7 +89,8 @@ class PeerStack:
         )
         self.links = links = Links(pool, members, config.timing, relays.addresses)
         self.clocks = Clocks(context, members, links, self._greet)
-        self.gossiper = gossiper = Gossiper(context, pool, members, links)
+        self.disks = PeerDisks(pool, config.timing)
+        self.gossiper = gossiper = Gossiper(context, pool, members, links, self.disks)
         self.features = features = NodeFeatures(context, pool, members, gossiper)
         self.secret_exchange = SecretExchange(context, pool, members, secrets, gossiper, features)
         self.publications = PublicationExchange(context, pool, members)
@@ -125,6 +127,7 @@ class PeerStack:
         await self.pool.listen(self.relays.address)
         async with asyncio.TaskGroup() as group:
             group.create_task(self.gossiper.run())
+            group.create_task(self.disks.run())
             group.create_task(self.duplicates.run())
             group.create_task(self.witness.run())
             group.create_task(self.reachability.run())
@@ -150,6 +153,7 @@ class PeerStack:
         self.admissions.opened(session)
         self.gossiper.opened(session)
         self.clocks.on_connected(session)
+        self.disks.on_connected(session)
         self.publications.opened(session)
         self.reachability.opened(session)
         if back:

@@ -49,6 +49,8 @@ class Timing(Struct, frozen=True):
     """The timeout for a small request."""
     hedge: float = 2.0
     """How long a download waits for a holder before it also asks the next holder."""
+    slow_disk: float = 1.0
+    """The time from which a small durable write counts as slow, and after which a holder is asked about its disk."""
     announce: float = 60.0
     """The interval between checks whether this node's announced addresses and free space have changed."""
     pending: float = 7 * 24 * 3600.0
@@ -71,6 +73,11 @@ class Timing(Struct, frozen=True):
     """The interval between attempts to repair damaged local blocks, unless an event triggers one sooner."""
     probe: float = 15.0
     """The interval between checks of the battery, and of whether the connection is metered."""
+
+    @property
+    def hung_disk(self) -> float:
+        """Return how long a disk may complete nothing before it counts as hung, which is before requests time out."""
+        return self.ask / 2
 
     @property
     def bin_days(self) -> int:

@@ -15,6 +15,7 @@ from capsa.core.peers.failure_detector import TickResult
 from capsa.core.signatures import Signed, encode_signed
 from capsa.errors import CapsaError, DeadlineError
 from capsa.node.gossip.gossiper import Gossiper
+from capsa.node.peers.disks import PeerDisks
 from capsa.node.periodic import Ticks
 from capsa.testing.world.loop import run
 from capsa.testing.world.members import TIMING
@@ -68,16 +69,16 @@ class Scene:
                 ),
                 ticks=Ticks(TIMING.tick),
                 roster=SimpleNamespace(owner_of=lambda node: None if node in self.revoked else node),
-                gossip=SimpleNamespace(
-                    compare=Sync, offers=lambda reply: [Sync()], answer=lambda sync: Sync(statements=tuple(self.known))
-                ),
+                gossip=SimpleNamespace(compare=Sync, offers=lambda reply: [Sync()]),
+                answer=lambda sync: Sync(statements=tuple(self.known)),
+                save=None,
                 absorb=self.absorb,
             ),
             "links": SimpleNamespace(
                 connected=lambda: sorted(self.sessions), changed=lambda: None, session=self.session, ask=self.ask
             ),
         }
-        self.gossiper = Gossiper(**parts)
+        self.gossiper = Gossiper(**parts, disks=PeerDisks(parts["pool"], TIMING))
 
     async def absorb(self, sync: Sync) -> Learned:
         return Learned()

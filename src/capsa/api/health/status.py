@@ -204,6 +204,8 @@ class Status(Struct, frozen=True):
     """Why the node has paused by itself: `metered` or `battery`."""
     targets_left_behind: tuple[OtherTarget, ...] = ()
     """The targets of the owner's revoked computers that are no longer updated."""
+    stalled: tuple[NamedNode, ...] = ()
+    """The nodes that answer, but whose disks hang or are very slow. Writes pass them over."""
 
 
 class StatusReport(Struct, frozen=True):
@@ -267,6 +269,7 @@ def status_of(assessment: Assessment, home: DataDirectory, now: float, version: 
         reachable=reply.reachable,
         repair=RepairWork(reply.repair_size, reply.repair_seconds or None),
         distrusted=named_nodes_of(reply.distrusted),
+        stalled=named_nodes_of(reply.stalled),
         refusing=named_nodes_of(reply.refusing),
         waits_for=named_nodes_of(reply.outdated),
         missed=reply.missed,

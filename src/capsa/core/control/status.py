@@ -186,6 +186,8 @@ class StatusReply(Message, frozen=True, array_like=True):
     shortest_bin: Count = 0
     """The shortest bin period, in days, among the holders of this computer's files; 0 if it is unknown."""
     bucket: BucketLine | None = None
+    stalled: NamedNodes = ()
+    """The connected nodes whose disks hang or crawl."""
 
 
 class Examine(Message, frozen=True, array_like=True):

@@ -60,7 +60,21 @@ PUBLICATIONS: Final = "publications"
 LARGE_RECORDS: Final = "large-records"
 """The feature flag of nodes that accept wire records and frames of a megabyte (`capsa.core.wire.records`)."""
 
-ABILITIES: Final = (*FEATURES, REPAIR, SUMS, RETENTION, RELAYED, DIAL_BACK, PROBES, PUBLICATIONS, LARGE_RECORDS)
+DISK_CHECKS: Final = "disk-checks"
+"""The feature flag of nodes that test their disk on request, and accept gossip while it hangs (`Notice`)."""
+
+ABILITIES: Final = (
+    *FEATURES,
+    REPAIR,
+    SUMS,
+    RETENTION,
+    RELAYED,
+    DIAL_BACK,
+    PROBES,
+    PUBLICATIONS,
+    LARGE_RECORDS,
+    DISK_CHECKS,
+)
 """The feature flags that every node of this release announces in its handshake."""
 
 _BIN: Final = "bin-days="

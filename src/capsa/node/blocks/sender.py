@@ -12,13 +12,15 @@ import asyncio
 import logging
 import math
 from collections import defaultdict
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence, Set
+from contextlib import AbstractAsyncContextManager
 from typing import Final
 
 from capsa.core.batches import BlockBatch, pack
 from capsa.core.copies.uplink import Uplink
 from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId
 from capsa.core.messages import PAYLOAD_SIZE_MAX, ROUTE_MAX, PassedOn, PassOn, Put
+from capsa.core.peers.disk_states import find_passed_over
 from capsa.errors import CapsaError, DeadlineError, DiskError, NoSpaceError, ProtocolError, RefusedError
 from capsa.net.rpc import HANDLERS_MAX, REQUEST_BYTES_MAX, RequestLimiter
 from capsa.net.session import Session
@@ -100,6 +102,7 @@ class BlockSender(Component):
         super().__init__(context)
         self.uplink = Uplink(period_size=self._config.uplink_period)
         self._links = peers.links
+        self._disks = peers.disks
         self._pause = pause
         self._reputations = peers.reputations
         self._placement = placement
@@ -130,11 +133,23 @@ class BlockSender(Component):
         """Whether background uploads are paused, either manually or automatically."""
         return self._pause.is_on
 
-    def willing(self) -> set[NodeId]:
-        """Return the reachable, trusted nodes that have not recently timed out or refused blocks; none while paused."""
+    def willing(self, *, is_for_write: bool = False) -> set[NodeId]:
+        """Return the reachable, trusted nodes that have not recently timed out or refused blocks; none while paused.
+
+        Nodes with a hung disk are left out while others take blocks. `is_for_write` says that a write is waiting, for
+        which slow disks are left out too.
+        """
         if self.is_paused:
             return set()
-        return self._links.reachable() - self._reputations.distrusted - self._silent.nodes() - self._refused.nodes()
+        nodes = self._links.reachable() - self._reputations.distrusted - self._silent.nodes() - self._refused.nodes()
+        if not self._disks.states:
+            return nodes
+        takers = (nodes & self._placement.takers()) - self.refusing()
+        return nodes - find_passed_over(self._disks.states, takers, is_for_write=is_for_write)
+
+    def waiting_for(self, node: NodeId, *, is_for_write: bool) -> AbstractAsyncContextManager[None]:
+        """Return a context for requests to a node, which raises `PassedOverError` once its disk disqualifies it."""
+        return self._disks.waiting_for(node, unless=lambda: node not in self.willing(is_for_write=is_for_write))
 
     def refusing(self, *, pages: bool = False) -> set[NodeId]:
         """Return the nodes that recently refused blocks for lack of space, although they do not advertise being full.
@@ -160,6 +175,11 @@ class BlockSender(Component):
         for refusals in (self._refused, self._without_room, self._without_page_room):
             refusals.discard(node)
 
+    def clear_timeouts(self, node: NodeId) -> None:
+        """Forget that a node timed out, because its disk responds again."""
+        self._silent.discard(node)
+        self._forwarding_timed_out.discard(node)
+
     def record_failure(self, node: NodeId, error: CapsaError, *, pages: bool = False) -> None:
         """Record a failed upload, and back off from the node if it timed out, refused the blocks or lacks space.
 
@@ -170,6 +190,7 @@ class BlockSender(Component):
             self._without_page_room.add(node)
         if isinstance(error, DeadlineError):
             self._silent.add(node)
+            self._disks.suspect(node)
         elif isinstance(error, RefusedError):
             self._refused.add(node)
         elif isinstance(error, NoSpaceError) and node not in self.refusing():
@@ -181,8 +202,10 @@ class BlockSender(Component):
         with self._transfers.copying(session.peer.node, batch):
             await session.call(Put(claim, ids, sizes), payload, timeout=self._timing.transfer, while_moving=True)
 
-    async def spread(self, claim: ClaimId, copies: int, blocks: BlockBatch) -> None:
+    async def spread(self, claim: ClaimId, copies: int, blocks: BlockBatch, among: Set[NodeId] | None = None) -> None:
         """Try to upload each block to its `copies` preferred holders, ahead of the signed claim that will keep it.
+
+        `among` restricts the nodes that are used.
 
         `Replicator.replicate` later sends blocks that failed, or that waited too long while the uplink was measured.
         """
@@ -195,14 +218,17 @@ class BlockSender(Component):
                 return
             try:
                 if not self.uplink.is_known(self._now()):
-                    await self._spread(claim, copies, blocks)
+                    await self._spread(claim, copies, blocks, among)
                     return
             finally:
                 self._measuring.leave(size)
-        await self._spread(claim, copies, blocks)
+        await self._spread(claim, copies, blocks, among)
 
-    async def _spread(self, claim: ClaimId, copies: int, blocks: BlockBatch) -> None:
-        willing, preferences = self.willing() - self.refusing(), self._placement.preferring(self._config.node)
+    async def _spread(self, claim: ClaimId, copies: int, blocks: BlockBatch, among: Set[NodeId] | None) -> None:
+        willing = self.willing(is_for_write=True) - self.refusing()
+        if among is not None:
+            willing &= among
+        preferences = self._placement.preferring(self._config.node)
         routes: defaultdict[tuple[NodeId, ...], list[tuple[BlockId, Buffer]]] = defaultdict(list)
         for block, data in blocks:
             routes[tuple([node for node in preferences(block) if node in willing][:copies])].append((block, data))
@@ -220,7 +246,7 @@ class BlockSender(Component):
 
         The originating node waits for the result, and sends the missing copies itself.
         """
-        willing = self.willing() - self._forwarding_timed_out.nodes()
+        willing = self.willing(is_for_write=True) - self._forwarding_timed_out.nodes()
         route = [node for node in route if node in willing]
         if not route or not (room := self._others_forwarding[route[0]]).enter_at_once(size := _size(batch)):
             return []
@@ -248,9 +274,10 @@ class BlockSender(Component):
         """Send blocks to a node that keeps them and passes them on; return the nodes that it says have them."""
         session = await self._links.session(node)
         ids, sizes, payload = pack(batch)
-        reply = await session.call(
-            PassOn(claim, ids, sizes, tuple(rest)), payload, timeout=timeout, while_moving=while_moving
-        )
+        async with self.waiting_for(node, is_for_write=True):
+            reply = await session.call(
+                PassOn(claim, ids, sizes, tuple(rest)), payload, timeout=timeout, while_moving=while_moving
+            )
         if not isinstance(reply.body, PassedOn):
             raise ProtocolError("A node sent an unexpected answer when asked to pass on blocks.")
         return [node, *(other for other in rest if other in reply.body.nodes)]
@@ -292,7 +319,7 @@ class BlockSender(Component):
     async def _hand_over(self, node: NodeId, claim: ClaimId, batch: BlockBatch, rest: Sequence[NodeId]) -> list[NodeId]:
         """Ask `node` to store this node's blocks and forward them to `rest`; return the nodes that stored them."""
         # Check again, because nodes may have failed while this batch waited for a slot.
-        willing = self.willing() - self.refusing()
+        willing = self.willing(is_for_write=True) - self.refusing()
         if node not in willing:
             return []
         rest = [other for other in rest if other in willing][:ROUTE_MAX]
@@ -309,7 +336,8 @@ class BlockSender(Component):
 
     async def _send_quietly(self, node: NodeId, claim: ClaimId, batch: BlockBatch) -> int:
         try:
-            await self.send(await self._links.session(node), claim, batch)
+            async with self.waiting_for(node, is_for_write=True):
+                await self.send(await self._links.session(node), claim, batch)
         except CapsaError as error:
             self.record_failure(node, error)
             return 0

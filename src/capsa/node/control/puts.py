@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from contextlib import suppress
+
 from capsa.core.batches import BATCH_MAX, MEASURED_SECONDS, BlockBatch, batch_size_for_rate, unpack
 from capsa.core.control import commands as c
 from capsa.core.copies.holder_status import HolderStatus
@@ -16,9 +19,10 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
 from capsa.node.peer_stack import PeerStack
+from capsa.node.peers.disks import PassedOverError
 from capsa.node.state.tables import EMPTIED, REFILLING
 from capsa.node.targets.keeper import TargetKeeper
-from capsa.runtime import loop_time
+from capsa.runtime import concurrently, loop_time
 
 
 class PutHandlers(Component):
@@ -128,17 +132,29 @@ class PutHandlers(Component):
         await self._gossiper.catch_up()
         await self._arrivals.wait(lacking)
         while True:
-            answers = await self._fetcher.find(dict.fromkeys(sorted(self._sender.willing()), lacking))
+            answers = await self._find_promptly(lacking)
             lacking = [block for block in lacking if not any(block in found for found in answers.values())]
-            takers = self._sender.takers() & answers.keys()
+            takers = self._sender.takers() & self._sender.willing(is_for_write=True) & answers.keys()
             if not lacking or not takers or takers == tried:
                 return c.Staged(not lacking), ()
-            # If one of these nodes turns out to be full, the next round sends its share to the others.
+            # If one of these nodes turns out to be full, gone or stalled, the next round sends its share to the others.
             tried = takers
             unsent = lacking
             while blocks := await self._store.get_several(unsent[:BATCH_MAX], PAYLOAD_SIZE_MAX):
-                await self._sender.spread(ClaimId(message.claim), message.copies, list(blocks.items()))
+                await self._sender.spread(ClaimId(message.claim), message.copies, list(blocks.items()), takers)
                 unsent = [block for block in unsent if block not in blocks]
+
+    async def _find_promptly(self, blocks: Sequence[BlockId]) -> dict[NodeId, set[BlockId]]:
+        """Ask the nodes that a write may use which of these blocks they have, and return the answers that came."""
+        answers: dict[NodeId, set[BlockId]] = {}
+
+        async def ask(node: NodeId) -> None:
+            with suppress(PassedOverError):
+                async with self._sender.waiting_for(node, is_for_write=True):
+                    answers.update(await self._fetcher.find({node: blocks}))
+
+        await concurrently(map(ask, sorted(self._sender.willing(is_for_write=True))))
+        return answers
 
     async def _commit(self, session: Session, message: c.Commit, payload: memoryview) -> Answer:
         part = self._storage.parse_part(message.part)

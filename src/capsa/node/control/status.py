@@ -118,6 +118,7 @@ class StatusHandlers(Component):
             bin_days=self._timing.bin_days,
             shortest_bin=peers.features.shortest_bin(holders),
             bucket=await self._describe_bucket(failure),
+            stalled=name_nodes(peers.members, peers.disks.stalled()),
         ), ()
 
     async def _without_space(self) -> set[NodeId]:

@@ -26,6 +26,7 @@ from capsa.node.blocks.sender import BackoffList, BlockSender
 from capsa.node.blocks.transfers import TransferTotals
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.survey import NONCE_SIZE
+from capsa.node.peers.disks import PassedOverError
 from capsa.node.peers.links import Links
 from capsa.node.state.copies import HeldBlocks
 
@@ -49,11 +50,19 @@ class Delivery:
     """One attempt to replicate blocks from a signed block list (claim part) to other nodes, with its results."""
 
     def __init__(
-        self, part: ClaimPart, *, share: float = 1.0, progress: CopyProgress | None = None, is_requested: bool = False
+        self,
+        part: ClaimPart,
+        *,
+        share: float = 1.0,
+        progress: CopyProgress | None = None,
+        is_requested: bool = False,
+        is_for_write: bool = False,
     ) -> None:
         self.part = part
         self.is_requested = is_requested
         """Whether a command is waiting for these copies, in which case they are sent even during an automatic pause."""
+        self.is_for_write = is_for_write
+        """Whether a write is waiting for these copies, in which case nodes with slow disks are passed over."""
         self.share = share
         """The fraction of the time that the uploads may use the network."""
         self.progress = progress
@@ -160,7 +169,13 @@ class CopySender(Component):
         """
 
         async def deliver(node: NodeId, indexes: Sequence[int]) -> None:
-            if (error := await self._deliver(delivery, node, indexes, as_home=True)) is not None:
+            try:
+                async with self._blocks.waiting_for(node, is_for_write=delivery.is_for_write):
+                    error = await self._deliver(delivery, node, indexes, as_home=True)
+            except PassedOverError:
+                delivery.failed.add(node)
+                return
+            if error is not None:
                 self._blocks.record_failure(node, error, pages=delivery.part.is_of_pages)
 
         planned = plan(needs, takers, hand_off=True)

@@ -205,7 +205,7 @@ class Replicator(Component):
             await self._arrivals.wait(part.ids)
             await self._on_disk(self._offloaded.expect, part, elsewhere, self._liveness.holders())
             self._asked[part.digest] = set()
-            copies = await self._replicate(part, {item.claim for item in part.items}, {}, elsewhere)
+            copies = await self._replicate(part, {item.claim for item in part.items}, {}, elsewhere, is_for_write=True)
             return [copies[item.claim].durable for item in part.items]
         finally:
             self._replicating.discard(part.digest)
@@ -238,6 +238,8 @@ class Replicator(Component):
         claims: Collection[ClaimId],
         held: Mapping[NodeId, int],
         offloaded: Collection[ClaimId] = (),
+        *,
+        is_for_write: bool = False,
     ) -> dict[ClaimId, CopyStatus]:
         """Upload the blocks that `part` lists for these claims to other nodes, and record their receipts.
 
@@ -256,6 +258,7 @@ class Replicator(Component):
             share=1.0 if in_a_hurry else self._config.repair_share,
             progress=None if digest in self._replicating else self.progress,
             is_requested=digest in self._replicating or digest in self._urgent,
+            is_for_write=is_for_write,
         )
         try:
             asked = await self._collect_receipts(delivery, claims, counting, offloaded)
@@ -357,10 +360,14 @@ class Replicator(Component):
                     preferred = full_nodes_last(preferred, preferring(block, with_bins), ())
                 yield index, Need(redundancy.elsewhere, there, preferred)
 
+        def find_takers() -> set[NodeId]:
+            willing = self._blocks.willing(is_for_write=delivery.is_for_write)
+            return willing - delivery.failed - self._gave_up.nodes(part.digest)
+
         asked = set[NodeId]()
         # Once all blocks have their copies, another round runs only if a node has come online meanwhile, because
         # placement may prefer that node.
-        while (takers := self._blocks.willing() - delivery.failed - self._gave_up.nodes(part.digest)) - asked or any(
+        while (takers := find_takers()) - asked or any(
             len(holders[index]) < redundancy.elsewhere for index, redundancy in wanted.items()
         ):
             asked = takers

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
+from capsa.core.ids import NodeId
 from capsa.net.session import Session
 from capsa.node.blocks.arrivals import IncomingBlocks
 from capsa.node.blocks.fetcher import Fetcher
@@ -42,6 +43,7 @@ class ReplicationStack:
         self.pause = Pause(context, probe)
         self.pause.on_resumed = self._accept_again
         self.sender = sender = BlockSender(context, peers, placement, transfers, self.pause)
+        peers.disks.on_improved = self._use_again
         self.arrivals = IncomingBlocks(context, sender, transfers)
         self.survey = survey = Survey(context, peers, placement, fetcher)
         copy_sender = CopySender(context, peers.links, placement, fetcher, sender, transfers)
@@ -78,6 +80,12 @@ class ReplicationStack:
         self.replicator.wake()
         self.releases.wake()
         self.inheritance_search.wake()
+
+    def _use_again(self, node: NodeId) -> None:
+        """Send a node the copies and releases that it missed while its disk hung or crawled."""
+        self.sender.clear_timeouts(node)
+        self.replicator.wake()
+        self.releases.wake()
 
     def _resume(self) -> None:
         self.replicator.wake()

@@ -20,17 +20,20 @@ from capsa.core.catalog.heads import Head
 from capsa.core.gossip.sync import Learned, within
 from capsa.core.gossip.values import check_value
 from capsa.core.ids import NodeId
+from capsa.core.members.features import DISK_CHECKS
 from capsa.core.members.statements import AwayRecord, NodeRecord, record
-from capsa.core.messages import LIST_MAX, HeadMark, Sync
+from capsa.core.messages import LIST_MAX, HeadMark, Notice, Sync
 from capsa.core.seeded_random import SeededRandom
 from capsa.core.signatures import encode_signed
-from capsa.errors import CapsaError, NotMemberError, ProtocolError
+from capsa.errors import CapsaError, DeadlineError, NotMemberError, ProtocolError
 from capsa.net.pool import JOINER_SECONDS, Pool
 from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
-from capsa.node.peers.links import Links
+from capsa.node.peers.disks import PassedOverError, PeerDisks
+from capsa.node.peers.links import Links, supports
 from capsa.node.peers.prober import Prober
+from capsa.node.periodic import PeriodicWorker
 from capsa.runtime import concurrently, loop_time, wait_at_most
 from capsa.suppression import log_suppressed, suppress_and_log
 
@@ -53,11 +56,13 @@ This reaches all but one in e^8 nodes. The rest learn the update in the periodic
 class Gossiper(Component):
     """Synchronises membership statements, node records and catalog heads with the peers by gossip."""
 
-    def __init__(self, context: NodeContext, pool: Pool, members: Members, links: Links) -> None:
+    def __init__(self, context: NodeContext, pool: Pool, members: Members, links: Links, disks: PeerDisks) -> None:
         super().__init__(context)
         self._pool = pool
         self._members = members
         self._links = links
+        self._disks = disks
+        self._saver = PeriodicWorker(members.save, pause=None, log=_log, failure="saving gossip postponed")
         self.prober = Prober(context, pool, members, links)
         self._news: asyncio.Queue[tuple[Sync, NodeId | None]] = asyncio.Queue()
         self._telling: set[NodeId] = set()
@@ -94,9 +99,18 @@ class Gossiper(Component):
         learned = await self._members.absorb(sync)
         if not self._is_in_stream(learned, session.peer.node):
             self.pass_on(learned, session.peer.node)
-        reply, owner = self._members.gossip.answer(sync), self._members.roster.owner_of(session.peer.node)
+        reply, owner = self._members.answer(sync), self._members.roster.owner_of(session.peer.node)
         doubtful = [head.signed for head in learned.doubtful if head.owner == owner and not head.grown]
         return replace(reply, heads=(*doubtful, *reply.heads)[:LIST_MAX]) if doubtful else reply
+
+    async def take_notice(self, session: Session, sync: Sync) -> None:
+        """Merge a peer's gossip in memory, so that commands see it at once, and save it in the background.
+
+        Its catalog heads are not forwarded, because a head that this node sends counts as stored here.
+        """
+        learned = await self._members.absorb_in_memory(sync)
+        self._saver.wake()
+        self.pass_on(replace(learned, heads=()), session.peer.node)
 
     def _is_in_stream(self, learned: Learned, node: NodeId) -> bool:
         """Whether an update is only part of a rapid series of the sender's catalog heads, and needs no forwarding.
@@ -230,8 +244,31 @@ class Gossiper(Component):
         return learned.news()
 
     async def spread(self, news: Sync) -> int:
-        """Send a gossip update to all connected nodes now, and return how many acknowledged it."""
-        return sum(await concurrently(self._tell(news, node) for node in self._links.connected()))
+        """Send a gossip update to all connected nodes now, and return how many have saved it.
+
+        A node whose disk hangs or crawls only takes notice of the update, and is not counted. Such nodes are waited for
+        only if no other node has saved the update.
+        """
+        nodes = self._links.connected()
+        outcomes = await concurrently(self._tell_promptly(news, node) for node in nodes)
+        if told := outcomes.count(True):
+            return told
+        passed_over = [node for node, outcome in zip(nodes, outcomes, strict=True) if outcome is None]
+        return sum(await concurrently(self._tell(news, node) for node in passed_over))
+
+    async def _tell_promptly(self, news: Sync, node: NodeId) -> bool | None:
+        """Send a gossip update to one node; return whether it has saved it, or None if its disk was not waited for."""
+        if node not in self._disks.states:
+            with suppress(PassedOverError):
+                async with self._disks.waiting_for(node, unless=lambda: True):
+                    return await self._tell(news, node)
+        session = self._pool.sessions.get(node)
+        # An older release cannot answer without its disk. It counts as cut off, and catches up by the usual exchanges.
+        if session is not None and supports(session, DISK_CHECKS):
+            values = (*news.statements, *news.records, *news.heads, *(news.others or ()))
+            with suppress_and_log(CapsaError, reason="A node that does not answer counts as cut off."):
+                await self._links.ask(node, Notice(values[:LIST_MAX]))
+        return None
 
     async def publish(self, statements: Sequence[bytes]) -> int:
         """Send new signed membership records to all connected nodes, and return how many acknowledged them.
@@ -250,6 +287,7 @@ class Gossiper(Component):
             group.create_task(self.prober.run(group, self._on_tick))
             group.create_task(self._exchange_with_new(group))
             group.create_task(self._exchange_with_random())
+            group.create_task(self._saver.run())
             group.create_task(self._pass_on_news(group))
             group.create_task(self._dial_bootstrap(group))
 
@@ -311,7 +349,7 @@ class Gossiper(Component):
                 break
             self.prober.heard(session)
             news = await self._take_in(reply.body, session) or news
-            say = self._members.gossip.answer(reply.body)
+            say = self._members.answer(reply.body)
             blobs = {*say.statements, *say.records, *say.heads, *(say.others or ())}
             if blobs <= sent:
                 break
@@ -375,6 +413,8 @@ class Gossiper(Component):
             return True
         except CapsaError as error:
             _log.debug("news did not reach node %s: %s", node.hex()[:8], error.message)
+            if isinstance(error, DeadlineError):
+                self._disks.suspect(node)
             return False
 
     async def _dial_bootstrap(self, group: asyncio.TaskGroup) -> None:

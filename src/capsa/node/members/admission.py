@@ -218,5 +218,5 @@ class Admissions(Component):
             await self._members.absorb(reply.body)
             if self._members.admitted:
                 return
-            say = self._members.gossip.answer(reply.body)
+            say = self._members.answer(reply.body)
         raise NotMemberError("A member does not know yet that the owner of this node is a member, too.")

@@ -13,6 +13,7 @@ from typing import Final, ParamSpec
 
 from blake3 import blake3
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.core.catalog.chains import leaves
 from capsa.core.catalog.folds import MergedCatalogs, MergeProgress
@@ -47,6 +48,8 @@ _log = logging.getLogger(__name__)
 _LEADS: Final = "leads"
 _LEADS_MAX: Final = 64
 _LEADS_SIZE_MAX: Final = 128 * 1024
+_UNSAVED_MAX: Final = 256
+"""The number of unsaved gossip updates above which they are combined into one."""
 _FOLDS: Final = "folds"
 _FOLDS_SIZE_MAX: Final = 16 * 1024 * 1024
 
@@ -88,6 +91,7 @@ class Members(Component):
         self._listed: dict[NodeId, Record] | None = None
         self._orders: tuple[set[NodeId], NodeRankings] | None = None
         self._unsaved: list[Learned] = []
+        self._being_saved: list[Learned] = []
         self._floors = SequenceFloors()
         self._folds = MergedCatalogs()
         self._leads: tuple[str, ...] = ()
@@ -374,19 +378,41 @@ class Members(Component):
 
     async def absorb(self, sync: Sync) -> Learned:
         """Verify, merge and save a peer's gossip, and return what was new. Raises `ProtocolError` if it is invalid."""
+        learned = await self.absorb_in_memory(sync)
+        await self.save()
+        return learned
+
+    def answer(self, sync: Sync) -> Sync:
+        """Build the reply to a gossip message, without the catalog heads that are not saved yet.
+
+        The receiver takes a head in the reply as proof that this node stores it (`capsa.node.members.offers`).
+        """
+        reply = self.gossip.answer(sync)
+        if not (unsaved := {head.signed for one in (*self._being_saved, *self._unsaved) for head in one.heads}):
+            return reply
+        heads = tuple(head for head in reply.heads if head not in unsaved)
+        return replace(reply, heads=heads, others=tuple(one for one in reply.others or () if one not in unsaved))
+
+    async def absorb_in_memory(self, sync: Sync) -> Learned:
+        """Verify and merge a peer's gossip like `absorb`, but leave saving it to a later call of `save`."""
         learned = self.gossip.absorb(self.offers.intercept(sync), self.floods.admits)
         self.floods.crowding(self.gossip.flooding())
         for head in learned.outdone:
             if head.owner == self._config.owner and head.sequence < self.floor(head.device):
                 _log.debug("received an old head (number %d) of node %s again", head.sequence, head.device.hex()[:8])
+        # The values are marked as unsaved before anything is awaited, because `answer` may be called meanwhile.
+        self._apply(learned)
         await self.chain.hear((*learned.heads, *learned.outdone))
-        return await self._keep(learned)
+        return learned
 
     async def learn(
         self, *, statements: Sequence[bytes] = (), records: Sequence[bytes] = (), heads: Sequence[bytes] = ()
     ) -> Learned:
         """Merge and save signed gossip values from a local source, and return what was new."""
-        return await self._keep(self.gossip.learn(statements=statements, records=records, heads=heads))
+        learned = self.gossip.learn(statements=statements, records=records, heads=heads)
+        self._apply(learned)
+        await self.save()
+        return learned
 
     async def publish(
         self,
@@ -443,34 +469,50 @@ class Members(Component):
 
         A handshake cannot wait for the disk, and no later exchange repeats its statements, since both sides have them.
         """
-        learned = self.gossip.absorb(Sync(statements=tuple(statements)))
-        self._note(learned)
-        self._warn()
-        self._unsaved.append(learned)
+        self._apply(self.gossip.absorb(Sync(statements=tuple(statements))))
 
     async def close(self) -> None:
         """Save any gossip that is only in memory, because of a handshake, a cancelled exchange or a full disk."""
         try:
-            await self._keep(Learned())
+            await self.save()
         except (NoSpaceError, DiskError) as error:
             # A full or failing disk must not prevent a clean shutdown.
             _log.warning("could not store what was learnt of the members: %s", error.message)
 
-    async def _keep(self, learned: Learned) -> Learned:
-        """Apply new gossip, and wait until all known gossip is saved, because this node's replies rely on that.
-
-        Anything that a full disk or a cancelled caller left unsaved is saved by the next call.
-        """
+    def _apply(self, learned: Learned) -> None:
+        """Let new gossip take effect in memory, and queue it for `save`."""
         self._note(learned)
         if learned.statements or learned.heads:
             self._warn()
         self._unsaved.append(learned)
+        if len(self._unsaved) > _UNSAVED_MAX:
+            self._unsaved = [self._without_superseded(_joined(self._unsaved))]
+
+    def _without_superseded(self, learned: Learned) -> Learned:
+        """Drop the unsaved heads and records that newer ones have replaced, which bounds them while the disk hangs."""
+        unsaved = {head.digest for head in learned.heads}
+        return replace(
+            learned,
+            records=tuple({record.node: record for record in learned.records}.values()),
+            heads=tuple(head for head in learned.heads if self.gossip.keeps(head.digest)),
+            replaced=tuple(head for head in learned.replaced if head.digest not in unsaved),
+        )
+
+    async def save(self) -> None:
+        """Wait until all known gossip is saved, because this node's replies rely on that.
+
+        Anything that a full disk or a cancelled caller left unsaved is saved by the next call.
+        """
         async with self._saving:
-            count, owed = len(self._unsaved), _joined(self._unsaved)
-            if owed or owed.gone:
-                await self._store(owed)
-            del self._unsaved[:count]
-        return learned
+            self._being_saved, self._unsaved = self._unsaved, []
+            try:
+                if (owed := _joined(self._being_saved)) or owed.gone:
+                    await self._store(owed)
+            except BaseException:
+                self._unsaved[:0] = self._being_saved
+                raise
+            finally:
+                self._being_saved = []
 
     async def _store(self, learned: Learned) -> None:
         """Write new gossip values to `state.db`, and delete the superseded ones.

@@ -269,6 +269,7 @@ def check_node(status: StatusReply, *, refusal: str, now: float) -> list[Finding
         *([full] if status.full else []),
         check_damage(status.damaged, is_in_bucket=status.bucket is not None),
         *check_holders([one.name or format_id(one.node)[:12] for one in status.distrusted], missed=status.missed),
+        *check_stalled([one.name or format_id(one.node)[:12] for one in status.stalled]),
         *check_vanished(status.vanished, status.alive + status.suspect + status.gone),
         *check_floods([one.name or format_id(one.owner)[:12] for one in status.slowed]),
         *check_keys_elsewhere(duplicate=status.duplicate, forks=forks, alarms=status.alarms),
@@ -319,6 +320,20 @@ def check_holders(distrusted: Sequence[str], *, missed: int) -> list[Finding]:
             )
         )
     return findings
+
+
+def check_stalled(stalled: Sequence[str]) -> list[Finding]:
+    """Warn of the nodes that answer, but whose disks hang or crawl, given their names."""
+    if not stalled:
+        return []
+    return [
+        Finding(
+            "stalled",
+            Level.WARNING,
+            f"The disk hangs or is very slow on {listed(stalled)}, so writes go to other nodes where possible.",
+            "Check that disk and its system log. Missing copies are made as soon as the disk responds.",
+        )
+    ]
 
 
 def check_gaps(gaps: Sequence[Gap]) -> list[Finding]:

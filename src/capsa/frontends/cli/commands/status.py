@@ -29,6 +29,7 @@ and these fields:
 - `waits_for[{node, owner, name}]`: The nodes that must be upgraded before a newer data format can be used.
 - `distrusted[{node, owner, name}]`: The nodes whose copies are not counted, because they keep losing blocks.
 - `refusing[{node, owner, name}]`: The nodes that have no space for this computer's files.
+- `stalled[{node, owner, name}]`: The nodes that answer, but whose disks hang or are very slow.
 - `slowed[{owner, name, work}]`: The members who are [throttled](../design/security.md#a-member-who-floods) because they
   cause too many requests, releases, sessions, records or heads.
 - `kept[{folder, key, last, due, failed, problem, slower}]`: This computer's scheduled backups. `slower` is the reason
@@ -78,7 +79,7 @@ _FIELDS: Final = (
     "node owner network running admitted listening blocks bytes left peers underreplicated repair distrusted missed "
     "offline damaged disk_failure bin scrub reachable waits_for keys health reasons as_of refusing version files kept "
     "watched slowed copied backups drilled bin_days shortest_bin_days router paused_until bucket s3 dav "
-    "targets pause_reason targets_left_behind"
+    "targets pause_reason targets_left_behind stalled"
 )
 
 EXAMPLES: Final = (
@@ -158,6 +159,7 @@ def status_lines(report: StatusReport, width: int, *, with_network: bool = True)
         ("WebDAV", safe_line(status.dav or "")),
         ("distrusts", _nodes(status.distrusted)),
         ("no space", _nodes(status.refusing, ": no more space there for your files")),
+        ("stalled", _nodes(status.stalled, ": the disk hangs or is very slow")),
         ("slowed", _throttled_members(status.slowed)),
         (
             "waits for",
