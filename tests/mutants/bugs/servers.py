@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
-from capsa.testing.swarm.servers.plans import ActionKind
+from capsa.testing.swarm.servers.plans import ActionKind, ServersPlan
 from capsa.testing.swarm.violations import Invariant
 from capsa.testing.swarm.workloads import SERVERS as WORKLOAD
 from tests.mutants.mutant import Edit, Mutant, mutant
+
+
+def _has(kind: ActionKind) -> Callable[[ServersPlan], bool]:
+    return lambda plan: any(action.kind is kind for action in plan.actions)
+
 
 SERVERS: Final[tuple[Mutant, ...]] = (
     mutant(
@@ -23,6 +29,51 @@ SERVERS: Final[tuple[Mutant, ...]] = (
 """,
         ),
         needs=lambda plan: not plan.repairs_soon and any(action.kind is ActionKind.POWER for action in plan.actions),
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a new head waits for a sick disk",
+        {Invariant.LIVENESS},
+        Edit(
+            "node/gossip/gossiper.py",
+            """
+        outcomes = await concurrently(self._tell_promptly(news, node) for node in nodes)
+""",
+            """
+        outcomes = await concurrently(self._tell(news, node) for node in nodes)
+""",
+        ),
+        needs=_has(ActionKind.HANG),
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "blocks wait for a sick disk",
+        {Invariant.LIVENESS},
+        Edit(
+            "node/blocks/sender.py",
+            """
+        return nodes - find_passed_over(self._disks.states, takers, is_for_write=is_for_write)
+""",
+            """
+        return nodes
+""",
+        ),
+        needs=_has(ActionKind.CRAWL),
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a write tries a stopped host again instead of a spare",
+        {Invariant.CAN_PUT},
+        Edit(
+            "node/control/puts.py",
+            """
+                await self._sender.spread(ClaimId(message.claim), message.copies, list(blocks.items()), takers)
+""",
+            """
+                await self._sender.spread(ClaimId(message.claim), message.copies, list(blocks.items()))
+""",
+        ),
+        needs=_has(ActionKind.STOP),
         workload=WORKLOAD,
     ),
 )

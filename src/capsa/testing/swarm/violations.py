@@ -1,9 +1,17 @@
-"""The invariants, and the error that ends a run when one does not hold."""
+"""The invariants, the error that ends a run when one does not hold, and the time limits of the rule of liveness."""
 
 from __future__ import annotations
 
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from enum import StrEnum
-from typing import NoReturn
+from typing import Final, NoReturn
+
+_OVERHEAD_SECONDS: Final = 2.0
+"""The time for the round trips and disk writes of an operation without data."""
+_LINE_SHARE_MIN: Final = 0.5
+"""The fraction of the bandwidth that an operation must use at least."""
 
 
 class Invariant(StrEnum):
@@ -67,3 +75,23 @@ class ViolationError(Exception):
 def violated(invariant: Invariant, found: str) -> NoReturn:
     """Raise a `ViolationError`."""
     raise ViolationError(invariant, found)
+
+
+def bound_seconds(size_bytes: int, bytes_per_second: float, *, detection_seconds: float = 0.0) -> float:
+    """Return how long an operation may take that moves `size_bytes` over a connection with the given bandwidth.
+
+    `detection_seconds` is the time that the operation may need to notice a fault which is new to its node.
+    """
+    return _OVERHEAD_SECONDS + size_bytes / (bytes_per_second * _LINE_SHARE_MIN) + detection_seconds
+
+
+@asynccontextmanager
+async def ending_within(seconds: float | None, operation: str) -> AsyncIterator[None]:
+    """Raise a `ViolationError` if the enclosed operation takes longer than `seconds`. None sets no bound."""
+    try:
+        async with asyncio.timeout(seconds) as deadline:
+            yield
+    except TimeoutError:
+        if not deadline.expired():
+            raise
+        violated(Invariant.LIVENESS, f"{operation} has not ended after {seconds:.1f} s")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from functools import partial
 from typing import Any, Final, ParamSpec, TypeVar
 
@@ -97,6 +97,8 @@ class InlineWorkers:
         self._free_at: dict[Lane, float] = {}
         self._waiting: dict[asyncio.Future[Any], asyncio.TimerHandle] = {}
         self._halted = False
+        self._hung: Container[Lane] = ()
+        self._stuck: list[Callable[[], None]] = []
 
     async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         if self._halted:
@@ -109,6 +111,16 @@ class InlineWorkers:
         self._waiting[done] = loop.call_at(end, self._perform, lane, partial(fn, *args, **kwargs), done)
         return await done
 
+    def hang(self, *lanes: Lane) -> None:
+        """Finish no job of these queues until `resume`, as if the disk had stopped responding."""
+        self._hung = lanes
+
+    def resume(self) -> None:
+        """End a hang, and finish the jobs that it has held up, in order."""
+        self._hung = ()
+        while self._stuck:
+            self._stuck.pop(0)()
+
     def halt(self) -> None:
         """Cancel all waiting and future jobs, because the machine has lost power. A repeat does nothing."""
         self._halted = True
@@ -116,8 +128,12 @@ class InlineWorkers:
             timer.cancel()
             done.cancel()
         self._waiting.clear()
+        self._stuck.clear()
 
     def _perform(self, lane: Lane, work: partial[R], done: asyncio.Future[R]) -> None:
+        if lane in self._hung:
+            self._stuck.append(partial(self._perform, lane, work, done))
+            return
         self._waiting.pop(done)
         self._trace.note("job", self._host, lane, getattr(work.func, "__qualname__", type(work.func).__name__))
         result, error = _outcome(work)

@@ -1,12 +1,15 @@
 """The servers workload: all nodes of one owner store, overwrite and remove the same few paths.
 
 Meanwhile nodes lose their power or their network, stay away until their copies are replaced, and have wrong clocks.
+Their disks hang or crawl, and they are stopped cleanly.
 
 `simulation` checks these invariants:
 
 - Nodes that reach each other agree on the versions and their copies, and on what `status`, `verify` and `wait` report.
 - Each file wants the same number of copies, whichever nodes answer.
 - A node reports exactly those computers as not answering that it cannot reach.
+- While a healthy node is within reach, a write ends in time, and has a copy on as many healthy nodes as it wants.
+- A node whose disk hangs or crawls never reads the state from before a write that it was connected for.
 - After healing, exactly the paths with a superseded version that no later writer has seen are in conflict.
 - After healing, the health status is green on all nodes, and none reports a disk failure.
 """

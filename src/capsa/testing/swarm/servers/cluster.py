@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import Awaitable, Callable, Sequence
 from itertools import combinations
 from pathlib import Path
@@ -25,7 +26,7 @@ from capsa.core.copies.grades import ShortLine
 from capsa.core.health.files import Safety
 from capsa.core.health.totals import total_short
 from capsa.errors import CapsaError
-from capsa.runtime import concurrently
+from capsa.runtime import Lane, concurrently, loop_time
 from capsa.testing.world.homes import connect, create_data_directory
 from capsa.testing.world.machines import Machines
 from capsa.testing.world.members import TIMING, Grid, SimulatedClient
@@ -40,7 +41,14 @@ _QUICK: Final = replace(
 )
 _HASTY: Final = replace(_QUICK, repair_after=1.0)
 _SETTLING_SECONDS: Final = 25.0
-_LOCAL_NETWORK: Final = Link(latency_s=0.0005)
+BYTES_PER_SECOND: Final = 12.5e6
+_LOCAL_NETWORK: Final = Link(latency_s=0.0005, bandwidth_bytes_per_s=BYTES_PER_SECOND)
+_DISK_DETECTION_SECONDS: Final = _QUICK.slow_disk + 2 * _QUICK.hung_disk
+"""How long a write may wait for a bad disk that its node does not know of yet."""
+_SILENCE_DETECTION_SECONDS: Final = _SETTLING_SECONDS + 2 * _QUICK.ask
+"""How long after a power failure a write may still wait for the silent node: until it is gone, and a dial has ended."""
+_CRAWLING_SECONDS: Final = (1.2, 4.0)
+"""The range of the time for one job of a crawling disk."""
 
 
 class Answers(Struct, frozen=True):
@@ -106,6 +114,9 @@ class Servers(Machines):
             world.network.set_link(*pair, _LOCAL_NETWORK)
         self._folders = {home: create_data_directory(self.grid, home, scratch / home) for home in homes}
         self.cut_off = frozenset[str]()
+        self.sick: dict[str, set[str]] = {}
+        """The nodes whose disks hang or crawl, each with the nodes that have since waited for it in a write."""
+        self._silenced_at = -math.inf
 
     @property
     def groups(self) -> list[list[str]]:
@@ -119,6 +130,57 @@ class Servers(Machines):
         self.cut_off = frozenset(cut_off)
         self.world.network.heal()
         self.world.network.partition(cut_off, [home for home in self.homes if home not in cut_off])
+
+    def reached_by(self, home: str) -> list[str]:
+        """Return the other running nodes on a running node's side of the partition."""
+        return [other for group in self.groups if home in group for other in group if other != home]
+
+    def hang_disk(self, home: str) -> None:
+        """Let a running node's disk hang: either only its writes, or its reads too."""
+        self.sick.setdefault(home, set())
+        self.host(home).workers.hang(*self.world.rng.choice([(Lane.DISK,), (Lane.DISK, Lane.READ, Lane.CARE)]))
+
+    def slow_disk_down(self, home: str) -> None:
+        """Let a running node's disk crawl."""
+        self.sick.setdefault(home, set())
+        self.host(home).disk.faults.lag_seconds = self.world.rng.uniform(*_CRAWLING_SECONDS)
+
+    def end_disk_fault(self, home: str) -> None:
+        """Let a node's disk work at its usual speed from now on."""
+        self.host(home).disk.faults.lag_seconds = 0.0
+        self.host(home).workers.resume()
+
+    async def cure_disks(self, *homes: str) -> None:
+        """Let these nodes' disks work again, and wait until they have caught up and the others have noticed."""
+        if not (sick := [home for home in homes if self.sick.pop(home, None) is not None]):
+            return
+        for home in sick:
+            self.end_disk_fault(home)
+            await self.host(home).workers.run(Lane.DISK, lambda: None)
+        await self.settle()
+
+    async def cut_power(self, home: str) -> None:
+        """Switch a node off, so that it falls silent without closing its connections."""
+        self._forget(home)
+        self._silenced_at = loop_time()
+        await self.grid.cut_power(home)
+
+    async def stop(self, home: str) -> None:
+        """Stop a node cleanly, as in a rolling restart."""
+        await self.cure_disks(home)
+        self._forget(home)
+        await self.host(home).stop()
+
+    def _forget(self, home: str) -> None:
+        self.sick.pop(home, None)
+        for knowing in self.sick.values():
+            knowing.discard(home)
+
+    def detection_seconds(self, home: str) -> float:
+        """Return how long a write that begins now on a node may wait for faults that this node cannot know of yet."""
+        unknown = [other for other in self.reached_by(home) if home not in self.sick.get(other, {home})]
+        silence = max(0.0, self._silenced_at + _SILENCE_DETECTION_SECONDS - loop_time())
+        return len(unknown) * _DISK_DETECTION_SECONDS + silence
 
     async def settle(self) -> None:
         """Wait until the nodes know who answers, and have made the copies that they can."""

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import random
+from collections.abc import Iterator, Sequence
 from enum import StrEnum
 from typing import Final
 
@@ -23,6 +24,13 @@ class ActionKind(StrEnum):
     NETWORK = "cut a node off or reconnect it"
     CLOCK = "set a clock back"
     COMPARE = "compare all nodes"
+    HANG = "let a disk hang"
+    CRAWL = "let a disk crawl"
+    STOP = "stop a node cleanly"
+
+
+_SICKNESSES: Final = (ActionKind.HANG, ActionKind.CRAWL, ActionKind.STOP)
+"""The faults that are followed at once by writes on another node, which must not wait for the affected node."""
 
 
 class Action(Struct, frozen=True):
@@ -31,6 +39,8 @@ class Action(Struct, frozen=True):
     kind: ActionKind
     home: str
     path: str
+    is_large: bool = False
+    """Whether a stored version has several blocks, which may have different holders."""
 
 
 class ServersPlan(Struct, frozen=True):
@@ -49,12 +59,25 @@ def draw_servers(seed: int) -> ServersPlan:
     """Generate the servers workload's plan for a seed."""
     rng = seeded_rng(seed, "plan of servers")
     homes = ("n1", "n2", "n3", "n4")[: rng.choice((3, 3, 4))]
-    weights = {**dict.fromkeys(ActionKind, 1), ActionKind.PUT: 7, ActionKind.POWER: 4, ActionKind.NETWORK: 3}
+    kinds = [kind for kind in ActionKind if kind not in _SICKNESSES]
+    weights = {**dict.fromkeys(kinds, 1), ActionKind.PUT: 7, ActionKind.POWER: 4, ActionKind.NETWORK: 3}
     drawn = rng.choices(list(weights), list(weights.values()), k=rng.randint(3, 7))
     actions = tuple(
         Action(kind, rng.choice(homes), rng.choice(_PATHS)) for kind in (ActionKind.PUT, *drawn, ActionKind.COMPARE)
     )
+    actions = _add_sicknesses(actions, homes, seeded_rng(seed, "sick servers"))
     return ServersPlan(seed, homes, rng.randrange(1, len(homes)), actions, repairs_soon=rng.random() < 0.3)
+
+
+def _add_sicknesses(actions: Sequence[Action], homes: Sequence[str], rng: random.Random) -> tuple[Action, ...]:
+    """Insert up to two sicknesses between the first and the last action, each with two writes on another node."""
+    extended = list(actions)
+    for _ in range(rng.choice((0, 1, 1, 2))):
+        sick, writer = rng.sample(homes, 2)
+        place = rng.randrange(1, len(extended))
+        writes = [Action(ActionKind.PUT, writer, rng.choice(_PATHS), is_large) for is_large in (True, False)]
+        extended[place:place] = [Action(rng.choice(_SICKNESSES), sick, ""), *writes]
+    return tuple(extended)
 
 
 def describe_servers(plan: ServersPlan) -> Iterator[str]:

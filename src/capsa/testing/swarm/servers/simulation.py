@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
+from collections.abc import Set
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -17,18 +18,20 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.results import File
 from capsa.client.scan.jobs import Job, PutOptions
 from capsa.core.health.files import Safety
-from capsa.errors import IncompleteError, NotFoundError
+from capsa.errors import IncompleteError, NotFoundError, UnreachableError
 from capsa.testing.swarm.coverage import Coverage
 from capsa.testing.swarm.results import RunResult, run_simulation
-from capsa.testing.swarm.servers.cluster import TICK_SECONDS, Answers, Servers, ask_everything
+from capsa.testing.swarm.servers.cluster import BYTES_PER_SECOND, TICK_SECONDS, Answers, Servers, ask_everything
 from capsa.testing.swarm.servers.plans import Action, ActionKind, ServersPlan
-from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.swarm.violations import Invariant, bound_seconds, ending_within, violated
 from capsa.testing.swarm.years.folders import scratch_folder
 from capsa.testing.world.members import Content
 from capsa.testing.world.world import World
 
 _SIZES: Final = (100, 100, 3_000)
+_LARGE_SIZE: Final = 1_100_000
 _CLOCK_ERROR_SECONDS: Final = 120.0
+_READING_SECONDS: Final = 30.0
 
 
 class ServersSimulation:
@@ -47,13 +50,19 @@ class ServersSimulation:
         await servers.gather()
         # Wait until each node has recorded when it last saw the others.
         await asyncio.sleep(2 * TICK_SECONDS)
-        for action in self._plan.actions:
-            servers.world.trace.note("act", action.home, action.kind)
-            # The path may not exist, or a catalog may be unreachable.
-            with suppress(IncompleteError, NotFoundError):
-                await self._do(action)
-                self._done[action.kind] += 1
+        try:
+            for action in self._plan.actions:
+                servers.world.trace.note("act", action.home, action.kind)
+                # The path may not exist, or a catalog may be unreachable.
+                with suppress(IncompleteError, NotFoundError):
+                    await self._do(action)
+                    self._done[action.kind] += 1
+        finally:
+            # A node whose disk hangs could not end after a violation.
+            for home in servers.sick:
+                servers.end_disk_fault(home)
         servers.split()
+        await servers.cure_disks(*servers.homes)
         for host in servers.hosts():
             host.clock.offset = 0.0
             if not host.running:
@@ -76,27 +85,64 @@ class ServersSimulation:
                 servers.split(*sorted(servers.cut_off ^ {action.home}))
                 await servers.settle()
             case ActionKind.POWER if host.running:
-                await servers.grid.cut_power(action.home)
+                await servers.cut_power(action.home)
+            case ActionKind.HANG | ActionKind.CRAWL | ActionKind.STOP if not host.running:
+                pass
+            case ActionKind.HANG:
+                servers.hang_disk(action.home)
+            case ActionKind.CRAWL:
+                servers.slow_disk_down(action.home)
+            case ActionKind.STOP:
+                await servers.stop(action.home)
             case _:
+                await servers.cure_disks(action.home)
                 if not host.running:
                     servers.start(action.home)
                     await servers.settle()
                 await servers.command(action.home, partial(self._change, action))
 
     async def _change(self, action: Action, connection: CommandContext) -> None:
-        contents, rng = await connection.contents(), self._servers.world.rng
+        contents = await connection.contents()
         if action.kind is ActionKind.PUT:
             self._seen.update(one.id for one in (await contents.look_up(action.path)).versions)
-            data = rng.randbytes(rng.choice(_SIZES))
-            job = Job(action.path, partial(Content, data), len(data))
-            async for stored in connection.files().put([job], PutOptions(new_version=True)):
-                if stored.error is not None:
-                    violated(Invariant.CAN_PUT, f"{action.home}: {stored.error.message}")
+            await self._put(action, connection)
         elif action.kind is ActionKind.REMOVE:
             await remove(connection, action.path, version=None, recursive=False, expected=None)
         elif action.kind is ActionKind.ACKNOWLEDGE:
             self._seen.update([one.id async for view in contents.scan() for one in view.versions[1:]])
             await acknowledge_conflicts(connection)
+
+    async def _put(self, action: Action, connection: CommandContext) -> None:
+        """Store a version. If a healthy node is within reach, demand a remote copy as S3 does, and a prompt end."""
+        servers, home, rng = self._servers, action.home, self._servers.world.rng
+        data = rng.randbytes(_LARGE_SIZE if action.is_large else rng.choice(_SIZES))
+        job = Job(action.path, partial(Content, data), len(data))
+        sick = [other for other in servers.reached_by(home) if other in servers.sick]
+        copies = min(self._plan.copies, len(servers.reached_by(home)) - len(sick))
+        bound = bound_seconds(copies * len(data), BYTES_PER_SECOND, detection_seconds=servers.detection_seconds(home))
+        files, options = connection.files(), PutOptions(new_version=True, needs_holder=copies > 0)
+        files.catalog.needs_holder = options.needs_holder
+        async with ending_within(bound if copies else None, f"a write on {home}"):
+            [stored] = [one async for one in files.put([job], options)]
+        if stored.error is not None:
+            violated(Invariant.CAN_PUT, f"{home}: {stored.error.message}")
+        if stored.durable < 1 + copies:
+            violated(Invariant.LIVENESS, f"a write on {home} made {stored.durable} of {1 + copies} possible copies")
+        for other in sick:
+            servers.sick[other].add(home)
+        written = {one.id for one in (await (await connection.contents()).look_up(action.path)).versions[:1]}
+        for other in sick if copies else ():
+            # The read may be refused.
+            with suppress(IncompleteError, UnreachableError):
+                await servers.command(other, partial(self._check_fresh, action, written))
+
+    async def _check_fresh(self, action: Action, written: Set[bytes], connection: CommandContext) -> None:
+        """Check that a node with a bad disk delays a read, or shows the version that was just written."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_READING_SECONDS):
+                view = await (await connection.contents()).look_up(action.path)
+            if written.isdisjoint(one.id for one in view.versions):
+                violated(Invariant.READS_BACK, f"a node with a bad disk does not show the write on {action.home}")
 
     async def _expect_conflicts(self, connection: CommandContext) -> list[str]:
         views = (await connection.contents()).scan()
@@ -105,6 +151,7 @@ class ServersSimulation:
     async def _compare(self) -> list[Answers]:
         """Check that the nodes in each network partition agree on files and health; return one report for each."""
         servers, agreed = self._servers, []
+        await servers.cure_disks(*servers.homes)
         await servers.catch_up()
         for first, *others in servers.groups:
             answers = await servers.command(first, ask_everything)
