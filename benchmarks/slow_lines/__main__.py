@@ -8,6 +8,7 @@ from __future__ import annotations
 import argparse
 import json
 import math
+import random
 import shlex
 import tempfile
 from collections.abc import Callable, Iterator
@@ -29,6 +30,8 @@ _KINDS = ("sftp", "rclone", "s3", "friend")
 _SHARE = Goal(0.8, at_least=True)
 _TRAFFIC = Goal(1.15, at_least=False)
 _PHOTO_SIZE = 3_000_000
+_EARLIER_SIZE = 40_000_000
+"""The size of an earlier backup after which a target has its whole reserve."""
 _OVERTIME = 4
 """A command is stopped after this multiple of the time that the link needs for the files."""
 _LIMIT_SECONDS_MIN = 120
@@ -53,6 +56,8 @@ class Trial:
     photos: Path
     limit_seconds: float
     """The time after which a command is stopped."""
+    earlier: Path | None
+    """A folder that is backed up first, without crossing the link; None to measure the very first backup."""
 
     def on_loopback(self) -> list[Step]:
         """Run the commands in the network namespace of the server."""
@@ -85,6 +90,9 @@ class Trial:
                 return Step(command, seconds, moved() - before)
 
             phrase = destination.set_up(old)
+            if self.earlier:
+                beside_server = Home("old", old.root, Place(far.address, (*far.within, *launcher[len(near.within) :])))
+                run(beside_server.words("--quiet", "backup", self.earlier, *destination.backup))
             yield measure(old, "backup", self.photos, *destination.backup)
             options = ("--phrase-file", "-", "--no-passphrase", "--replaces", "")
             yield measure(new, "recover", *destination.recover, *options, said=phrase)
@@ -102,7 +110,8 @@ def _measure(kind: str, server: places.Server, mbit: float, options: argparse.Na
     with tempfile.TemporaryDirectory() as scratch:
         photos = inputs.make_media(Path(scratch, "photos"), math.ceil(rate * options.seconds / _PHOTO_SIZE))
         size = sum(path.stat().st_size for path in photos.iterdir())
-        trial = Trial(server, photos, max(_LIMIT_SECONDS_MIN, _OVERTIME * size / rate))
+        earlier = None if options.first else _make_earlier_folder(Path(scratch, "earlier"))
+        trial = Trial(server, photos, max(_LIMIT_SECONDS_MIN, _OVERTIME * size / rate), earlier)
         try:
             references = trial.on_loopback()
             for step, reference in zip(trial.over_link(rate, options.delay / 1000), references, strict=True):
@@ -125,6 +134,12 @@ def _measure(kind: str, server: places.Server, mbit: float, options: argparse.Na
     return are_goals_met
 
 
+def _make_earlier_folder(folder: Path) -> Path:
+    folder.mkdir()
+    (folder / "film").write_bytes(random.Random(0).randbytes(_EARLIER_SIZE))
+    return folder
+
+
 def _server(kind: str, options: argparse.Namespace) -> places.Server:
     if kind == "s3":
         return partial(places.s3, places.MINIO.obtain(_TOOLS / "minio"))
@@ -140,6 +155,7 @@ def main() -> None:
     parser.add_argument("--delay", type=int, default=100, help="round-trip time in ms (100)")
     parser.add_argument("--seconds", type=float, default=120, help="how long the link needs for the files (120)")
     parser.add_argument("--at-once", type=int, default=1, help="how many kinds and rates run together (1)")
+    parser.add_argument("--first", action="store_true", help="measure a first backup, which also writes the reserve")
     parser.add_argument("--friend", default="", metavar="PROGRAM", help="another capsa for the friend's node")
     options = parser.parse_args()
     servers = {kind: _server(kind, options) for kind in options.kinds}
