@@ -233,15 +233,17 @@ def test_a_full_remote_keeps_its_last_update_and_the_blocks_that_only_it_has(tel
 def test_an_interrupted_creation_can_be_repeated(tell, uploads, cut_end):
     async def story(ann):
         ann.service.cut_end = cut_end
-        numbers = count(1)
+        methods = []
 
         def drop(method, name):
-            if method == "upload" and next(numbers) == uploads:
+            methods.append(method)
+            if methods.count("upload") >= uploads:
                 raise OutOfReachError
 
         ann.remote.on_request = drop
         with pytest.raises(CapsaError):
             await ann.add_remote()
+        await ann.reconnect()
         await ann.back_up()
         await ann.check()
         assert ann.usb.objects[DESCRIPTOR] == ann.usb.objects[DESCRIPTOR_COPY]

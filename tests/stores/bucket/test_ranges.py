@@ -61,7 +61,7 @@ async def test_a_wide_reader_needs_about_one_request_for_each_window():
     server = await restore(every=1)
     assert len(server.sizes) <= WINDOWS_IN_OBJECT * len(OBJECTS) + READERS
     assert sum(server.sizes) <= 1.01 * OBJECT_SIZE * len(OBJECTS)
-    assert server.windows_at_once == 8  # more would exceed their time limits on a slow connection
+    assert server.windows_at_once == 8  # more would only take memory
 
 
 @virtual

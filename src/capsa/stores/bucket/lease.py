@@ -22,6 +22,7 @@ from capsa.stores.bucket.alarm import LossAlarm
 from capsa.stores.bucket.base import BucketError, BucketRefusedError, ObjectInfo, copy_error, timeout_error
 from capsa.stores.bucket.context import BucketContext
 from capsa.stores.bucket.lag import LAG_SECONDS_MAX
+from capsa.stores.bucket.requests import EMPTY_FOLDER
 
 RENEW_SECONDS: Final = 20.0
 """The interval between renewals of the lease while the store is busy.
@@ -182,8 +183,7 @@ class Lease:
             patience = asyncio.get_running_loop().call_later(silent_s, self._begin_outage, timeout_error())
             try:
                 if self.ignores_markers:
-                    # Many services list a whole folder for each page, so the small folder of the markers is used.
-                    await self._requests.page(WRITERS)
+                    await self._requests.page(EMPTY_FOLDER)
                 else:
                     await (self._renew() if marking or self._own else self._list())
             except BucketError as error:

@@ -13,7 +13,6 @@ from msgspec import Struct
 
 from capsa.core.bucket.budget import Usage, month_of
 from capsa.core.bucket.objects import OBJECTS
-from capsa.core.bucket.writers import WRITERS
 from capsa.runtime import Clock, Entropy, flat_task_group, loop_time
 from capsa.stores.bucket.base import (
     Bucket,
@@ -31,6 +30,8 @@ R = TypeVar("R")
 
 AT_ONCE: Final = 32
 """The number of small reads that one caller runs in parallel. An audit needs a thousand within ten seconds."""
+EMPTY_FOLDER: Final = "probe"
+"""A folder that capsa never creates. Listing it is a small request, even where a page costs a whole listing."""
 _ANSWER_SECONDS: Final = (6.0, 12.0, 24.0, 30.0)
 """The time that each successive attempt at a request has for its first sign of life."""
 _LAGGING_FACTOR: Final = 5
@@ -317,7 +318,7 @@ class Requests:
         try:
             async with self._pacer.attempt(_ANSWER_SECONDS[-1]):
                 self.usage.lists += 1
-                await self._bucket.page(WRITERS, "")
+                await self._bucket.page(EMPTY_FOLDER, "")
         except BucketError as error:
             return _is_refusal(error)
         return True
