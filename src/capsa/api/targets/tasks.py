@@ -220,7 +220,7 @@ async def _update(
     """Copy new data to one target, plan what to delete there, and carry that out. Errors become the outcome."""
     result = await _result_of(_copy(connection, task, before.id, progress))
     line = await _record_after(connection, before, result)
-    deletion = plan_deletion(result, line)
+    deletion = plan_deletion(result, line, wants_space=drop_removed)
     warnings: tuple[str, ...] = ()
     if may_delete is not None and deletion is not Deletion.NOTHING:
         if deletion is Deletion.FOR_SPACE:

@@ -236,6 +236,11 @@ class Task(IntEnum):
         """Whether the task deletes from the target."""
         return self in (Task.COLLECT, Task.DROP_UNLISTED, Task.EMPTY)
 
+    @property
+    def is_request_for_space(self) -> bool:
+        """Whether the task runs only if the owner has asked to free space on the target."""
+        return self in (Task.DROP_UNLISTED, Task.EMPTY)
+
 
 class WorkOnTarget(Message, frozen=True, array_like=True):
     """Start a task on a target, or poll its progress. The reply is `TargetWork`, or the task's error."""

@@ -48,9 +48,14 @@ def find_shortfall(work: TargetWork, line: TargetLine) -> Shortfall | None:
     return None
 
 
-def plan_deletion(copied: TargetWork | CapsaError, line: TargetLine) -> Deletion:
-    """Decide what to delete from a target, given the result of copying to it and its record afterwards."""
-    if isinstance(copied, NoSpaceError):
+def plan_deletion(copied: TargetWork | CapsaError, line: TargetLine, *, wants_space: bool = False) -> Deletion:
+    """Decide what to delete from a target, given the result of copying to it and its record afterwards.
+
+    `wants_space` says that the owner has asked to free space. Only then does a server count as full that has refused a
+    write in other words.
+    """
+    may_be_full = isinstance(copied, CapsaError) and line.address.kind.uses_network and bool(line.observed.refusal)
+    if isinstance(copied, NoSpaceError) or (wants_space and may_be_full):
         return Deletion.FOR_SPACE
     if isinstance(copied, CapsaError) or find_shortfall(copied, line) is not None:
         return Deletion.NOTHING

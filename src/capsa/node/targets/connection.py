@@ -31,6 +31,7 @@ from capsa.stores.targets.contents import Places, Subfolder, read_descriptor
 from capsa.stores.targets.correction import Spawn
 from capsa.stores.targets.directory import AbsentError, absence_of
 from capsa.stores.targets.parity import ParityBucket, ParityContext
+from capsa.stores.targets.refusals import FailedWrites, WatchedBucket
 from capsa.stores.targets.states import StateCache, StateListing, list_states
 from capsa.stores.targets.store import DiskFolder, TargetStore, has_object_table, list_known_objects, remove_local_files
 from capsa.suppression import suppress_and_log
@@ -122,6 +123,8 @@ class TargetConnection(Component):
         """The bytes written to the target since its last update, which the next update includes in its report."""
         self.offered: dict[bytes, ReleaseNote] = {}
         """The releases (unpins), by digest, that the next garbage collection applies if the target is full."""
+        self.failed_writes = FailedWrites()
+        """The uploads that the target's server has answered with an error. It stays empty for a disk."""
         self.losses: LossRecord | None = None
         """Where missing blocks are reported. None for another member's target, of which no record is kept."""
         self.parity: ParityRecords | None = None
@@ -174,6 +177,8 @@ class TargetConnection(Component):
 
     def _open_bucket(self) -> Bucket:
         bucket = self._places.open(self.address, f"{FOLDER}/{self.id}")
+        if self.address.kind.uses_network:
+            bucket = WatchedBucket(bucket, self.failed_writes)
         return ParityBucket(bucket, self._parity_context) if self.address.kind.has_parity else bucket
 
     def parity_bucket(self, prefix: str) -> ParityBucket | None:

@@ -8,6 +8,7 @@ from collections.abc import Collection, Coroutine, Mapping, Set
 from contextlib import suppress
 from typing import Any, Final
 
+from capsa.advice import advise
 from capsa.core.backup.settings import DAY
 from capsa.core.bucket.objects import short_id
 from capsa.core.catalog.heads import Head
@@ -372,9 +373,13 @@ class TargetKeeper(Component, TaskOwner):
                 await self._updater.update(
                     connection, progress, upkeep=task is not Task.UPDATE, check=task is Task.CHECK
                 )
-            except NoSpaceError:
+            except (NoSpaceError, BucketError) as error:
                 if not task.collects or progress.was_ahead:
                     raise
+                if isinstance(error, BucketError):
+                    if not (task.is_request_for_space and await self._refuses_writes(connection, error)):
+                        raise
+                    connection.failed_writes.mean_full = True
                 await self.collector.make_room(connection, offered, progress)
                 await self.collector.collect(connection, bin_days, progress, task)
                 connection.reopen()
@@ -395,7 +400,12 @@ class TargetKeeper(Component, TaskOwner):
             raise
         except CapsaError as error:
             await self._note_failure(connection.id, _with_target_name(error, name).message)
-            await self.note_if_refused(connection.id, error)
+            if await self.note_if_refused(connection.id, error) and connection.failed_writes.names:
+                error.advice += advise(
+                    "If the target is full, `capsa bin empty --target {name}` deletes your removed data from it.",
+                    web="If the target is full, empty its bin.",
+                    name=name,
+                )
             if isinstance(error, NoSpaceError):
                 with suppress_and_log(CapsaError, reason="The full target has been recorded, and is reported."):
                     await self.collector.drop_unwritten(connection)
@@ -404,6 +414,7 @@ class TargetKeeper(Component, TaskOwner):
                 await self.borrowed.fetch_claimed()
             raise
         finally:
+            connection.failed_writes.reset()
             connection.was_ahead = progress.was_ahead
             connection.next_update_at = loop_time() + REST_SECONDS_MAX
         if not (connection.address.kind.uses_network or progress.lacking):
@@ -435,15 +446,26 @@ class TargetKeeper(Component, TaskOwner):
                 await try_to_fill(requests, short_id(self._config.node), size)
                 await self.observations.note_written(connection.id, size)
 
-    async def note_if_refused(self, target: str, error: CapsaError, size: int = 0) -> None:
+    async def note_if_refused(self, target: str, error: CapsaError, size: int = 0) -> bool:
         """Record a failed write if the target has refused it, rather than being unplugged, out of reach or slow.
 
-        `size` is the bytes of a write that no update repeats.
+        `size` is the bytes of a write that no update repeats. Returns whether it was a refusal.
         """
-        is_away = isinstance(error, AbsentError) and not isinstance(error, RemoteAbsentError)
-        if isinstance(error, NoSpaceError | BucketRefusedError) and not is_away:
-            message = _with_target_name(error, self.registry.get(target).name).message
-            await self.observations.note_refusal(target, message, size)
+        if isinstance(error, AbsentError) and not isinstance(error, RemoteAbsentError):
+            return False
+        is_explained = isinstance(error, NoSpaceError | BucketRefusedError)
+        if not (is_explained or await self._refuses_writes(self.connection(target), error)):
+            return False
+        message = _with_target_name(error, self.registry.get(target).name).message
+        await self.observations.note_refusal(target, message, size)
+        return True
+
+    async def _refuses_writes(self, connection: TargetConnection, error: CapsaError) -> bool:
+        """Whether a task has ended with this error because an upload has failed, although the server delivers files."""
+        if connection.failed_writes.names and isinstance(error, BucketError) and not isinstance(error, AbsentError):
+            with suppress_and_log(CapsaError, reason="A server that fails all requests is down, and not full."):
+                return await read_descriptor(self.places, connection.address) is not None
+        return False
 
     async def _repair_late_damage(self, connection: TargetConnection, progress: Progress) -> None:
         """Update a target once more if an eviction, a compaction or a reader has met damage since its update began."""

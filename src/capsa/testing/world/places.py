@@ -7,8 +7,8 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 
 from capsa.core.control.targets import TargetAddress
-from capsa.errors import NoSpaceError, NotFoundError
-from capsa.stores.bucket.base import Bucket, BucketRefusedError, ObjectInfo
+from capsa.errors import CapsaError, NoSpaceError, NotFoundError
+from capsa.stores.bucket.base import Bucket, BucketRefusedError, ObjectInfo, copy_error
 from capsa.stores.targets.contents import BorrowedDisk, Subfolder
 from capsa.stores.targets.directory import UNFINISHED, AbsentError
 from capsa.testing.world.bucket import SimBucket
@@ -23,6 +23,8 @@ class SimDrive(SimBucket):
     def __init__(self) -> None:
         super().__init__(latency_s=0.002)
         self.is_read_only = False
+        self.full_error: CapsaError = NoSpaceError("The target is full.", "Free some space on it, or use a larger one.")
+        """The error for a write that does not fit. A server may use words that capsa does not know."""
 
     @property
     def size(self) -> int:
@@ -39,7 +41,7 @@ class SimDrive(SimBucket):
         async with self._request("put", name):
             self._check_writable()
             if self.size + len(data := b"".join(pieces)) > self.quota:
-                raise NoSpaceError("The target is full.", "Free some space on it, or use a larger one.")
+                raise copy_error(self.full_error)
             self.objects[name] = data
             return ""
 

@@ -156,8 +156,8 @@ async def test_without_an_atomic_rename_a_repeated_put_never_removes_the_file(se
     [
         *((name, status(4), {"free_blocks": 3}, NoSpaceError, "is full") for name in ("mkdir", "open", "write")),
         *((name, status(4), {"free_blocks": 0}, NoSpaceError, "is full") for name in ("fsync", "close")),
-        ("write", status(4), {}, NoSpaceError, "gives no reason"),
-        ("write", status(4), {"extensions": ()}, NoSpaceError, "gives no reason"),
+        ("write", status(4), {}, BucketRefusedError, "gives no reason"),
+        ("write", status(4), {"extensions": ()}, BucketRefusedError, "gives no reason"),
         ("write", status(15), {}, NoSpaceError, "is full"),
         ("open", status(4, b"Disk quota exceeded"), {}, NoSpaceError, "is full"),
         ("open", status(4), {"mount_flags": 1}, BucketRefusedError, "read-only"),

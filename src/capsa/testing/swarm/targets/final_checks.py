@@ -39,7 +39,7 @@ from capsa.core.health.diagnosis.findings import Finding
 from capsa.core.health.files import Safety
 from capsa.errors import CapsaError, NotFoundError
 from capsa.testing.swarm.targets.faults import FaultInjector
-from capsa.testing.swarm.targets.media import MediaSet
+from capsa.testing.swarm.targets.media import MediaSet, says_full
 from capsa.testing.swarm.targets.owner import BIN_DAYS, Owner, is_all_verified
 from capsa.testing.swarm.targets.plans import ends_with_clearance
 from capsa.testing.swarm.targets.recoveries import Recoveries, can_read, file_of
@@ -196,7 +196,7 @@ class FinalChecks:
         has_updated = False
         for other in (one for one in self._cluster.in_use if one != home):
             lines = await self._cluster.command(Command(other), ask_targets)
-            if isinstance(lines, Sequence) and any("is full" in line.failure for line in lines):
+            if isinstance(lines, Sequence) and any(says_full(line.failure) for line in lines):
                 for medium in self._shelf:
                     self._shelf.plug(medium, other)
                 await self._owner.sync_targets(Command(other))

@@ -8,7 +8,7 @@ from capsa.api.health.assessment import Health
 from capsa.api.targets.listing import Target
 from capsa.api.targets.outcomes import TargetUpdate
 from capsa.core.health.files import Safety
-from capsa.testing.swarm.targets.media import MediaSet
+from capsa.testing.swarm.targets.media import MediaSet, says_full
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.cluster import Cluster
 from capsa.testing.swarm.years.plans import ActionKind
@@ -32,7 +32,7 @@ class LastingFaults:
             self._cluster.plan.has(ActionKind.USE_CLONE) or self._cluster.plan.has(ActionKind.EMPTY)
         )
         for update in updates:
-            if update.failure.endswith(" is full."):
+            if says_full(update.failure):
                 self._refusals[home, update.id] = self._count_states(home, update.id)
             elif update.state != "absent":
                 self._refusals.pop((home, update.id), None)

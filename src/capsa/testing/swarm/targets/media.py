@@ -12,7 +12,7 @@ from typing import Final
 
 from capsa.core.bucket.writers import WRITERS
 from capsa.core.targets.layout import FOLDER, RESERVE, STATES, is_target_id
-from capsa.stores.bucket.base import ObjectInfo, UnreadableError
+from capsa.stores.bucket.base import BucketError, ObjectInfo, UnreadableError
 from capsa.testing.swarm.targets.plans import BUCKET, REMOTE
 from capsa.testing.swarm.years.cluster import Cluster
 from capsa.testing.swarm.years.plans import RareEvent
@@ -21,9 +21,16 @@ from capsa.testing.world.machines import REMOTE_PATIENCE_SECONDS
 from capsa.testing.world.places import SimDrive
 from capsa.testing.world.sources import seeded_rng
 
+_UNKNOWN_REFUSAL: Final = "The server has reported an error: code 4711."
+"""What some servers say when they are full."""
 _SHARED_MOUNT: Final = "/media/disk"
 _LAG_SECONDS: Final = (2.0, 10.0, 40.0)
 """The choices for a remote's maximum visibility delay. Runs with daemons use the shortest, to save CPU time."""
+
+
+def says_full(failure: str) -> bool:
+    """Whether the message of a failure is that of a full medium, in words that capsa may not know."""
+    return failure.endswith(" is full.") or failure == _UNKNOWN_REFUSAL
 
 
 class DamageKind(StrEnum):
@@ -116,6 +123,8 @@ class _Attachment(SimDrive):
         self.medium = medium
         self.objects = medium.objects
         self.choose_fault = self._begin_request
+        if medium.is_bucket and seeded_rng(cluster.plan.seed, "words of a full server").random() < 0.5:
+            self.full_error = BucketError(_UNKNOWN_REFUSAL)
         self._coverage = cluster.coverage
         self._home = home
 

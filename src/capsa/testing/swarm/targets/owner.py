@@ -18,6 +18,7 @@ from capsa.api.backup.arguments import BackupArguments
 from capsa.api.backup.command import backup
 from capsa.api.backup.jobs.targets import use_target
 from capsa.api.backup.request import BackupSummary
+from capsa.api.backup.target_bins import empty_target_bin
 from capsa.api.backup.targets import sync_targets
 from capsa.api.copies.reconciliation import verify_and_count
 from capsa.api.copies.verification import CopyReport
@@ -36,7 +37,7 @@ from capsa.core.ids import format_id
 from capsa.core.snapshots.rules import KeepRules
 from capsa.core.targets.layout import DESCRIPTOR
 from capsa.errors import CapsaError
-from capsa.testing.swarm.targets.media import MediaSet, Medium
+from capsa.testing.swarm.targets.media import MediaSet, Medium, says_full
 from capsa.testing.swarm.targets.plans import REMOTE
 from capsa.testing.swarm.targets.recoveries import recover_from
 from capsa.testing.swarm.targets.statements import Observation, Statements
@@ -108,13 +109,20 @@ class Owner:
         await self._check_updates(*outcome, "target sync")
         return any(one.state == "current" for one in outcome[0])
 
+    async def empty_bin(self, how: Command, medium: Medium, rng: random.Random) -> bool:
+        """Run `bin empty --target`, which must not fail just because the target is full."""
+        done = await self._cluster.command(how, partial(empty_target_bin, name=medium.name))
+        if isinstance(done, CapsaError) and says_full(done.message):
+            violated(Invariant.SPACE_RETURNS, f"{how.home} cannot empty the bin of {medium.name}: {done.message}")
+        return not (done is None or isinstance(done, CapsaError))
+
     async def _check_updates(self, updates: Sequence[TargetUpdate], observation: Observation, command: str) -> None:
         """Check the targets that a command has called up to date."""
         cluster = self._cluster
         self._statements.lasting_faults.note_updates(observation.home, updates)
         for update in updates:
             cluster.log(f"  {update.name} is {update.state}. {update.failure}".rstrip())
-            if "is full" in update.failure:
+            if says_full(update.failure):
                 cluster.coverage.note(RareEvent.TARGET_FULL)
             is_alarmed = update.repaired or any(_LOSS_WARNING.search(warning) for warning in update.warnings)
             if update.name == REMOTE and is_alarmed and not cluster.plan.has(ActionKind.DAMAGE):

@@ -105,9 +105,19 @@ def draw_with_targets(seed: int) -> YearsPlan:
         steps += episode[2:] if is_done_already else episode
     if not friends and len(slots) > 1 and seeded_rng(seed, "shared target").random() < _FOLLOWING_SHARE:
         steps += _following(plan)
-    plan = replace(plan, actions=tuple(_action(rng, *step) for step in steps))
+    plan = _with_emptied_bins(replace(plan, actions=tuple(_action(rng, *step) for step in steps)))
     # On a full disk, parity is given up to make space for backups, so it cannot be relied on there.
     return _with_wear(plan) if seed % _WEAR_CYCLE in _WITH_WEAR and not plan.has(ActionKind.FILL) else plan
+
+
+def _with_emptied_bins(plan: YearsPlan) -> YearsPlan:
+    """Let the owner empty the bin of a full server before it gets more space. This has a random stream of its own."""
+    rng, actions = seeded_rng(plan.seed, "emptied bins"), list[Action]()
+    for action in plan.actions:
+        if action.kind is ActionKind.ENLARGE and action.medium in (BUCKET, REMOTE):
+            actions.append(_action(rng, ActionKind.EMPTY_BIN, action.place, action.medium))
+        actions.append(action)
+    return replace(plan, actions=tuple(actions))
 
 
 def _with_wear(plan: YearsPlan) -> YearsPlan:

@@ -70,6 +70,7 @@ class TargetsSimulation:
             ActionKind.BACKUP: owner.back_up,
             ActionKind.BACKUP_AGAIN: partial(owner.back_up, change=False),
             ActionKind.FORGET: owner.forget,
+            ActionKind.EMPTY_BIN: owner.empty_bin,
             ActionKind.VERIFY: owner.verify,
             ActionKind.DRILL: owner.drill,
             ActionKind.RESTORE_ALL: owner.restore_all,

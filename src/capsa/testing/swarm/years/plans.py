@@ -94,6 +94,7 @@ class ActionKind(StrEnum):
     WEAR = "a disk gets damage that parity can correct"
     STRAY = "a stray file appears on a target"
     FILL = "a target becomes full"
+    EMPTY_BIN = "empty the bin of a target"
     ENLARGE = "a target has space again"
     CLONE = "clone a disk"
     USE_CLONE = "plug in the clone"

@@ -248,8 +248,8 @@ def _explain_put(error: StatusError, space: Space | None, size: int) -> CapsaErr
     """Return the error for a failed put of `size` bytes.
 
     OpenSSH answers only "Failure" for a full disk, a quota, a read-only disk and an I/O error, and most file systems
-    do not show a quota in their free space. So data that is refused without a reason counts as not fitting. Otherwise
-    a target at its quota would never use its reserve, and could never free any space.
+    do not show a quota in their free space. Such a refusal frees space only at the owner's request
+    (`capsa.stores.targets.refusals`).
     """
     status = error.status
     if space and space.is_read_only:
@@ -260,7 +260,7 @@ def _explain_put(error: StatusError, space: Space | None, size: int) -> CapsaErr
     ):
         return NoSpaceError("The target is full.", "Free some space on its server.")
     if isinstance(error, WriteError) and status.code == Code.FAILURE and status.message.lower() in ("", "failure"):
-        return NoSpaceError(
+        return BucketRefusedError(
             "The target accepts no more data, and its server gives no reason.",
             "Check the account's quota, and the free space and the health of the server's disk.",
         )
