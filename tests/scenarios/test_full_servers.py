@@ -32,7 +32,7 @@ def tell(request, tmp_path, monkeypatch):
                 ann.usb.full_error, ann.places.buckets[PLACE] = BucketRefusedError(WORDS), ann.usb
             ann.grid.start("ann")
             await ann.back_up()
-            ann.usb.quota = ann.usb.size + 3 * LARGE
+            ann.usb.quota = ann.usb.size + 5 * LARGE
             await story(ann)
 
         simulate(main, 0)
@@ -41,7 +41,7 @@ def tell(request, tmp_path, monkeypatch):
 
 
 async def overfill(ann):
-    await ann.put(*(films := [f"film {number}" for number in range(5)]))
+    await ann.put(*(films := [f"film {number}" for number in range(8)]), local_copy=False)
     [done] = await ann.sync()
     assert done.failure == WORDS and "capsa bin empty --target backups" in done.advice
     for film in films:

@@ -21,6 +21,7 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.copies.offload import TINY_SIZE_MAX
 from capsa.core.files.restore_paths import Selection
 from capsa.core.health.targets import protecting
+from capsa.core.messages import PAYLOAD_SIZE_MAX
 from capsa.core.text.quantities import show_size
 from capsa.errors import CapsaError, NoSpaceError
 from capsa.stores.health_records import Codec, RecordKind
@@ -170,6 +171,9 @@ async def _choose(connection: CommandContext, sources: PutSources, size: int | N
     sample = [version for path in sources.stored_paths for version in await _first_versions(contents, path)][:BATCH_MAX]
     if (room := await ask_room(connection.link, [version.claim for version in sample])) is None:
         return True
+    # Even a backup without new content stores metadata, which may use the kept space only without a local copy.
+    if room.to_targets and room.room < PAYLOAD_SIZE_MAX:
+        return False
     if room.without_local_copy and _FETCH_PENDING not in earlier:
         # Files without a local copy usually show that the owner wants none. But after a recovery, files are only on the
         # target whatever the owner wants.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import suppress
-from typing import Protocol, TypeAlias
+from typing import Final, Protocol, TypeAlias
 
 from msgspec.structs import replace
 
@@ -22,6 +22,9 @@ from capsa.core.copies.offload import TINY_SIZE_MAX, Offload, OffloadReply, Offl
 from capsa.core.ids import ClaimId
 from capsa.core.text.quantities import count_of
 from capsa.errors import IntegrityError, NoSpaceError, NotFoundError
+
+_STREAMED_WINDOW_SIZE: Final = 32 * 1024 * 1024
+"""The fewest bytes that a put sends straight to the targets at a time, because each window ends with a flush."""
 
 Put: TypeAlias = Callable[[Iterable[Job], PutOptions, Progress], AsyncIterator[Stored]]
 
@@ -60,9 +63,10 @@ class LocalCopyDropper:
                 yield stored
             return
         self._window, options = window_size(room.room), replace(options, wait=True)
-        batches, self._to_targets = Batches(jobs, self._window), room.to_targets
         if room.to_targets and not options.needs_holder:
-            options = replace(options, route=Route.TARGETS)
+            options = replace(options, route=Route.TARGETS, is_disk_full=self._window < _STREAMED_WINDOW_SIZE)
+            self._window = max(self._window, _STREAMED_WINDOW_SIZE)
+        batches, self._to_targets = Batches(jobs, self._window), room.to_targets
         try:
             # A request without claims drops nothing, but makes the node compact its block store first.
             await self._drop_local_copies((), 1)

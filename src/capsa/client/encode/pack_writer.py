@@ -271,7 +271,7 @@ class _Batch:
                 root = inline_root(one.metadata, one.content.inline, self._shape)
                 if seal_page(self._secret, root).id == twin.pack.id:
                     twins[one.task.path] = one.task, one.options.sealed(root, [], one.source)
-        for draft in await self._writer.plain.send_small(list(twins.values()), spread=False):
+        for draft in await self._writer.plain.send_small(list(twins.values()), spread=False, route=self._options.route):
             self._others.append(draft)
             self._progress(draft.entry.size)
         return [one for one in files if one.task.path not in twins]

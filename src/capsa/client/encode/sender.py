@@ -24,6 +24,7 @@ from capsa.core.batches import MEASURED_SECONDS, batch_size_for_rate
 from capsa.core.catalog.entries import Packing
 from capsa.core.catalog.notes import describe, with_packing
 from capsa.core.claims import PART_BLOCKS_MAX
+from capsa.core.control.commands import Route
 from capsa.core.encryption import sealed_size
 from capsa.core.files.names import last_part
 from capsa.core.files.pages import Shape
@@ -173,7 +174,7 @@ class Sender:
     ) -> AsyncIterator[Draft | Stored]:
         """Send the small files together, and stream the others."""
         small = [(task, file) for task, file in zip(tasks, found, strict=True) if isinstance(file, SealedFile)]
-        for draft in await self.send_small(small, spread=options.wait):
+        for draft in await self.send_small(small, spread=options.wait, route=options.route):
             progress(draft.entry.size)
             yield draft
         for task, one in zip(tasks, found, strict=True):
@@ -211,7 +212,7 @@ class Sender:
                 found.append(error)
         return found
 
-    async def send_small(self, small: Sequence[tuple[Task, SealedFile]], *, spread: bool) -> list[Draft]:
+    async def send_small(self, small: Sequence[tuple[Task, SealedFile]], *, spread: bool, route: Route) -> list[Draft]:
         """Send single-block files to the local node together, and return their uncommitted versions.
 
         If `spread` is false, other nodes are first asked whether they have the blocks already.
@@ -220,7 +221,7 @@ class Sender:
             return []
         roots = [Block.of(page) for _, file in small for page in file.pages]
         copies = max(task.policy.copies for task, _ in small)
-        new = await store_small_blocks(self._link, small[0][0].opening.claim, copies, roots, spread=spread)
+        new = await store_small_blocks(self._link, small[0][0].opening.claim, copies, roots, spread=spread, route=route)
         drafts = []
         for (task, file), root in zip(small, roots, strict=True):
             (claim := task.new_claim()).unsigned.append(root.sized)

@@ -17,6 +17,7 @@ from capsa.client.scan.jobs import StoragePolicy, Stored
 from capsa.client.scan.sources import Fingerprint
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.control.commands import Route
 from capsa.core.files.pages import INLINE_SIZE_MAX, MODE_MAX, MTIME_MAX_NS, MTIME_MIN_NS, Root
 from capsa.core.files.tree import SealedPage
 from capsa.core.ids import ClaimId, format_id
@@ -57,15 +58,15 @@ class MetadataUpdater:
         self._clock = clock
         self._entropy = entropy
 
-    async def store(self, changes: Sequence[MetadataChange]) -> dict[str, Stored]:
+    async def store(self, changes: Sequence[MetadataChange], route: Route = Route.HOME) -> dict[str, Stored]:
         """Add versions with the new metadata; return the outcomes by path, except for files with a missing block."""
         stored: dict[str, Stored] = {}
         # The batches are limited by size, because the root page of a small file contains the whole file.
         for some in batched(changes, size_max=ROOTS_SIZE, size=lambda one: min(one.version.size, INLINE_SIZE_MAX)):
-            stored |= await self._store(some)
+            stored |= await self._store(some, route)
         return stored
 
-    async def _store(self, changes: Sequence[MetadataChange]) -> dict[str, Stored]:
+    async def _store(self, changes: Sequence[MetadataChange], route: Route) -> dict[str, Stored]:
         began_ns = int(self._clock.now() * 1e9)
         roots = await self._roots.read([change.version for change in changes])
         known = [change for change in changes if change.version.claim in roots]
@@ -74,7 +75,7 @@ class MetadataUpdater:
         claims = await self._journal.open_again([(one.version.key, one.version.claim) for one in known])
         pages = await self._workers.run(Lane.SEAL, self._seal, known, roots)
         copies = max(one.policy.copies for one in known)
-        await store_small_blocks(self._link, claims[0], copies, map(Block.of, pages))
+        await store_small_blocks(self._link, claims[0], copies, map(Block.of, pages), route=route)
         restoring = [
             PendingRestore(
                 _with_new_metadata(one, page),

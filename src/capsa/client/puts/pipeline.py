@@ -227,7 +227,7 @@ class PutPipeline:
             # The updater fetches all blocks to the local node at once. If they may not fit, the file is read again.
             if one.version and one.metadata and (self._options.local_copy or one.version.blocks == 1)
         ]
-        stored = await self._stages.metadata.store(changes)
+        stored = await self._stages.metadata.store(changes, self._options.route)
         for one in stored.values():
             self._progress(one.size)
         left = await self._with_policies([one for one in plan.to_redate if one.job.path not in stored])
@@ -246,7 +246,8 @@ class PutPipeline:
         pack = self._stages.packs.send if await self._should_pack([job for job, _ in jobs]) else None
         send, options = partial(self._stages.sender.send, jobs, pack=pack), self._options
         # Blocks that go directly to a target are lost if its disk is unplugged, and the file must then be read again.
-        safe = replace(options, route=Route.HOME) if options.route is Route.TARGETS else options
+        has_safer_route = options.route is Route.TARGETS and not options.is_disk_full
+        safe = replace(options, route=Route.HOME) if has_safer_route else options
         if is_repeat or not _are_repeatable(jobs):
             options = safe
         try:

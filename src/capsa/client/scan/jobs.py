@@ -93,6 +93,8 @@ class PutOptions(Struct, frozen=True):
     route: Route = Route.HOME
     reread_devices: frozenset[int] = frozenset()
     """The device numbers of the file systems whose files are read whatever their fingerprints are."""
+    is_disk_full: bool = False
+    """Whether the local store has too little space for blocks to wait in, so that `route` also applies to streams."""
 
 
 class StoragePolicy(Struct, frozen=True):

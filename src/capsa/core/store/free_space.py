@@ -7,6 +7,7 @@ from typing import Final
 
 _COUNTED_SIZE_MAX: Final = 100 * 10**9
 """A disk of more bytes than this keeps only as much free as a disk of this size."""
+_FLOOR_SIZE: Final = 64 * 1024 * 1024
 
 
 class Margin(IntEnum):
@@ -24,7 +25,14 @@ class Margin(IntEnum):
 
     Below it, the store refuses even the claims and releases of other owners.
     """
+    FLOOR = 0
+    """The free space below which the store refuses even the metadata of a backup whose content goes to a target.
+
+    It is not a percentage, but 64 MiB, or `LAST` on a small disk.
+    """
 
     def size_on(self, disk_size: int) -> int:
         """Return this margin in bytes for a disk of `disk_size` bytes."""
+        if self is Margin.FLOOR:
+            return min(_FLOOR_SIZE, Margin.LAST.size_on(disk_size))
         return min(disk_size, _COUNTED_SIZE_MAX) * self // 100

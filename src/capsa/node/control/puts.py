@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 
+from capsa.advice import advise
 from capsa.core.batches import BATCH_MAX, MEASURED_SECONDS, BlockBatch, batch_size_for_rate, unpack
 from capsa.core.control import commands as c
 from capsa.core.copies.holder_status import HolderStatus
@@ -12,7 +13,7 @@ from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import PAYLOAD_SIZE_MAX
 from capsa.core.meters import RecentRate
-from capsa.errors import ChangedError, RefusedError
+from capsa.errors import ChangedError, NoSpaceError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
@@ -99,7 +100,12 @@ class PutHandlers(Component):
         if message.route is c.Route.TARGETS and (bypassing := await self._bypass(claim, fresh)):
             blocks, fresh = [one for one in blocks if one[0] not in bypassing], []
         if blocks:
-            await self._arrivals.keep(claim, copies, blocks, fresh, record=message.record)
+            try:
+                await self._arrivals.keep(claim, copies, blocks, fresh, record=message.record)
+            except NoSpaceError:
+                if message.route is not c.Route.TARGETS or not (self._targets and self._targets.replace_holders):
+                    raise
+                await self._keep_on_full_disk(claim, blocks)
         if self._targets is not None and message.route is c.Route.HOME_AND_TARGETS:
             await self._targets.stream.copy(claim, fresh)
         # Nothing is uploaded, so the bandwidth does not limit the batch size.
@@ -108,13 +114,31 @@ class PutHandlers(Component):
         self._rate.note(sum(len(data) for _, data in fresh), loop_time())
         return c.Kept(new, self._batch_length()), ()
 
-    async def _bypass(self, claim: ClaimId, new: BlockBatch) -> set[BlockId]:
+    async def _keep_on_full_disk(self, claim: ClaimId, blocks: BlockBatch) -> None:
+        """Write data blocks to any target that takes them, and let the small blocks use the kept disk space."""
+        bypassing = await self._bypass(claim, blocks, is_disk_full=True)
+        small = [(block, data) for block, data in blocks if block not in bypassing]
+        if any(len(data) > self._config.page_size for _, data in small):
+            raise NoSpaceError(
+                "The disk is full, and no target takes the files.",
+                advise(
+                    "Connect a target that has space, and back up again. `capsa target sync` shows why a target fails.",
+                    web="Connect a target that has space, and back up again.",
+                ),
+            )
+        if small:
+            await self._store.admit_metadata(sum(len(data) for _, data in small))
+            await self._arrivals.keep(claim, 0, small, [], record=True)
+
+    async def _bypass(self, claim: ClaimId, new: BlockBatch, *, is_disk_full: bool = False) -> set[BlockId]:
         """Write new data blocks directly to the targets, skipping the local store, if possible; return their ids."""
         if self._targets is None or not self._targets.replace_holders:
             return set()
         # Tree pages always keep a local copy.
         large = [(block, data) for block, data in new if len(data) > self._config.page_size]
-        return {block for block, _ in large} if large and await self._targets.stream.bypass(claim, large) else set()
+        if large and await self._targets.stream.bypass(claim, large, is_disk_full=is_disk_full):
+            return {block for block, _ in large}
+        return set()
 
     def _batch_length(self) -> int:
         """Return how many blocks a command should send per request.

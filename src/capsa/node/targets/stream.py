@@ -5,6 +5,8 @@ A *copy* is also in the local store. It only saves the next update some work, an
 A block that *bypasses* the local store does not count until it is *settled*: every target has it, together with the
 claim part that keeps it there. If anything fails before that, the block is forgotten and its claim is refused. The
 command then reads its files again, and their blocks wait in the local store.
+
+If the local store is full, blocks cannot wait there. One target is then enough, as it is for dropping a local copy.
 """
 
 from __future__ import annotations
@@ -38,6 +40,8 @@ _LOCK_TIMEOUT_SECONDS: Final = 20.0
 """How long a backup waits for another task on a target. An update may take hours."""
 _WRITE_SECONDS: Final = 120.0
 """The limit for one step on a drive. A remote target needs none, since its requests fail when they are silent."""
+_RETRY_SECONDS: Final = 30.0
+"""How long after a failed write no failed target is tried again, so that the backup which met the failure ends."""
 _IDLE_SECONDS: Final = 3600.0
 """The time without new blocks after which the sending command is presumed dead, and its buffered blocks are dropped."""
 
@@ -69,6 +73,10 @@ class TargetStream(Component):
         self._writing: asyncio.Task[None] | None = None
         self._failed = set[str]()
         """The ids of the targets to which streaming failed. They are skipped until their next successful update."""
+        self._retry_at = -math.inf
+        """The event loop's time from which a full local store makes the stream try the failed targets again."""
+        self._is_disk_full = False
+        """Whether the local store has refused some of the unsettled blocks."""
         self._last_block_at = -math.inf
         self.unsettled = set[BlockId]()
         """The blocks that have bypassed the local store, and that no claim part protects on the targets yet."""
@@ -79,21 +87,32 @@ class TargetStream(Component):
             async with self._lock:
                 await self._add(claim, blocks)
 
-    async def bypass(self, claim: ClaimId, blocks: BlockBatch) -> bool:
-        """Queue blocks for the targets instead of the local store; return False unless every target is present."""
+    async def bypass(self, claim: ClaimId, blocks: BlockBatch, *, is_disk_full: bool = False) -> bool:
+        """Queue blocks for the targets instead of the local store; return False unless every target is present.
+
+        `is_disk_full` says that the local store has refused the blocks. Any target will do then, and the targets that
+        have failed before are tried again if no other is left.
+        """
         async with self._lock:
-            for connection in self._usable_connections():
-                # The target is located again for each batch of files, because its disk may have been swapped meanwhile.
-                if not (self.unsettled and connection.is_present):
-                    with suppress_and_log(CapsaError, TimeoutError, reason="The blocks go to the local store instead."):
-                        async with self._guarding(connection):
-                            await connection.locate(is_in_task=bool(connection.copied_early))
-            if not self._are_all_usable():
+            self._is_disk_full = is_disk_full or (self._is_disk_full and bool(self.unsettled))
+            await self._locate_usable()
+            if is_disk_full and not self._usable_connections() and loop_time() >= self._retry_at:
+                self._failed.clear()
+                await self._locate_usable()
+            if not self._are_enough_usable():
                 return False
             check(blocks)
             self.unsettled.update(block for block, _ in blocks)
             await self._add(claim, blocks)
             return True
+
+    async def _locate_usable(self) -> None:
+        for connection in self._usable_connections():
+            # The target is located again for each batch of files, because its disk may have been swapped meanwhile.
+            if not (self.unsettled and connection.is_present):
+                with suppress_and_log(CapsaError, TimeoutError, reason="The blocks go to another place instead."):
+                    async with self._guarding(connection):
+                        await connection.locate(is_in_task=bool(connection.copied_early))
 
     def read(self, block: BlockId) -> bytes | None:
         """Return a block that bypassed the local store and is still buffered in memory, or None."""
@@ -112,11 +131,12 @@ class TargetStream(Component):
             await self._begin_writing()
             await self._finish_writing()
             missing = await self._storage.store.missing(list(part.sizes))
-            if missing and self.unsettled.issuperset(missing) and self._are_all_usable():
+            if missing and self.unsettled.issuperset(missing) and self._are_enough_usable():
                 connections = self._usable_connections()
                 if all(await concurrently(self._claim(connection, part, missing) for connection in connections)):
                     await self._rely_on(connections, {block: part.sizes[block] for block in missing})
             self.unsettled.difference_update(part.sizes)
+            self._is_disk_full &= bool(self.unsettled)
 
     def note_updated(self, target: str) -> None:
         """Resume streaming to a target after its update. Buffered copies are dropped, and left to later updates."""
@@ -131,12 +151,16 @@ class TargetStream(Component):
             self.unsettled.clear()
 
     def _usable_connections(self) -> list[TargetConnection]:
-        """Return the targets without a known fault. On a full one, only an update may use the space that is freed."""
-        records = (one for one in self._registry.records.values() if not (one.failure or one.fault))
-        return [self._connection_of(one.id) for one in records if one.id not in self._failed]
+        """Return the targets without a known fault. On a full one, only an update may use the space that is freed.
 
-    def _are_all_usable(self) -> bool:
-        return 0 < len(self._usable_connections()) == len(self._registry.records)
+        While the local store is full, a known fault does not count. Only a backup may be able to end it.
+        """
+        records = (one for one in self._registry.records.values() if one.id not in self._failed)
+        return [self._connection_of(one.id) for one in records if self._is_disk_full or not (one.failure or one.fault)]
+
+    def _are_enough_usable(self) -> bool:
+        usable = len(self._usable_connections())
+        return usable > 0 and (self._is_disk_full or usable == len(self._registry.records))
 
     # --- filling objects
 
@@ -216,8 +240,12 @@ class TargetStream(Component):
             # This raises an error if the target was removed while this task waited for the lock.
             self._registry.get(connection.id)
             await connection.locate(is_in_task=True)
-            async with self._updater.writing(connection, compare=False) as (store, prefix, _):
-                yield store, prefix
+            try:
+                async with self._updater.writing(connection, compare=False) as (store, prefix, _):
+                    yield store, prefix
+            except (CapsaError, asyncio.CancelledError):
+                self._retry_at = loop_time() + _RETRY_SECONDS
+                raise
 
     @asynccontextmanager
     async def _guarding(self, connection: TargetConnection) -> AsyncIterator[None]:

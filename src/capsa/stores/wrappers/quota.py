@@ -99,6 +99,13 @@ class SpaceGuard(StoreWrapper):
         await self._take(sum(len(data) for _, data in blocks), Margin.LAST)
         await self._inner.put(claim, blocks)
 
+    async def admit_metadata(self, size: int) -> None:
+        """Account for `size` bytes of metadata that may use the kept space, or raise `NoSpaceError` at `Margin.FLOOR`.
+
+        The caller then writes them to the inner store.
+        """
+        await self._take(size, Margin.FLOOR)
+
     async def claim(self, part: ClaimPart) -> None:
         if part.owner != self._own:
             await self._take(len(part.signed), Margin.LAST)

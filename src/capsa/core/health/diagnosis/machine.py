@@ -53,7 +53,7 @@ def check_disk(disk: DiskFacts) -> Finding:
             "disk",
             Level.ERROR,
             f"The data directory's disk is {used} % full. "
-            f"Nothing new is stored until more than {show_size(kept)} is free.",
+            f"Nothing new is stored on it until more than {show_size(kept)} is free.",
             "Free some space on it." + SEE_USAGE,
         )
     if disk.inodes and _percent(disk.inodes - disk.inodes_free, disk.inodes) >= INODES_TIGHT_PERCENT:

@@ -415,6 +415,8 @@ def _summary(
     if done.remote:
         where = "other computers" if outlook.others else "targets"
         lines.append(f"No local copy: {show_size(done.remote)} are only in the folder and on {where}.")
+        if done.sent and not outlook.others and not any(one.state == "current" for one in done.targets):
+            lines.append("Until a target's update has finished, only this computer can restore the newest files.")
     if done.schedule:
         [job] = [job for job in read_schedules(connection.home.root) if job.key == done.key]
         keeps = f", and keeps {describe_rules(job.forget)}" if job.forget else ""
