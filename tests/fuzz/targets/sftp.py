@@ -7,7 +7,7 @@ import re
 from contextlib import suppress
 
 from capsa.core.targets.sftp_location import parse_sftp_location
-from capsa.errors import NoSpaceError
+from capsa.stores.bucket.base import BucketRefusedError
 from capsa.stores.targets.remote.sftp.packets import Decoder
 from tests.fuzz.target import Target
 from tests.stores.targets.remote.fake_sftp import FakeServer, status
@@ -26,7 +26,7 @@ async def _record_replies():
         await server.bucket.get("a/b", 0, 9)
         await server.bucket.page("a", "")
         server.intercept = {"write": status(4)}.get
-        with suppress(NoSpaceError):
+        with suppress(BucketRefusedError):
             await server.bucket.put("a/c", [b"data"])
     return [packets[0] + packet for packet in {packet[4]: packet for packet in packets[1:]}.values()]
 
