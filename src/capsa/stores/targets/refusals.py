@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from capsa.errors import NoSpaceError
-from capsa.stores.bucket.base import Bucket, BucketError, ObjectInfo
+from capsa.stores.bucket.base import Bucket, BucketError, ObjectInfo, SilenceError
 from capsa.stores.targets.directory import AbsentError
 
 
@@ -47,7 +47,7 @@ class WatchedBucket:
         self._failed.names.discard(name)
         try:
             return await self._bucket.put(name, pieces)
-        except AbsentError:
+        except (AbsentError, SilenceError):
             raise
         except BucketError as error:
             self._failed.names.add(name)
