@@ -104,6 +104,16 @@ def test_versions_and_snapshots_come_back_after_a_theft():
 
 
 @pytest.mark.full
+def test_a_backup_that_a_stolen_computer_has_written_only_to_the_drive_is_recovered_too():
+    plan = draw_years(923059)
+    kinds = [action.kind for action in plan.actions]
+    theft = kinds.index(ActionKind.STEAL)
+    assert kinds[theft - 2 : theft] == [ActionKind.PLUG, ActionKind.OFFLINE]
+    result = WORKLOADS[YEARS].run(replace(plan, actions=plan.actions[theft - 2 : theft + 1]))
+    assert not result.invariant, result.found
+
+
+@pytest.mark.full
 def test_a_seed_is_the_same_in_another_scratch_folder():
     seed = next(
         seed

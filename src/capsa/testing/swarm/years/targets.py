@@ -24,13 +24,19 @@ from capsa.api.targets.listing import ask_targets
 from capsa.api.targets.tasks import remove_target
 from capsa.core.bucket.objects import OBJECTS
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.heads import Head, newest
 from capsa.core.control.targets import TargetWork
 from capsa.core.ids import format_id
-from capsa.core.targets.layout import STATES
+from capsa.core.targets.layout import DESCRIPTOR, STATES, Descriptor
+from capsa.core.targets.state import state_key
+from capsa.stores.bucket.requests import Requests
+from capsa.stores.targets.contents import Subfolder
 from capsa.stores.targets.directory import OutOfReachError
+from capsa.stores.targets.states import list_states
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.cluster import Cluster, Command, slot_of
 from capsa.testing.swarm.years.model import Model
+from capsa.testing.swarm.years.oracle import DataView, NodeData
 from capsa.testing.swarm.years.plans import ActionKind, Feature, RareEvent
 from capsa.testing.swarm.years.restores import Restores
 from capsa.testing.world.bucket import SimRemote, SimService
@@ -168,11 +174,27 @@ class Targets:
             if not await self.plug(Command(home), rng) or not await self._sync_as_advised(Command(home), rng):
                 violated(Invariant.TARGET_RECOVERS, f"{home} cannot update the target")
         self._pull()
-        data_view = cluster.data_view(cluster.members)
+        data_view = await self._view_of_recovery()
         listed = await cluster.command(Command(cluster.in_use[-1]), list_snapshots)
         assert isinstance(listed, list)
         files = {one.key: one.digest for one in data_view.files}
         self._promises.append(_Promise(self._copy(), {one.id for one in listed if not one.damaged}, files))
+
+    async def _view_of_recovery(self) -> DataView:
+        """Return the members' files, merged with the catalogs that lost computers have written only to the drive.
+
+        A recovery reads the last update of every computer, which may have been offline when it wrote it.
+        """
+        cluster, drive = self._cluster, self._copy()
+        members = [cluster.data_of(home) for home in cluster.members]
+        known = newest(head for one in members for head in one.heads)
+        target = Subfolder(drive, Descriptor.parse(drive.objects[DESCRIPTOR]).folder)
+        host = cluster.host(cluster.in_use[-1])
+        listing = await list_states(Requests(target, host.clock, host.entropy), state_key(cluster.keys))
+        heads = (Head.parse(head, cluster.grid.network) for _, state in listing.newest for head in state.heads)
+        unheard = tuple(one for one in heads if one.chain not in known or one.sequence > known[one.chain].sequence)
+        only_there = NodeData(frozenset(cluster.disk_records.in_objects(drive.objects)), unheard)
+        return cluster.oracle.data_view([*members, only_there] if unheard else members)
 
     async def _sync_as_advised(self, how: Command, rng: random.Random) -> bool:
         """Run `target sync`. If it fails and advises a repair, run that, and then `target sync` again."""
