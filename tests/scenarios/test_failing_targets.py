@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 import pytest
 
 from capsa.core.bucket.objects import OBJECTS
 from capsa.core.control.targets import Task
 from capsa.core.targets.layout import STATES, StateName
-from capsa.errors import OverstrainedError
+from capsa.errors import CapsaError, OverstrainedError
 from capsa.stores.bucket.base import UnreadableError
 from capsa.testing.world.bucket import RequestFault
 from tests.scenarios.household import take_inventory
@@ -85,6 +87,22 @@ def test_a_second_recovery_finds_what_a_bad_cable_has_hidden(tell):
         done = await work(ann, Task.RECOVER, "next")
         assert (done.skipped, done.lacking) == ((), 0)
         assert await ann.at("next", take_inventory) == ann.now
+
+
+def test_an_object_that_a_new_computer_cannot_read_is_reported_until_it_has_been_read(tell):
+    @tell
+    async def story(ann):
+        await ann.grid.cut_power("ann")
+        fail(ann.usb, largest := max(names_in(ann.usb, OBJECTS), key=lambda name: len(ann.usb.objects[name])))
+        await ann.recover("next", ann.usb)
+        with suppress(CapsaError):
+            await work(ann, Task.UPDATE, "next")
+        [path] = (await ann.lines("next"))[0].observed.unreadable
+        assert largest.endswith(path)
+        fail(ann.usb, "no file")
+        await work(ann, Task.RECOVER, "next")
+        await ann.update("next")
+        assert not (await ann.lines("next"))[0].observed.unreadable
 
 
 def test_an_import_goes_on_after_a_folder_has_failed(tell):

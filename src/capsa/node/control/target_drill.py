@@ -39,6 +39,7 @@ class TargetDrillHandlers(Component):
         address = keeper.connection(target).address
         if target not in self._connections:
             self._connections[target] = keeper.make_connection(target, address, suffix=".drill")
+        self._connections[target].regular = keeper.connection(target)
         self._connections[target].move_to(address)
         return self._connections[target]
 

@@ -127,6 +127,8 @@ class TargetConnection(Component):
         """The uploads that the target's server has answered with an error. It stays empty for a disk."""
         self.losses: LossRecord | None = None
         """Where missing blocks are reported. None for another member's target, of which no record is kept."""
+        self.regular: TargetConnection | None = None
+        """For a drill's connection, the one whose indexes also know the objects that a listing leaves out."""
         self.parity: ParityRecords | None = None
         """Where parity corrections and missing parity are recorded. None for another member's target."""
         self.write_lock = asyncio.Lock()
@@ -348,10 +350,9 @@ class TargetConnection(Component):
         )
         try:
             await store.open()
-            # Only the index knows the objects that the bucket does not list yet, so its folders must survive a crash.
-            if bucket.may_lag:
-                for folder in (self._folder, "targets", ""):
-                    await self._on_disk(self._storage.disk.sync_folder, folder)
+            # Only the index knows the objects that a listing leaves out, so its folders must survive a crash.
+            for folder in (self._folder, "targets", ""):
+                await self._on_disk(self._storage.disk.sync_folder, folder)
         except BaseException:
             await store.close()
             raise
@@ -361,6 +362,7 @@ class TargetConnection(Component):
         except BaseException:
             one.is_stale = True
             raise
+        await self.report_unreadable(store, prefix)
         self._has_new_listing = True
         return one
 
@@ -545,6 +547,13 @@ class TargetConnection(Component):
                 break
         return missing
 
+    async def find_unknown(self, blocks: Sequence[BlockId]) -> Sequence[BlockId]:
+        """Return those of a few blocks that are missing from all stores which this computer has opened before."""
+        for prefix in await self.used_prefixes() if blocks else ():
+            async with self.using(prefix) as store:
+                blocks = await store.missing(blocks)
+        return blocks
+
     async def find_intact(self, blocks: Sequence[BlockId]) -> set[BlockId]:
         """Read the given blocks from the target, and return the intact ones.
 
@@ -563,6 +572,8 @@ class TargetConnection(Component):
         for prefix in list(self._open):
             async with self.using(prefix) as store:
                 damaged.update(await store.known_damaged())
+        if self.regular is not None:
+            missed = await self.regular.find_unknown(missed)
         lost = await self._find_missing(sorted(damaged.union(missed) - self._reported_losses), own_prefix)
         if lost and self.losses is not None:
             await self.losses.record_missing(self.id, lost)

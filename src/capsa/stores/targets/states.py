@@ -17,7 +17,7 @@ from capsa.core.targets.deletion import SPARE_STATES, binning_time, outdated_sta
 from capsa.core.targets.layout import README_NAME, STATES, StateName, next_state_name, parity_path, parse_state_names
 from capsa.core.targets.state import STATE_SIZE_MAX, TargetState, open_state
 from capsa.errors import IntegrityError
-from capsa.stores.bucket.base import BucketError, BucketRefusedError, UnreadableError
+from capsa.stores.bucket.base import BucketError, BucketRefusedError, SilenceError, UnreadableError
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import list_folder
 from capsa.stores.targets.directory import AbsentError, DriveError
@@ -42,9 +42,9 @@ class AuthenticState(NamedTuple):
 class States:
     """The state files that record one computer's updates of a target, which are read and authenticated on demand.
 
-    A file that the target refuses to deliver, while it delivers others, is treated like one with a bad sector. Any
-    other failed request raises `BucketError`, because it says nothing about a state. If `salvaging` is set, a file
-    whose requests time out is skipped, too.
+    A file that the target refuses or keeps failing to deliver, while it delivers others, is treated like one with a bad
+    sector. Any other failed request raises `BucketError`, because it says nothing about a state. If `salvaging` is set,
+    a file whose requests time out is skipped, too.
     """
 
     def __init__(
@@ -195,7 +195,7 @@ class States:
         except IntegrityError:
             is_damaged = True
         except BucketError as error:
-            if not await self._concerns_one_file(error):
+            if not await self._concerns_one_file(error, str(name)):
                 raise
             is_damaged = isinstance(error, UnreadableError)
         if is_damaged and (spare := await self._read_spare(name, sealed)):
@@ -227,7 +227,7 @@ class States:
                 return spare if len(damaged) == len(spare) or spare.startswith(damaged) else None
             listed = await requests.find_listed(path)
         except BucketError as error:
-            if not await self._concerns_one_file(error):
+            if not await self._concerns_one_file(error, parity_path(path)):
                 raise
             return None
         # The size 0 is accepted, because a file with an unreadable inode is listed as empty.
@@ -244,20 +244,25 @@ class States:
         self._authentic.add(name)
         return state, sealed
 
-    async def _concerns_one_file(self, error: BucketError) -> bool:
+    async def _concerns_one_file(self, error: BucketError, path: str) -> bool:
         """Whether a read error affects only one state file, which can be skipped, rather than the whole target.
 
         Raises `BucketError` if a test read of another file fails, too.
         """
         if isinstance(error, UnreadableError):
             return True
-        if isinstance(error, AbsentError | DriveError) or not (
-            self._salvaging or isinstance(error, BucketRefusedError)
-        ):
+        if isinstance(error, AbsentError | DriveError) or (isinstance(error, SilenceError) and not self._salvaging):
             return False
         with suppress(UnreadableError):
             await self._requests.get(README_NAME, 0, 1)
-        return True
+        if self._salvaging or isinstance(error, BucketRefusedError):
+            return True
+        # An outage may have ended just before the test read, so the file must fail once more, and in the same way.
+        try:
+            await self._download(path)
+        except BucketError as again:
+            return type(again) is type(error)
+        return False
 
 
 class StateCache:

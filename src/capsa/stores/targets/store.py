@@ -326,19 +326,22 @@ class TargetStore(BucketStore):
     # --- objects whose requests fail
 
     async def failing_objects(self) -> list[str]:
-        """Return the names of the objects for which a request has failed since the store was opened."""
+        """Return the names of the objects for which a request has failed, in a read or in the last listing."""
 
         def find(numbers: Sequence[int]) -> list[str]:
             return [str(one.name) for one in map(self._table.find, numbers) if one]
 
         failing = self._inspection.failing
-        return await self._context.run(Lane.CARE, find, failing) if failing else []
+        known = await self._context.run(Lane.CARE, find, failing) if failing else []
+        return [*known, *self._unlisted_objects]
 
     async def read_again(self, name: str) -> CapsaError | None:
         """Verify an object, and return the error if it is still there and its request fails.
 
         Raises `BucketError` if the whole target does not answer.
         """
+        if name in self._unlisted_objects:
+            return copy_error(self._listing_error)
         stored = await self._find_object(name)
         return await self._inspection.retry(stored) if stored else None
 
