@@ -26,7 +26,7 @@ from capsa.testing.swarm.targets.plans import REMOTE
 from capsa.testing.swarm.targets.recoveries import Recoveries
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.cluster import QUICK, Cluster, Command
-from capsa.testing.swarm.years.plans import RareEvent
+from capsa.testing.swarm.years.plans import Feature, RareEvent
 from capsa.testing.world.targets import parity_file_of
 
 _REQUESTS_MAX: Final = 60
@@ -50,17 +50,29 @@ class FaultInjector:
         """Whether a medium has lost data: by damage, by being emptied, or by being replaced with an older clone."""
 
     def end_all(self) -> None:
-        """End the faults that can end. Damage stays, and of a disk and its clone only the one in use is kept."""
+        """End the faults that can end. Damage stays, and of a disk and its clone only the one in use is kept.
+
+        Reads keep failing if the owner's computer can write the file's data again.
+        """
         for medium in self._shelf:
             self._shelf.pull(medium)
             medium.quota, medium.is_down = float("inf"), False
             medium.writes_left, medium.service.fault_share = float("inf"), 0.0
             medium.service.deny((), 0.0)
+            if medium.failing and self._has_local_copy_of_all():
+                self.has_harmed = True
+                medium.damage += medium.failing
+            medium.failing, medium.hidden = [], set()
             for name in self._strays:
                 medium.objects.pop(name, None)
         for home in self._cluster.in_use:
             self._shelf.pull_all(home)
         self._shelf.clones.clear()
+
+    def _has_local_copy_of_all(self) -> bool:
+        cluster = self._cluster
+        is_alone = len(set(cluster.computers) - self._recoveries.computers) == 1
+        return is_alone and Feature.NO_LOCAL_COPY not in cluster.plan.features
 
     # --- absence
 
@@ -175,6 +187,40 @@ class FaultInjector:
             _ruin_parity(medium, name, rng, may_keep_checksums=not is_shared_sector)
             await self._check_salvage(medium, damage, block, is_state=what == "state")
         return True
+
+    async def fail_reads(self, how: Command, medium: Medium, rng: random.Random) -> bool:
+        """Let every read of a segment or of the newest state fail; check that a recovery admits what that costs."""
+        segments, states = _names_in(medium, OBJECTS), [*set(_names_in(medium, STATES)) - self._strays]
+        if not segments or not states:
+            return False
+        name = rng.choice((max(states), rng.choice(segments), max(segments, key=lambda one: len(medium.objects[one]))))
+        self._cluster.log(f"  {name.rpartition('/')[2][:28]}")
+        damage = Damage(DamageKind.FAILED_READS, name, range(len(medium.objects[name])))
+        medium.failing.append(damage)
+        await self._check_admits_gaps(medium.copy(), medium.copy([damage]), f"reads of {name} fail")
+        return True
+
+    async def hide(self, how: Command, medium: Medium, rng: random.Random) -> bool:
+        """Leave some or all segments and states out of listings; check that a recovery admits missing segments.
+
+        A new computer cannot know of a hidden state, so its listing of the states is complete.
+        """
+        share = rng.choice((0.3, 0.7, 1.0))
+        segments = {name for name in _names_in(medium, OBJECTS) if rng.random() < share}
+        states = {name for name in _names_in(medium, STATES) if rng.random() < share}
+        medium.hidden = segments | rng.choice((states, set()))
+        self._cluster.log(f"  {len(segments)} segments and {len(medium.hidden - segments)} states")
+        intact, sick = medium.copy(), medium.copy()
+        sick.hidden = segments
+        await self._check_admits_gaps(intact, sick, "segments are not listed")
+        return bool(medium.hidden)
+
+    async def _check_admits_gaps(self, intact: Medium, sick: Medium, fault: str) -> None:
+        """Check that a recovery from a faulty copy of a medium gets everything, or says that it is incomplete."""
+        before, after = await self._recoveries.of(intact), await self._recoveries.of(sick)
+        has_all = after.files.keys() >= before.files.keys() and after.snapshots.keys() >= before.snapshots.keys()
+        if after.is_complete and not has_all:
+            violated(Invariant.RECOVERY_SALVAGES, f"while {fault}, a recovery lacks data, and reports success")
 
     async def wear(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Damage as many sectors of some segments and states as parity can correct; check that nothing is lost."""

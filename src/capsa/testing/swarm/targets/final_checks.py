@@ -137,7 +137,9 @@ class FinalChecks:
             await owner.run_verify(how, deep=True)
         if cluster.plan.has(ActionKind.WEAR):
             await self._rewrite_worn_files(how)
-        if cluster.plan.has(ActionKind.WEAR) or cluster.plan.has(ActionKind.DAMAGE):
+        if cluster.plan.has(ActionKind.FAIL_READS):
+            await owner.sync_targets(how, check=True)
+        if any(map(cluster.plan.has, (ActionKind.WEAR, ActionKind.DAMAGE, ActionKind.FAIL_READS))):
             await cluster.command(how, acknowledge_bad_sectors)
             self._statements.lasting_faults.note_acknowledged(home)
         if isinstance(in_vain := await cluster.command(how, follow_remedies), Finding):

@@ -7,6 +7,7 @@ from collections.abc import Collection, Sequence
 from capsa.api.health.assessment import Health
 from capsa.api.targets.listing import Target
 from capsa.api.targets.outcomes import TargetUpdate
+from capsa.core.bucket.objects import OBJECTS, short_id
 from capsa.core.health.files import Safety
 from capsa.testing.swarm.targets.media import MediaSet, says_full
 from capsa.testing.swarm.violations import Invariant, violated
@@ -44,16 +45,24 @@ class LastingFaults:
         self._damaged = {one for one in self._damaged if one[0] != home}
 
     def check(self, home: str, health: Health, targets: Collection[Target]) -> None:
-        """Raise a `ViolationError` if a health status hides that a target is still full, or was damaged."""
+        """Raise a `ViolationError` if a health status hides that a target is full, unreadable or damaged."""
         said = f"{home} is {health.safety}, and says {health.sentence!r}"
         for target in targets:
             is_full = self._refusals.get((home, target.id)) == self._count_states(home, target.id)
             if is_full and len(targets) == 1 and not health.others and health.safety not in (Safety.RISK, Safety.LOST):
                 violated(Invariant.FAULTS_STAND, f"{said}, although its only target is full")
+            if health.safety is Safety.SAFE and (unreadable := self._find_unreadable(home, target.id)):
+                violated(Invariant.FAULTS_STAND, f"{said}, although it has failed to read {unreadable}")
             if health.safety is Safety.SAFE and (is_full or (home, target.id) in self._damaged):
                 violated(
                     Invariant.FAULTS_STAND, f"{said}, although {target.name} {'is full' if is_full else 'had damage'}"
                 )
+
+    def _find_unreadable(self, home: str, target: str) -> str:
+        """Return the name of a segment in a computer's own store that it has failed to read, and that still fails."""
+        folder = f"/{short_id(self._cluster.node(home))}/{OBJECTS}/"
+        failing = (one for medium in self._shelf.with_target(target) for one in medium.failing)
+        return next((one.name for one in failing if home in one.met_by and folder in one.name), "")
 
     def _count_states(self, home: str, target: str) -> int:
         return sum(medium.states_written[home] for medium in self._shelf.with_target(target))

@@ -39,6 +39,7 @@ class DamageKind(StrEnum):
     ROT = "a bit flips"
     BAD_SECTOR = "a sector cannot be read"
     LOSS = "the file disappears"
+    FAILED_READS = "every read fails, with an error that shows no bad sector"
 
 
 @dataclass(slots=True)
@@ -62,6 +63,10 @@ class Medium:
         self.damage = list[Damage]()
         self.wear = list[Damage]()
         """Damage that parity can correct. Every copy of the medium has it, and it must not cause any data loss."""
+        self.failing = list[Damage]()
+        """The files whose reads fail. They may be intact, so capsa counts their data, and a copy can read them."""
+        self.hidden = set[str]()
+        """The files that listings leave out without an error, although they can be read by name."""
         self.ids = set[str]()
         """The ids of all targets that were ever on this medium."""
         self.quota = float("inf")
@@ -96,6 +101,7 @@ class Medium:
             self.is_bucket,
             frozenset(files),
             tuple((one.harm, one.name, one.place) for one in self.damage + self.wear),
+            frozenset(self.hidden),
         )
 
     def copy(self, damage: Sequence[Damage] = ()) -> Medium:
@@ -150,19 +156,21 @@ class _Attachment(SimDrive):
         if (found := await super().get(name, start, stop)) is None:
             return None
         data = bytearray(found[0])
-        for one in self.medium.damage + self.medium.wear:
+        for one in self.medium.damage + self.medium.wear + self.medium.failing:
             if one.name == name and start < one.place.stop and one.place.start < stop:
                 self._meet(one)
                 if one.harm is DamageKind.LOSS:
                     return None
                 if one.harm is DamageKind.BAD_SECTOR:
                     raise UnreadableError
+                if one.harm is DamageKind.FAILED_READS:
+                    raise BucketError("The target's server has reported an error: Failure.")
                 data[one.place.start - start] ^= 1
         return bytes(data), found[1]
 
     async def page(self, folder: str, after: str) -> list[ObjectInfo]:
         lost = [one for one in self.medium.damage if one.harm is DamageKind.LOSS]
-        self.unlisted = {one.name for one in lost}
+        self.unlisted = {one.name for one in lost} | self.medium.hidden
         page = await super().page(folder, after)
         for one in lost:
             # A missing file can only be noticed on the last page of its folder's listing.
@@ -182,6 +190,8 @@ class _Attachment(SimDrive):
     def _heal(self, name: str) -> None:
         self.medium.damage = [one for one in self.medium.damage if one.name != name]
         self.medium.wear = [one for one in self.medium.wear if one.name != name]
+        self.medium.failing = [one for one in self.medium.failing if one.name != name]
+        self.medium.hidden.discard(name)
 
 
 class MediaSet:

@@ -48,6 +48,8 @@ from capsa.testing.swarm.years.plans import ActionKind, Feature, RareEvent
 
 BIN_DAYS: Final = 1
 _LOSS_WARNING: Final = re.compile("emptied|had lost")
+_HARMS: Final = (ActionKind.DAMAGE, ActionKind.EMPTY, ActionKind.USE_CLONE, ActionKind.FAIL_READS)
+"""The faults after which an update may have to write data again."""
 _STORED: Final = (0, 4)
 """The exit codes by which a backup says that everything is stored."""
 
@@ -125,8 +127,9 @@ class Owner:
             if says_full(update.failure):
                 cluster.coverage.note(RareEvent.TARGET_FULL)
             is_alarmed = update.repaired or any(_LOSS_WARNING.search(warning) for warning in update.warnings)
-            if update.name == REMOTE and is_alarmed and not cluster.plan.has(ActionKind.DAMAGE):
-                violated(Invariant.NO_FALSE_ALARM, f"'{command}' has taken a delay for a loss: {update.warnings}")
+            is_misleading = update.name == REMOTE or any(one.hidden for one in self._shelf.with_target(update.id))
+            if is_misleading and is_alarmed and not any(map(cluster.plan.has, _HARMS)):
+                violated(Invariant.NO_FALSE_ALARM, f"'{command}' has taken a listing for a loss: {update.warnings}")
             if update.freed:
                 cluster.coverage.note(RareEvent.TARGET_COLLECTED)
             if update.state == "current":
@@ -238,6 +241,7 @@ class Owner:
         cluster, home, folder = self._cluster, observation.home, self._cluster.scratch / "restored"
         media = [medium for one in observation.targets.values() for medium in self._shelf.with_target(one.id)]
         is_due = all(self._shelf.is_available(one, home) and not one.hides_damage_from(home) for one in media)
+        is_due &= not any(one.failing for one in media)
         if only_if_due and not is_due:
             return False
         for snapshot in snapshots:

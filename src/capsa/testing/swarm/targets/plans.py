@@ -46,6 +46,9 @@ _FEATURE_SHARES: Final = {
 _WEAR_CYCLE: Final = 19
 _WITH_WEAR: Final = frozenset({1, 6, 13, 14, 17, 18})
 """The values of `seed % _WEAR_CYCLE` whose simulation runs give the target disks damage that parity can correct."""
+_SICKNESS_CYCLE: Final = 31
+_WITH_SICKNESS: Final = frozenset({1, 2, 4, 7, 19, 25, 28, 29, 30})
+"""The values of `seed % _SICKNESS_CYCLE` whose runs end with an unreadable file, or with incomplete listings."""
 _FOLLOWING_SHARE: Final = 0.25
 _CLEARANCE_SHARE: Final = 0.3
 _KILLED: Final = (ActionKind.BACKUP, ActionKind.BACKUP_AGAIN, ActionKind.SYNC, ActionKind.VERIFY, ActionKind.FORGET)
@@ -105,6 +108,8 @@ def draw_with_targets(seed: int) -> YearsPlan:
         steps += episode[2:] if is_done_already else episode
     if not friends and len(slots) > 1 and seeded_rng(seed, "shared target").random() < _FOLLOWING_SHARE:
         steps += _following(plan)
+    if seed % _SICKNESS_CYCLE in _WITH_SICKNESS:
+        steps += _sickness(seeded_rng(seed, "sick target"), plan)
     plan = _with_emptied_bins(replace(plan, actions=tuple(_action(rng, *step) for step in steps)))
     # On a full disk, parity is given up to make space for backups, so it cannot be relied on there.
     return _with_wear(plan) if seed % _WEAR_CYCLE in _WITH_WEAR and not plan.has(ActionKind.FILL) else plan
@@ -246,6 +251,15 @@ def _following(plan: YearsPlan) -> Iterator[_Step]:
     )
     yield from _at(second, medium, (ActionKind.ADD, ActionKind.VERIFY))
     yield from _at(first, medium, (ActionKind.ADD, ActionKind.BACKUP))
+
+
+def _sickness(rng: random.Random, plan: YearsPlan) -> list[_Step]:
+    """Return steps in which the owner keeps using a target whose fault lasts, and lets it free space."""
+    fault = rng.choice((ActionKind.FAIL_READS, ActionKind.HIDE))
+    kinds = [ActionKind.ADD, ActionKind.BACKUP, fault, rng.choice(_READS), ActionKind.BACKUP]
+    if rng.random() < 0.5:
+        kinds += [ActionKind.FORGET, *(ActionKind.DAYS, ActionKind.SYNC) * 2]
+    return _at(rng.choice(plan.slots), plan.media[0], [*kinds, rng.choice(_READS)])
 
 
 def _at(slot: str, medium: str, kinds: Sequence[ActionKind]) -> list[_Step]:

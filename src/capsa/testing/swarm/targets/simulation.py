@@ -43,6 +43,8 @@ _UNSEEN: Final = frozenset(
         ActionKind.CLONE,
         ActionKind.DENY,
         ActionKind.WEAR,
+        ActionKind.FAIL_READS,
+        ActionKind.HIDE,
     }
 )
 """The faults that a computer only notices at its next command, so that no status is checked right after them."""
@@ -80,6 +82,8 @@ class TargetsSimulation:
             ActionKind.UNPLUG: faults.unplug,
             ActionKind.OUTAGE: faults.toggle_outage,
             ActionKind.DENY: faults.deny,
+            ActionKind.FAIL_READS: faults.fail_reads,
+            ActionKind.HIDE: faults.hide,
             ActionKind.DAYS: faults.pass_days,
             ActionKind.FILL: faults.fill,
             ActionKind.ENLARGE: faults.enlarge,

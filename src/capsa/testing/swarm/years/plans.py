@@ -101,6 +101,8 @@ class ActionKind(StrEnum):
     EMPTY = "a bucket is emptied"
     OUTAGE = "a bucket's service fails or returns"
     DENY = "a remote denies having some files for a moment"
+    FAIL_READS = "every read of a file on a target fails"
+    HIDE = "the listings of a target leave out some files"
 
     OFF = "switched off for a while"
     OFFLINE = "without network for a while"
