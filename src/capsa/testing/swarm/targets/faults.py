@@ -26,7 +26,7 @@ from capsa.testing.swarm.targets.plans import REMOTE
 from capsa.testing.swarm.targets.recoveries import Recoveries
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.cluster import QUICK, Cluster, Command
-from capsa.testing.swarm.years.plans import Feature, RareEvent
+from capsa.testing.swarm.years.plans import RareEvent
 from capsa.testing.world.targets import parity_file_of
 
 _REQUESTS_MAX: Final = 60
@@ -59,9 +59,9 @@ class FaultInjector:
             medium.quota, medium.is_down = float("inf"), False
             medium.writes_left, medium.service.fault_share = float("inf"), 0.0
             medium.service.deny((), 0.0)
-            if medium.failing and self._has_local_copy_of_all():
+            if lasting := [one for one in medium.failing if self._can_be_rewritten(medium, one.name)]:
                 self.has_harmed = True
-                medium.damage += medium.failing
+                medium.damage += lasting
             medium.failing, medium.hidden = [], set()
             for name in self._strays:
                 medium.objects.pop(name, None)
@@ -69,10 +69,12 @@ class FaultInjector:
             self._shelf.pull_all(home)
         self._shelf.clones.clear()
 
-    def _has_local_copy_of_all(self) -> bool:
+    def _can_be_rewritten(self, medium: Medium, name: str) -> bool:
+        """Whether the owner has had only one computer, which has all blocks of a file, also those in the bin."""
         cluster = self._cluster
-        is_alone = len(set(cluster.computers) - self._recoveries.computers) == 1
-        return is_alone and Feature.NO_LOCAL_COPY not in cluster.plan.features
+        home, *others = (one for one in cluster.computers if one not in self._recoveries.computers)
+        blocks = cluster.disk_records.in_objects({name: medium.objects.get(name, b"")})
+        return not others and cluster.data_of(home).blocks.issuperset(blocks)
 
     # --- absence
 
