@@ -51,9 +51,7 @@ class Traffic:
             pings = tasks.create_task(self._ping(session))
             async with asyncio.TaskGroup() as puts:
                 for _ in range(BLOCKS // len(OTHERS)):
-                    puts.create_task(
-                        session.call(Put(bytes(16), (bytes(32),), (1,)), (BLOCK,), timeout=30, while_moving=True)
-                    )
+                    puts.create_task(session.call(Put(bytes(16), (bytes(32),), (1,)), (BLOCK,), timeout=30))
             pings.cancel()
         self.ended.append(asyncio.get_running_loop().time())
 

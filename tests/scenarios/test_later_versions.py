@@ -55,7 +55,7 @@ class _NewerSession(Session):
         payload: Sequence[Buffer] = (),
         *,
         timeout: float,
-        while_moving: bool = False,
+        while_moving: bool = True,
         answer_size: int = 0,
     ) -> Reply:
         return await super().call(

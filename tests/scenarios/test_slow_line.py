@@ -109,12 +109,12 @@ def test_bulk_is_waited_for_while_it_moves_and_no_longer() -> None:
             assert session is not None
             world.network.narrow("ann", [world.hosts[-1].name], 100_000)
             with pytest.raises(DeadlineError):
-                await session.call(fetch, timeout=4.0)
-            assert (await session.call(fetch, timeout=4.0, while_moving=True)).payload == data
+                await session.call(fetch, timeout=4.0, while_moving=False)
+            assert (await session.call(fetch, timeout=4.0)).payload == data
             world.network.partition(["ann"], [world.hosts[-1].name])
             begun = clock()
             with pytest.raises(DeadlineError):
-                await session.call(fetch, timeout=4.0, while_moving=True)
+                await session.call(fetch, timeout=4.0)
             assert clock() - begun < 8.0
 
         await grid.run("ann", work)
@@ -144,7 +144,7 @@ def test_an_answer_is_not_waited_for_because_others_come() -> None:
             reading = asyncio.create_task(read_on())
             begun = clock()
             with pytest.raises(DeadlineError):
-                await session.call(TakeHeadLock(), [data], timeout=4.0, while_moving=True)
+                await session.call(TakeHeadLock(), [data], timeout=4.0)
             assert clock() - begun < 8.0
             reading.cancel()
 

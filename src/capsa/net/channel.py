@@ -60,6 +60,8 @@ class Channel(ABC):
         self._writer = FrameWriter()
         self._reader = FrameReader(self._deliver, memory=memory.take)
         self._bytes_in = self._bytes_out = 0
+        self._delivered_bytes = 0
+        """The value that `_bytes_in` had when the last message was delivered."""
         self._open = False
         self._clogged = False
         self._scheduled = False
@@ -87,6 +89,16 @@ class Channel(ABC):
     def moved_out(self) -> int:
         """Return the number of bytes sent so far."""
         return self._bytes_out
+
+    @property
+    def is_receiving(self) -> bool:
+        """Whether a message is arriving: bytes have come since the last complete message."""
+        return self._bytes_in > self._delivered_bytes
+
+    @property
+    def is_clogged(self) -> bool:
+        """Whether the connection takes no more bytes for now."""
+        return self._clogged
 
     @abstractmethod
     def agree(self, *, large: bool) -> None:
@@ -202,6 +214,7 @@ class Channel(ABC):
     # --- internals -------------------------------------------------------------------------------
 
     def _deliver(self, message: memoryview) -> None:
+        self._delivered_bytes = self._bytes_in
         if not self._over:
             self._owner.received(message)
 

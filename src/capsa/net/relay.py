@@ -103,7 +103,7 @@ class Relay:
         other = passed.other(session)
         try:
             async with self._turns.setdefault(other, asyncio.Semaphore(PASSED_AT_ONCE)):
-                await other.call(message, (payload,), timeout=PIECE_SECONDS, while_moving=True)
+                await other.call(message, (payload,), timeout=PIECE_SECONDS)
         except CapsaError:
             self._end(number, tell=passed.ends)
             raise

@@ -142,7 +142,7 @@ class RelayedConnection:
     async def _send_piece(self, position: int, piece: bytes) -> None:
         began_at = self._loop.time()
         try:
-            await self.relay.call(Relayed(self._number, position), (piece,), timeout=PIECE_SECONDS, while_moving=True)
+            await self.relay.call(Relayed(self._number, position), (piece,), timeout=PIECE_SECONDS)
         except CapsaError as error:
             self._finish(error)
             return

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final, TypeAlias
 
 from msgspec import Struct
@@ -28,6 +28,8 @@ ANSWER_BYTES_MAX: Final = PAYLOAD_SIZE_MAX
 
 That is about as much as TCP keeps in flight. More would only queue up at the other side, and delay small replies.
 """
+_BULK_REQUESTS_MAX: Final = REQUESTS_MAX - 32
+"""The maximum number of unanswered requests with a payload, which leaves slots for pings and other small requests."""
 HANDLERS_MAX: Final = 64
 """The maximum number of requests that a session handles concurrently. Further requests wait."""
 
@@ -113,37 +115,49 @@ class RequestLimiter:
 
 
 class CallLimits:
-    """The flow control for a session's outgoing calls: one limit on all requests, and one on large expected replies."""
+    """The flow control for a session's outgoing calls: limits on payloads, on large expected replies, and on all calls.
+
+    Each limit has its own queue, so a call without bulk data never waits behind the calls with it.
+    """
 
     def __init__(self) -> None:
-        self._requests = RequestLimiter()
+        self._payloads = RequestLimiter(_BULK_REQUESTS_MAX, REQUEST_BYTES_MAX)
         self._answers = RequestLimiter(size_max=ANSWER_BYTES_MAX)
+        self._requests = RequestLimiter()
         self._lost: CapsaError | None = None
 
     async def enter(self, size: int, answer_size: int) -> None:
         """Wait until a request of this size, with an answer of about that size, may be sent; `leave` must follow."""
-        if large := _large(answer_size):
-            await self._answers.enter(large)
+        entered = []
         try:
-            if self._lost is not None:
-                raise self._lost
-            await self._requests.enter(size)
+            for limiter, share in self._shares(size, answer_size):
+                if self._lost is not None:
+                    raise self._lost
+                await limiter.enter(share)
+                entered.append((limiter, share))
         except BaseException:
-            if large:
-                self._answers.leave(large)
+            for limiter, share in entered:
+                limiter.leave(share)
             raise
 
     def leave(self, size: int, answer_size: int) -> None:
         """Release the capacity that `enter` has acquired with the same sizes."""
-        self._requests.leave(size)
-        if large := _large(answer_size):
-            self._answers.leave(large)
+        for limiter, share in self._shares(size, answer_size):
+            limiter.leave(share)
 
     def close(self, error: CapsaError) -> None:
         """Raise `error` in all waiting and future callers."""
         self._lost = error
-        self._requests.close(error)
-        self._answers.close(error)
+        for limiter in (self._payloads, self._answers, self._requests):
+            limiter.close(error)
+
+    def _shares(self, size: int, answer_size: int) -> Iterator[tuple[RequestLimiter, int]]:
+        """Yield the limits that apply to a call, each with the bytes that the call takes from it."""
+        if large := _large(answer_size):
+            yield self._answers, large
+        if size:
+            yield self._payloads, size
+        yield self._requests, 0
 
 
 def _large(answer_size: int) -> int:

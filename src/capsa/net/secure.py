@@ -53,6 +53,8 @@ _MEASURED_SECONDS: Final = 0.25
 _SLOW_SECONDS: Final = 0.25
 """If a write takes longer than this, the next ones are smaller."""
 _WRITE_SIZE_MIN: Final = 8 * 1024
+_WRITE_SIZE_FIRST: Final = 32 * 1024
+"""The size of the first write of bulk data. It is small, because the bandwidth is still unknown."""
 _WRITE_SIZE_WITHOUT_BULK: Final = 24 * 1024
 _WRITE_SIZE_MAX: Final = 5 * RECORD_SIZE_MAX
 _LARGE_SIZE: Final = LARGE_PLAINTEXT_SIZE_MAX + 32 * 1024
@@ -268,7 +270,12 @@ class RecordEncryptor:
         self._memory = memory
         self._limited = limited
         self._limit: int | None = None
-        self._size = self._size_max = _WRITE_SIZE_MAX
+        self._size = _WRITE_SIZE_FIRST
+        self._size_max = _WRITE_SIZE_MAX
+        self._is_starting = True
+        """Whether no write has been slow yet. Until then, each full write that leaves at once doubles the size."""
+        self._may_grow = False
+        """Whether the last write had about the full size, and the connection has not reported a wait for it."""
         self._own = memoryview(b"")
         self._rate = RecentRate(_MEASURED_SECONDS)
         self._wrote_at = 0.0
@@ -277,6 +284,8 @@ class RecordEncryptor:
         """Return the encrypted records for the next write, if any. Raises `ProtocolError` when the key is used up."""
         if not self._writer.pending:
             return self._own[:0]
+        if self._may_grow:
+            self._size = min(self._size * 2, self._size_max)
         if self._limited is not None and (limit := self._limited.write_size_max) != self._limit:
             self._limit = limit
             self._size = self._size_max = min(limit or _WRITE_SIZE_MAX, _WRITE_SIZE_MAX)
@@ -286,6 +295,7 @@ class RecordEncryptor:
         data = self._encrypt_large() if fast else self._encrypt_normal()
         self._rate.note(len(data), now)
         self._wrote_at = now
+        self._may_grow = self._is_starting and 2 * len(data) > self._size
         return data
 
     def left(self, now: float) -> None:
@@ -294,7 +304,9 @@ class RecordEncryptor:
         Call this when the connection is writable again.
         """
         took = now - self._wrote_at
+        self._may_grow = False
         if took > _SLOW_SECONDS:
+            self._is_starting = False
             self._size = min(max(self._size // 4, _WRITE_SIZE_MIN), self._size_max)
         elif took < _SLOW_SECONDS / 4:
             self._size = min(self._size * 2, self._size_max)

@@ -6,7 +6,8 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import Any, Final, Self, TypeAlias
+from functools import partial
+from typing import Any, Final, TypeAlias
 
 from capsa.core.ids import Buffer
 from capsa.core.messages import PAYLOAD_SIZE_MAX, Failure, Hello, Message
@@ -20,6 +21,7 @@ from capsa.errors import (
     UnknownKindError,
 )
 from capsa.net.channel import Channel, ChannelOwner
+from capsa.net.deadline import MovingDeadline
 from capsa.net.identity import Peer
 from capsa.net.rpc import (
     HANDLERS_MAX,
@@ -38,6 +40,7 @@ RETIRE_GRACE_SECONDS: Final = 30.0
 """How long a retired session may take to finish what is under way."""
 _LINGER_SECONDS: Final = 1.0
 """How long a retired session stays open after becoming idle, so that requests in transit still get answers."""
+_REQUEST_NUMBERS: Final = 2**32
 
 _log = logging.getLogger(__name__)
 
@@ -51,10 +54,6 @@ raised again at the caller. Other errors are logged, and reach the caller as a g
 MessageHandler: TypeAlias = "Callable[[Session, Any, memoryview], Awaitable[Answer]]"
 """A request handler like `Handler`, for one particular type of message."""
 Handlers: TypeAlias = "Mapping[type[Message], MessageHandler]"
-SLOWEST_RATE: Final = 4096
-"""The transfer rate, in bytes per second, below which a connection counts as stalled."""
-PATIENCE_SECONDS: Final = 300.0
-"""The longest that a timeout is extended for a slow transfer. It is half of a command's timeout for its node."""
 
 
 class _Call:
@@ -77,51 +76,6 @@ class _Request:
         self.number = number
         self.message = message
         self.payload = payload
-
-
-class MovingDeadline:
-    """A context manager that extends a call's timeout while its bulk data keeps moving over a slow connection."""
-
-    def __init__(self, deadline: asyncio.Timeout, seconds: float, moved: Callable[[], int]) -> None:
-        """Keep `deadline` about `seconds` ahead while data moves. `moved` returns the bytes transferred so far."""
-        self._loop = asyncio.get_running_loop()
-        self._deadline = deadline
-        self._seconds = seconds
-        self._moved = moved
-        self._before = moved()
-        self._last = self._loop.time() + max(seconds, PATIENCE_SECONDS)
-        self._timer: asyncio.TimerHandle | None = None
-
-    def __enter__(self) -> Self:
-        self._schedule_check()
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
-
-    def left(self) -> None:
-        """Extend the deadline one last time, for the reply, because the request's payload has been sent.
-
-        This does nothing if the call has already ended.
-        """
-        if self._timer is not None:
-            self._extend(self._loop.time() + self._seconds)
-            self.__exit__()
-
-    def _schedule_check(self) -> None:
-        self._timer = self._loop.call_later(self._seconds / 2, self._check_progress)
-
-    def _check_progress(self) -> None:
-        before, self._before = self._before, self._moved()
-        if self._before - before >= SLOWEST_RATE * self._seconds / 2:
-            self._extend(min(self._last, self._loop.time() + self._seconds))
-        self._schedule_check()
-
-    def _extend(self, when: float) -> None:
-        if not self._deadline.expired():
-            self._deadline.reschedule(when)
 
 
 class Session:
@@ -207,7 +161,7 @@ class Session:
         payload: Sequence[Buffer] = (),
         *,
         timeout: float | None,
-        while_moving: bool = False,
+        while_moving: bool = True,
         answer_size: int = 0,
     ) -> Reply:
         """Send a request with a payload of at most `PAYLOAD_SIZE_MAX` bytes, and return the reply.
@@ -215,25 +169,26 @@ class Session:
         The call waits while too many requests are in flight. The buffers of `payload` must stay unchanged until it
         returns. Cancellation withdraws a request whose transmission has not begun.
 
-        Raises the error that the other side has replied with, `DeadlineError` after `timeout` seconds, and
-        `LostConnectionError` when the session ends. After the last two, the request may or may not have been handled,
-        and the caller decides whether to repeat it.
+        Raises the error that the other side has replied with, `DeadlineError` after `timeout` seconds without
+        progress, and `LostConnectionError` when the session ends. After the last two, the request may or may not have
+        been handled, and the caller decides whether to repeat it.
 
-        `while_moving` extends the timeout while the payload is still being sent over a slow connection, or while the
-        reply to a request without a payload is arriving (`MovingDeadline`). `answer_size` is the expected size of a
-        large reply. Calls with small replies overtake those that wait for a large one.
+        `MovingDeadline` defines progress. If `while_moving` is false, `timeout` limits the whole call instead.
+        `answer_size` is the expected size of a large reply. Calls with small replies overtake those that wait for a
+        large one.
         """
         size = sum(memoryview(part).nbytes for part in payload)
         assert size <= PAYLOAD_SIZE_MAX, size
+        request = self._next_request
+        self._next_request = (request + 1) % _REQUEST_NUMBERS
         if timeout is None:
-            return await self._call(message, payload, size, answer_size)
+            return await self._call(request, message, payload, size, answer_size)
         try:
-            async with asyncio.timeout(timeout) as deadline:
+            async with asyncio.timeout(None if while_moving else timeout) as limit:
                 if not while_moving:
-                    return await self._call(message, payload, size, answer_size)
-                moved = self.channel.moved_out if size else self.channel.moved_in
-                with MovingDeadline(deadline, timeout, moved) as bulk:
-                    return await self._call(message, payload, size, answer_size, bulk.left if size else None)
+                    return await self._call(request, message, payload, size, answer_size)
+                with MovingDeadline(limit, timeout, self.channel, partial(self._calls_before, request)) as deadline:
+                    return await self._call(request, message, payload, size, answer_size, deadline.restart)
         except TimeoutError:
             raise DeadlineError(f"No answer came within {timeout:g} seconds.") from None
 
@@ -335,8 +290,13 @@ class Session:
         because = f" ({self._error.message})" if self._error is not None else ""
         return LostConnectionError(f"The session ended before the answer came{because}.")
 
+    def _calls_before(self, request: int) -> frozenset[int]:
+        """Return the numbers of the unanswered calls that were made before the given one. Numbers wrap around."""
+        return frozenset(one for one in self._calls if 0 < (request - one) % _REQUEST_NUMBERS < _REQUEST_NUMBERS // 2)
+
     async def _call(
         self,
+        request: int,
         message: Message,
         payload: Sequence[Buffer],
         size: int,
@@ -345,8 +305,6 @@ class Session:
     ) -> Reply:
         if self.closed:
             raise self._lost()
-        request = self._next_request
-        self._next_request = (request + 1) % 2**32
         head = self._codec.encode(Type.REQUEST, request, message, size)
         await self._call_limits.enter(size, answer_size)
         if self.closed:

@@ -30,7 +30,7 @@ def test_a_slow_line_behind_a_relay_takes_its_time() -> None:
                 await far.pool.dial("memory:r")
                 await far.accept()
                 session = await near.pool.session(far.node, near.relays.addresses(far.node))
-                reply = await session.call(Ping(2), [bytes(100 * RATE)], timeout=30, while_moving=True)
+                reply = await session.call(Ping(2), [bytes(100 * RATE)], timeout=30)
                 assert reply.body == Pong(2)
                 assert len(relay.payloads) > 100 * RATE
                 owned.cancel()

@@ -322,7 +322,7 @@ class Fetcher(Component):
             session = await self._links.session(node)
             with self._transfers.under_way(node):
                 timeout = self._timing.transfer
-                reply = await session.call(Get(block), timeout=timeout, while_moving=True, answer_size=size)
+                reply = await session.call(Get(block), timeout=timeout, answer_size=size)
         except (IntegrityError, NotFoundError):
             # A damaged copy counts as a missing copy.
             without.add(node)
@@ -352,7 +352,7 @@ class Fetcher(Component):
                 session = await self._links.session(node)
             with self._transfers.under_way(node):
                 async with asyncio.timeout(self._timing.transfer):
-                    reply = await session.call(GetSeveral(tuple(blocks)), timeout=self._timing.hedge, while_moving=True)
+                    reply = await session.call(GetSeveral(tuple(blocks)), timeout=self._timing.hedge)
             if not isinstance(reply.body, GotSeveral):
                 raise ProtocolError("A node sent an unexpected answer when asked for blocks.")
             given = unpack(reply.body.ids, reply.body.sizes, reply.payload) if reply.body.ids else []

@@ -351,7 +351,7 @@ class Survey(Component):
         """
         session = await self._peers.links.session(node)
         try:
-            reply = await session.call(Get(block), timeout=self._timing.transfer, while_moving=True)
+            reply = await session.call(Get(block), timeout=self._timing.transfer)
         except (IntegrityError, NotFoundError):
             return False
         return isinstance(reply.body, Got) and block_id(reply.payload) == block

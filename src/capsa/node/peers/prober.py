@@ -60,6 +60,8 @@ class Prober(Component):
         self._for_others: set[NodeId] = set()
         self._away: set[NodeId] = set()
         """Nodes that were gone, and are not connected since."""
+        self._pinged = dict[Session, int]()
+        """The sessions with an unanswered ping, each with the bytes that it had received when the ping was sent."""
         self.tried: set[NodeId] = set()
         """Nodes that were asked whether they are there, or connected, since this one started."""
 
@@ -106,6 +108,7 @@ class Prober(Component):
             await self._members.ticks.wait(self._members.table.next_deadline(loop_time()))
 
     def _tick(self, group: asyncio.TaskGroup, each_time: Callable[[], None]) -> None:
+        self._hear_transfers()
         step = self._members.table.tick(loop_time(), self._pool.sessions)
         for event in step.events:
             _log.debug("node %s is %s", event.node.hex()[:8], event.state)
@@ -124,10 +127,24 @@ class Prober(Component):
                 self._close_idle()
         each_time()
 
+    def _hear_transfers(self) -> None:
+        """Count any bytes from a pinged node as a sign of life, because its answer may wait behind bulk data.
+
+        A node that only sends bulk data is still pinged, and so it knows that this node is alive too.
+        """
+        for session, received in list(self._pinged.items()):
+            if session.closed:
+                del self._pinged[session]
+            elif session.channel.moved_in() > received:
+                del self._pinged[session]
+                self.heard(session)
+
     async def _ping(self, node: NodeId) -> None:
         try:
             session = await self._links.session(node)
+            self._pinged.setdefault(session, session.channel.moved_in())
             await self._ping_session(session)
+            self._pinged.pop(session, None)
         except CapsaError as error:
             _log.debug("node %s does not answer: %s", node.hex()[:8], error.message)
             self._members.table.missed(node)

@@ -99,7 +99,7 @@ class _LyingSession(Session):
         payload: Sequence[Buffer] = (),
         *,
         timeout: float | None,
-        while_moving: bool = False,
+        while_moving: bool = True,
         answer_size: int = 0,
     ) -> Reply:
         if isinstance(message, Sync):
