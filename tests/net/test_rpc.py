@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from capsa.errors import LostConnectionError
-from capsa.net.rpc import RequestLimiter
+from capsa.net.rpc import REQUEST_BYTES_MAX, CallLimits, RequestLimiter
 
 
 async def turn() -> None:
@@ -97,3 +97,16 @@ async def test_bytes_that_are_given_back_let_a_waiting_request_in():
     assert limiter.enter_at_once(60)
     limiter.give_back(40)
     assert not limiter.enter_at_once(1)  # both requests are still under way
+
+
+@pytest.mark.parametrize("size", [1, REQUEST_BYTES_MAX // 4])
+async def test_a_call_without_a_payload_does_not_wait_behind_uploads(size: int) -> None:
+    limits = CallLimits()
+    async with asyncio.TaskGroup() as tasks:
+        uploads = [tasks.create_task(limits.enter(size, 0)) for _ in range(300)]
+        ping = tasks.create_task(limits.enter(0, 0))
+        await turn()
+        states = ping.done(), uploads[-1].done()
+        for task in (*uploads, ping):
+            task.cancel()
+    assert states == (True, False)

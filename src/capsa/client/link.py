@@ -3,19 +3,22 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
 from typing import Final, TypeVar
 
 from capsa.advice import advise
 from capsa.client.gaps import GapLog
+from capsa.client.outages import OutageWaiter
 from capsa.client.pack_cache import PackCache
 from capsa.client.waits import WaitWatcher
 from capsa.core.batches import unpack
 from capsa.core.catalog.chains import TellChain
 from capsa.core.catalog.entries import Entry
+from capsa.core.control.catalog import Gather, Gathered
 from capsa.core.control.commands import Fetch, FetchSeveral, Heads
 from capsa.core.control.packs import CheckFormats
+from capsa.core.control.visits import Outages
 from capsa.core.ids import BlockId, Buffer
 from capsa.core.keys import OwnerKeys
 from capsa.core.messages import Got, GotSeveral, Message
@@ -73,6 +76,7 @@ class ControlClient:
         """The node's request handler, if it runs in this event loop. Calling it halves the cost of a small read."""
         self.waits = WaitWatcher(connect, ANSWER_SECONDS)
         """Extends the timeouts of requests during slow transfers, if the client's owner runs it."""
+        self.outages = OutageWaiter(lambda message: self.ask(message, Outages))
         self._packs = PackCache()
         self.gaps = GapLog()
         """The log of catalogs that could not be read over this connection, for warnings about incomplete results."""
@@ -102,7 +106,12 @@ class ControlClient:
         return await (fetch() if keep else self._packs.fetch(block, fetch))
 
     async def _fetch(self, block: BlockId, size: int, *, keep: bool) -> memoryview:
-        return (await self.call(Fetch(block, keep, size), Got))[1]
+        return (await self.outages.repeat(partial(self.call, Fetch(block, keep, size), Got)))[1]
+
+    async def gather_blocks(self, blocks: Iterable[bytes]) -> Gathered:
+        """Have the node download and cache small blocks that it lacks; the reply lists those that it did not get."""
+        request = partial(self.ask, Gather(tuple(blocks)), Gathered)
+        return await self.outages.repeat(request, lambda reply: bool(reply.missing) and not reply.lost)
 
     async def fetch_several(self, blocks: Sequence[BlockId]) -> dict[BlockId, memoryview]:
         """Fetch small blocks in one request; return those that are available, verified, and fit into the reply."""

@@ -60,8 +60,6 @@ class Channel(ABC):
         self._writer = FrameWriter()
         self._reader = FrameReader(self._deliver, memory=memory.take)
         self._bytes_in = self._bytes_out = 0
-        self._delivered_bytes = 0
-        """The value that `_bytes_in` had when the last message was delivered."""
         self._open = False
         self._clogged = False
         self._scheduled = False
@@ -92,8 +90,8 @@ class Channel(ABC):
 
     @property
     def is_receiving(self) -> bool:
-        """Whether a message is arriving: bytes have come since the last complete message."""
-        return self._bytes_in > self._delivered_bytes
+        """Whether a message is arriving: some of its bytes have come, but not all."""
+        return self._reader.is_in_message
 
     @property
     def is_clogged(self) -> bool:
@@ -214,7 +212,6 @@ class Channel(ABC):
     # --- internals -------------------------------------------------------------------------------
 
     def _deliver(self, message: memoryview) -> None:
-        self._delivered_bytes = self._bytes_in
         if not self._over:
             self._owner.received(message)
 

@@ -121,7 +121,7 @@ class CallLimits:
     """
 
     def __init__(self) -> None:
-        self._payloads = RequestLimiter(_BULK_REQUESTS_MAX, REQUEST_BYTES_MAX)
+        self._payloads = RequestLimiter(count_max=_BULK_REQUESTS_MAX)
         self._answers = RequestLimiter(size_max=ANSWER_BYTES_MAX)
         self._requests = RequestLimiter()
         self._lost: CapsaError | None = None

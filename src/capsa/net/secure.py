@@ -103,6 +103,10 @@ class SecureChannel(Channel):
         self._inbound: RecordDecryptor | None = None
         self._outbound: RecordEncryptor | None = None
 
+    @property
+    def is_receiving(self) -> bool:
+        return super().is_receiving or (self._inbound is not None and self._inbound.is_in_record)
+
     def agree(self, *, large: bool) -> None:
         if self._inbound is not None and self._outbound is not None:
             self._inbound.may_switch = self._outbound.may_switch = large
@@ -209,6 +213,11 @@ class RecordDecryptor:
         self._buffer = self._own = memoryview(bytearray(_BUFFER_SIZE_MIN))
         self._end = 0
         """The number of bytes of an incomplete record at the start of `_buffer`."""
+
+    @property
+    def is_in_record(self) -> bool:
+        """Whether a record has begun, and is not complete yet."""
+        return self._end > 0
 
     def room(self) -> memoryview:
         """Return the buffer into which the next bytes from the connection are to be read."""

@@ -326,11 +326,12 @@ async def recovering(
     name: str,
     passphrase: str | None,
     source: RecoverySource | None = None,
+    on_outage: Callable[[Sequence[str]], None] | None = None,
 ) -> AsyncIterator[tuple[CommandContext, RecoveredHome]]:
     """Recover an owner's identity and catalogs into a new or existing data directory.
 
     Yields the connection and the result once the members have been asked. `entropy` is the secret in the recovery
-    words.
+    words. With `on_outage`, members that fall silent meanwhile are awaited, and it gets their names.
 
     Raises `UnreachableError` if no member answers and no source is given, and `RefusedError` if the members that answer
     do not know the owner. In both cases, a newly created data directory is removed.
@@ -351,6 +352,7 @@ async def recovering(
 
     try:
         async with connect_home(root, unlock=unlock) as connection:
+            connection.link.outages.on_wait = on_outage
             report = SourceReport() if source is None else await source.read_into(connection)
             facts = await _seek_admission(connection.link, _MEMBERSHIP_SECONDS, _MEMBERSHIP_AFTER_REFUSAL_SECONDS)
             if facts.refusal and not facts.admitted:

@@ -26,7 +26,6 @@ from capsa.client.gets.spool import Spooled
 from capsa.client.scan.walk import shown
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.gaps import Gap
-from capsa.core.control.catalog import Gather, Gathered
 from capsa.core.control.visits import ListOnlineNodes, Presence
 from capsa.core.files.restore_paths import PART_SUFFIX, Selection
 from capsa.core.ids import block_id, format_id
@@ -230,7 +229,7 @@ class HolderVisits:
         """Have the local node cache the metadata of snapshots and schedules, which a resumed restore needs too."""
         views = (await self._connection.contents()).scan_all(INTERNAL_PREFIX)
         async for roots in abatched((entry.root async for view in views for entry in view.snapshots), LIST_MAX):
-            await self._connection.link.ask(Gather(tuple(roots)), Gathered)
+            await self._connection.link.gather_blocks(roots)
 
     async def _await_visit(self, before: Presence, problem: str) -> None:
         """Wait until another node comes online or a retry is due; `UnreachableError` if waiting is off."""

@@ -13,7 +13,6 @@ from capsa.core.catalog.lookup import PathStatus, survey
 from capsa.core.catalog.pages import Inner, Page, PageRef, Steps, open_page
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView, UnionCursor, look_up, look_up_all
-from capsa.core.control.catalog import Gather, Gathered
 from capsa.core.encryption import SUITE_COMPRESSED
 from capsa.core.files.names import SEPARATOR, Spellings, usual
 from capsa.core.ids import BlockId, NodeId
@@ -140,7 +139,7 @@ class CatalogView:
 
     async def _fetch_ahead(self, blocks: Sequence[BlockId]) -> dict[BlockId, memoryview]:
         # The local node keeps the pages, so that the catalog can be read offline.
-        await self._link.ask(Gather(tuple(blocks)), Gathered)
+        await self._link.gather_blocks(blocks)
         return await self._link.fetch_several(blocks)
 
     async def _fetch(self, block: BlockId) -> memoryview:

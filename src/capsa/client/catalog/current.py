@@ -24,7 +24,7 @@ from capsa.core.catalog.branches import count_missing_entries
 from capsa.core.catalog.gaps import Gap, incomplete, matters, prune
 from capsa.core.catalog.heads import Head, newest, open_root
 from capsa.core.catalog.pages import Inner, Page, PageRef
-from capsa.core.control.catalog import DescribeDevice, DeviceReport, Gather, Gathered
+from capsa.core.control.catalog import DescribeDevice, DeviceReport
 from capsa.core.control.commands import Heads, HeadsReply
 from capsa.core.copies.grades import FileCount, LostCatalog
 from capsa.core.ids import BlockId, NetworkId, NodeId
@@ -285,7 +285,7 @@ class CurrentContents(CatalogView):
         level = dict.fromkeys(roots, True)
         while level:
             for some in batched(list(dict.fromkeys(ref.id for ref in level)), LIST_MAX):
-                reply = await self._link.ask(Gather(tuple(some)), Gathered)
+                reply = await self._link.gather_blocks(some)
                 missing |= dict.fromkeys(map(BlockId, reply.missing), reply.lost)
             below: dict[PageRef, bool] = {}
             for ref in (ref for ref, may_be_inner in level.items() if may_be_inner and ref.id not in missing):
@@ -384,7 +384,7 @@ async def find_missing_roots(link: ControlClient, network: NetworkId, home: Node
     heads = newest(Head.parse(head, network) for head in await ask_heads(link)).values()
     devices = {head.root_id: head.device for head in heads if head.root_id is not None and head.device != home}
     for some in batched(list(devices), LIST_MAX):
-        for root in (await link.ask(Gather(tuple(some)), Gathered)).missing:
+        for root in (await link.gather_blocks(some)).missing:
             reply = await link.ask(DescribeDevice(device := devices[BlockId(root)]), DeviceReport)
             if not reply.own and not reply.revoked:
                 link.gaps.note(Gap(device, reply.name))

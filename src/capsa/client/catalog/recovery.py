@@ -12,7 +12,7 @@ from capsa.client.catalog.current import CurrentContents, Owner
 from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.catalog.heads import Head
-from capsa.core.control.catalog import FetchRemoteHeads, Gather, Gathered, MembersSynced, RemoteHeads, SyncWithMembers
+from capsa.core.control.catalog import FetchRemoteHeads, MembersSynced, RemoteHeads, SyncWithMembers
 from capsa.core.ids import BlockId, NetworkId, NodeId
 from capsa.core.messages import LIST_MAX, Message
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
@@ -68,7 +68,7 @@ async def recover(link: ControlClient, owner: Owner, pages: CatalogPageCache | N
     records = [BlockId(entry.root) async for view in contents.scan_all(INTERNAL_PREFIX) for entry in view.snapshots]
     # Fetch the snapshot records now, so that snapshots can be listed while the other nodes are offline.
     for some in batched(records, LIST_MAX):
-        await link.ask(Gather(tuple(some)), Gathered)
+        await link.gather_blocks(some)
     return Recovered(
         answered=len(heard.answered),
         others=heard.others,

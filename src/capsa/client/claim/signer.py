@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterable, Awaitable, Callable, Iterable, Iterator, Sequence
+from functools import partial
 from typing import TypeAlias
 
 from msgspec import Struct
@@ -102,7 +103,8 @@ class Signer:
         wanting = [claim for claim in claims if claim.copies]
         blocks = dict.fromkeys(block for claim in wanting for block, _ in claim.unsigned)
         for some in batched(blocks, LIST_MAX) if len(blocks) > 1 else ():
-            if not (await self._link.ask(Stage(wanting[0].id, wanting[0].copies, tuple(some)), Staged)).complete:
+            request = partial(self._link.ask, Stage(wanting[0].id, wanting[0].copies, tuple(some)), Staged)
+            if not (await self._link.outages.repeat(request, lambda reply: not reply.complete)).complete:
                 return False
         return True
 
@@ -136,7 +138,12 @@ class Signer:
         durable copies. If `wait` is false, the node makes the remote copies in the background.
         """
         part = make_part(self._key, self._network, self._home, number, items)
-        return (await self._link.ask(Commit(part.signed, wait), Committed)).durable
+
+        def lacks_holder(reply: Committed) -> bool:
+            return wait and any(item.copies and count <= 1 for item, count in zip(items, reply.durable, strict=False))
+
+        request = partial(self._link.ask, Commit(part.signed, wait), Committed)
+        return (await self._link.outages.repeat(request, lacks_holder)).durable
 
     def committing(self, *, wait: bool = True) -> PartBuilder:
         """Return a builder that signs claims (pins) on the local node's blocks, and has the node replicate them.

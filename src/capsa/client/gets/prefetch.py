@@ -22,7 +22,6 @@ from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import read_attributes
 from capsa.core.claims import ClaimItem, ClaimPart
-from capsa.core.control.catalog import Gather, Gathered
 from capsa.core.control.claims import BinHolders
 from capsa.core.control.commands import Greeted
 from capsa.core.control.status import HoldersReply
@@ -187,7 +186,7 @@ class Prefetcher:
             space = (free - sum(size for block, size in sizes.items() if block in self._spooled)) // 2
             # Pages go to the local node instead of the spool, because all commands read the catalog from the node.
             for some in batched(pages, LIST_MAX):
-                await self._link.ask(Gather(tuple(await self._locate(some))), Gathered)
+                await self._link.gather_blocks(await self._locate(some))
             wanted = sizes.keys() - pages
         else:
             space = free * _SPOOL_PERCENT // 100 - max((version.size for version in self.postponed), default=0)

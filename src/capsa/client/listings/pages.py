@@ -17,7 +17,7 @@ from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import Child, Inner, PageRef, Place, Steps, fetch, fetch_root, places_in
 from capsa.core.catalog.scan import PathRange, PathRanges
-from capsa.core.control.catalog import Gather, Gathered
+from capsa.core.control.catalog import Gathered
 from capsa.core.snapshots.listing import versions_on
 from capsa.errors import (
     FormatError,
@@ -100,7 +100,7 @@ class ListingPages:
             ids, gathered = tuple(dict.fromkeys(ref.id for ref in some)), Gathered((), lost=False)
             # Gathering stores the pages on the local node, so that they can be read offline.
             with suppress(UnknownKindError):
-                gathered = await self._link.ask(Gather(ids), Gathered)
+                gathered = await self._link.gather_blocks(ids)
             blocks = await self._link.fetch_several([block for block in ids if block not in gathered.missing])
             contents = CatalogView(self._link, {}, made={block: bytes(data) for block, data in blocks.items()})
             for ref in some:
@@ -127,7 +127,7 @@ async def fetch_all_pages(link: ControlClient, root: PageRef | None) -> bool:
     pages = await ListingPages.read(link, [root])
     for some in batched(dict.fromkeys(ref.id for ref in pages.users), _FETCHED_TOGETHER):
         with suppress(UnknownKindError):
-            await link.ask(Gather(tuple(some)), Gathered)
+            await link.gather_blocks(some)
         if len(await link.fetch_several(some)) < len(some):
             return False
     return not pages.unreadable

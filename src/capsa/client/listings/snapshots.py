@@ -21,7 +21,7 @@ from capsa.core.catalog.entries import Dot, VersionEntry, order_of
 from capsa.core.catalog.pages import Page
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView, UnionCursor
-from capsa.core.control.catalog import Gather, Gathered
+from capsa.core.control.catalog import Gathered
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.encryption import unseal
 from capsa.core.files.names import SEPARATOR
@@ -283,7 +283,7 @@ async def fetch_small(
     if left := tuple(entry.root for entry in entries if entry.root not in blocks):
         # Gather the blocks first, because fetching would try to connect to the offline nodes for each block.
         with suppress(UnknownKindError):
-            gathered = await link.ask(Gather(left), Gathered)
+            gathered = await link.gather_blocks(left)
     for entry in entries:
         if entry.root not in blocks:
             try:

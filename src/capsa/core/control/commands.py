@@ -714,6 +714,7 @@ _REPLIES: Replies = {
     packs.NotePieces: Done,
     packs.ForgetPieces: Done,
     visits.ListOnlineNodes: visits.Presence,
+    visits.ListOutages: visits.Outages,
     visits.ListPartsAt: Parts,
     visits.FetchPartAt: Got,
     visits.FetchOnline: Got,

@@ -1,4 +1,4 @@
-"""Messages by which a restore fetches from the holders that are online now, without waiting for the others."""
+"""Messages by which a command fetches from the holders that are online now, and learns which ones to wait for."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from capsa.core.members.named_nodes import NamedNode
+from capsa.core.members.named_nodes import NamedNode, NamedNodes
 from capsa.core.messages import LIST_MAX, Count, Id, Ids, Message
 
 
@@ -49,3 +49,18 @@ class FetchOnline(Message, frozen=True, array_like=True):
     code = 274
     id: Id
     size: Count = 0
+
+
+class ListOutages(Message, frozen=True, array_like=True):
+    """Ask which nodes fell silent in the middle of a session, and are still away. The reply is `Outages`."""
+
+    code = 275
+    milliseconds: Count
+    """Only the nodes that were last heard within this time are listed."""
+
+
+class Outages(Message, frozen=True, array_like=True):
+    """The reply to `ListOutages`. A node that has closed its session, for example because it stopped, is not listed."""
+
+    code = 276
+    nodes: NamedNodes = ()

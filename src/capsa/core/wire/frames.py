@@ -214,6 +214,11 @@ class FrameReader:
         self.room = _NOTHING
         """The part of the message's buffer that the rest of the current frame will fill; empty between frames."""
 
+    @property
+    def is_in_message(self) -> bool:
+        """Whether a message has begun, and is not complete yet."""
+        return self._bulk is not None or self._small is not None
+
     def drop(self) -> None:
         """Discard any partly received messages and free their buffers, when the connection has ended."""
         self._bulk = self._small = None

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import sys
 from argparse import Namespace
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
+from functools import partial
 from typing import Final
 
 from capsa.api.home.connection import SETTLE_SECONDS, CommandContext, connect_home
@@ -13,7 +14,7 @@ from capsa.api.publications.renewal import renewing
 from capsa.errors import HomeInUseError
 from capsa.frontends.cli.homes import home_root
 from capsa.frontends.cli.keys.passphrases import CommandUnlocker
-from capsa.frontends.cli.output import is_terminal, remark
+from capsa.frontends.cli.output import Screen, is_terminal, remark, safe_line
 
 _READ_ONLY: Final = (
     "The data directory's disk is read-only: only locally stored files can be read, and nothing can be stored."
@@ -50,6 +51,17 @@ async def connect_command(
         options.gaps = context.link.gaps
         async with renewing(context):
             yield context
+
+
+def wait_out_outages(connection: CommandContext, screen: Screen) -> None:
+    """Make a transfer wait, with a notice, if the only node that can serve it falls silent."""
+    connection.link.outages.on_wait = partial(report_outage, screen)
+
+
+def report_outage(screen: Screen, names: Sequence[str]) -> None:
+    """Say on stderr that the command waits for computers whose connection has failed."""
+    for name in names:
+        screen.note(safe_line(f"{name} has stopped answering. Waiting up to three minutes for it to come back."))
 
 
 def report_unresponsive_node(silent: HomeInUseError) -> None:

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections import defaultdict
+from collections import defaultdict, deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Container, Iterable, Mapping, Sequence, Set
 from contextlib import asynccontextmanager, suppress
 from itertools import chain
+from typing import TypeVar
 
 from capsa.core.batches import BlockBatch, batched, unpack
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, Buffer, ClaimId, NodeId, block_id
@@ -28,13 +29,16 @@ from capsa.errors import (
     ProtocolError,
     UnreachableError,
 )
+from capsa.net.rpc import Reply
 from capsa.net.session import Session
+from capsa.node.blocks.download_rates import DownloadRates
 from capsa.node.blocks.placement import Placement
 from capsa.node.blocks.transfers import TransferTotals
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.node_lists import name_silent
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.copies import PendingQuery
+from capsa.runtime import flat_task_group
 from capsa.stores.base import BlockStore, take_up_to_size
 from capsa.suppression import suppress_and_log
 
@@ -59,6 +63,8 @@ Such a block expires, unless a real claim (a request to keep blocks) on this nod
 """
 _log = logging.getLogger(__name__)
 
+T = TypeVar("T")
+
 
 async def _read_nothing(block: BlockId) -> None:
     return None
@@ -74,6 +80,7 @@ class Fetcher(Component):
         self._links = peers.links
         self._placement = placement
         self._transfers = transfers
+        self._rates = DownloadRates()
         self.on_lacking: Callable[[Mapping[NodeId, Set[BlockId]], PendingQuery], Awaitable[None]] | None = None
         """Called when no node could supply a block, with the nodes that answered that they do not have it."""
         self.read_targets: Callable[[BlockId], Awaitable[Buffer | None]] = _read_nothing
@@ -285,22 +292,22 @@ class Fetcher(Component):
         """Download a block with hedged requests to the given nodes; return None if none supplies it.
 
         Nodes that lack the block are added to `without`. The nodes are asked in order: the next request starts when one
-        fails or gets no answer within the hedge delay. At most `_AT_ONCE` requests run concurrently, because all nodes
-        seem unresponsive if the local connection is slow. That limit grows by one after each transfer timeout.
+        fails, or is overdue after the hedge delay. At most `_AT_ONCE` requests run concurrently, because all nodes
+        seem unresponsive if the local connection is congested. That limit grows by one after each transfer timeout.
         """
-        left, at_once = iter(nodes), _AT_ONCE
+        left, at_once = deque(nodes), _AT_ONCE
         asked: dict[asyncio.Task[Buffer | None], NodeId] = {}
         async with asyncio.TaskGroup() as group:
             try:
                 while True:
-                    node = next(left, None) if len(asked) < at_once else None
-                    if node is not None:
+                    if left and len(asked) < at_once:
+                        node = left.popleft()
                         asked[group.create_task(self._get(node, block, size, without))] = node
                     if not asked:
                         return None
                     full = len(asked) == at_once
                     patience = self._timing.transfer if full else self._timing.hedge
-                    done, _ = await asyncio.wait(asked, timeout=patience, return_when=asyncio.FIRST_COMPLETED)
+                    done = await self._wait_for_first(asked, patience, left[0] if left else None)
                     if full and not done:
                         at_once += 1
                     for task in done:
@@ -316,13 +323,29 @@ class Fetcher(Component):
                 for task in asked:
                     task.cancel()
 
+    async def _wait_for_first(
+        self, asked: Mapping[asyncio.Task[T], NodeId], patience: float, other: NodeId | None
+    ) -> set[asyncio.Task[T]]:
+        """Wait for the first of some downloads, and return those that have ended; none if they are all overdue.
+
+        They are overdue if none of their nodes is sending after `patience` seconds, or if the node `other`, which would
+        be asked next, is likely to be much faster.
+        """
+        while True:
+            received = self._rates.received
+            done, _ = await asyncio.wait(asked, timeout=patience, return_when=asyncio.FIRST_COMPLETED)
+            if done:
+                return done
+            total_rate = (self._rates.received - received) / patience
+            if not any(map(self._rates.is_sending, asked.values())) or self._rates.try_also(other, total_rate):
+                return set()
+
     async def _get(self, node: NodeId, block: BlockId, size: int, without: set[NodeId]) -> Buffer | None:
         """Download a block from one node; return None if the request fails or the content does not match its hash."""
         try:
             session = await self._links.session(node)
-            with self._transfers.under_way(node):
-                timeout = self._timing.transfer
-                reply = await session.call(Get(block), timeout=timeout, answer_size=size)
+            with self._transfers.under_way(node), self._rates.measuring(node, session.channel):
+                reply = await session.call(Get(block), timeout=self._timing.transfer, answer_size=size)
         except (IntegrityError, NotFoundError):
             # A damaged copy counts as a missing copy.
             without.add(node)
@@ -344,15 +367,13 @@ class Fetcher(Component):
     async def _get_several(self, node: NodeId, blocks: Sequence[BlockId]) -> BlockBatch:
         """Download several blocks from one node in one request; return an empty batch on failure.
 
-        The request fails if it stalls for the hedge delay. It also fails after the transfer timeout even while data is
-        arriving, because no other node is asked for these blocks in the meantime.
+        No other node is asked for these blocks in the meantime, so the request is given up once it is overdue.
         """
         try:
             async with asyncio.timeout(self._timing.hedge):
                 session = await self._links.session(node)
-            with self._transfers.under_way(node):
-                async with asyncio.timeout(self._timing.transfer):
-                    reply = await session.call(GetSeveral(tuple(blocks)), timeout=self._timing.hedge)
+            with self._transfers.under_way(node), self._rates.measuring(node, session.channel):
+                reply = await self._request_several(session, blocks)
             if not isinstance(reply.body, GotSeveral):
                 raise ProtocolError("A node sent an unexpected answer when asked for blocks.")
             given = unpack(reply.body.ids, reply.body.sizes, reply.payload) if reply.body.ids else []
@@ -370,6 +391,24 @@ class Fetcher(Component):
             return []
         self._transfers.fetched(node, len(reply.payload))
         return given
+
+    async def _request_several(self, session: Session, blocks: Sequence[BlockId]) -> Reply:
+        """Ask a node for blocks, and return its reply. Raises `TimeoutError` if it is overdue, and as `Session.call`.
+
+        A reply that has not begun is overdue after the hedge delay. A reply that is arriving gets a transfer timeout,
+        because its bytes would be discarded.
+        """
+        node = session.peer.node
+        async with flat_task_group() as group:
+            call = group.create_task(session.call(GetSeveral(tuple(blocks)), timeout=self._timing.transfer))
+            await asyncio.wait((call,), timeout=self._timing.hedge)
+            if not call.done() and self._rates.is_sending(node):
+                other = next((one for one in self._placement.readers(blocks[0]) if one != node), None)
+                await self._wait_for_first({call: node}, self._timing.transfer, other)
+            call.cancel()
+        if call.cancelled():
+            raise TimeoutError
+        return call.result()
 
     def _disconnect_faulty(self, node: NodeId, session: Session) -> None:
         """End the session with a node that gave wrong bytes."""

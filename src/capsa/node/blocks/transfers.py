@@ -49,6 +49,10 @@ class TransferTotals:
         """Return the current transfer statistics of each peer."""
         return dict(self._tallies)
 
+    def has_blocks_under_way(self, *, but: NodeId) -> bool:
+        """Whether blocks are being sent to any node or asked of it, not counting the node `but`."""
+        return any(tally.under_way for node, tally in self._tallies.items() if node != but)
+
     @contextmanager
     def under_way(self, node: NodeId, blocks: int = 1) -> Iterator[None]:
         """Count blocks that are being sent to a node, or asked of it, within the context."""

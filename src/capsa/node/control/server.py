@@ -12,7 +12,15 @@ from capsa.core.control.catalog import FetchRemoteBlock
 from capsa.core.control.claims import Adopt, RestoreBlocks
 from capsa.core.control.copies import Evict, Rescue
 from capsa.core.control.target_writes import HoldOnTarget
-from capsa.core.control.targets import AddTarget, ListHeldBack, ReleaseOnTarget, RemovalsCopied, WorkOnTarget
+from capsa.core.control.targets import (
+    AddTarget,
+    DescribeWaits,
+    ListHeldBack,
+    ReleaseOnTarget,
+    RemovalsCopied,
+    Waits,
+    WorkOnTarget,
+)
 from capsa.core.control.visits import FetchOnline
 from capsa.core.copies.offload import Offload
 from capsa.core.ids import BlockId
@@ -116,10 +124,12 @@ class CommandHandlers(Component):
         self._catalog = CatalogHandlers(context, peers, replication, targets)
         self._puts = PutHandlers(context, peers, replication, maintenance, targets)
         self._departure = DepartureHandlers(context, peers, replication)
+        self._transfers = replication.transfers
         self._targets = targets and TargetHandlers(context, targets)
         self._handlers: Handlers = {
             c.Greet: self._greet,
             c.End: self._end,
+            DescribeWaits: self._describe_waits,
             c.Fetch: self._fetch,
             FetchRemoteBlock: self._fetch_elsewhere,
             FetchOnline: self._fetch_online,
@@ -203,6 +213,11 @@ class CommandHandlers(Component):
             raise RefusedError("The node is not running.", advise("Start one with `capsa up`."))
         self._shutdown.ask(again=message.again)
         return c.Done(), ()
+
+    async def _describe_waits(self, session: Session, message: DescribeWaits, payload: memoryview) -> Answer:
+        targets = self._targets.waits() if self._targets else Waits(False)
+        is_transferring = targets.is_transferring or self._transfers.has_blocks_under_way(but=self._config.node)
+        return Waits(is_transferring, targets.silent), ()
 
     async def _fetch(self, session: Session, message: c.Fetch, payload: memoryview) -> Answer:
         async with self._pacer.fetching(message.size):

@@ -64,7 +64,6 @@ class TargetHandlers(Component):
         self.handlers: Handlers = {
             t.ListTargets: self._list,
             t.ListTargetKinds: self._list_kinds,
-            t.DescribeWaits: self._describe_waits,
             t.AddTarget: self._add,
             t.WorkOnTarget: self._work,
             t.RelyOnTarget: self._rely,
@@ -106,10 +105,11 @@ class TargetHandlers(Component):
     async def _list_kinds(self, session: Session, message: t.ListTargetKinds, payload: memoryview) -> Answer:
         return t.TargetKinds(tuple(kind.name for kind in KINDS)), ()
 
-    async def _describe_waits(self, session: Session, message: t.DescribeWaits, payload: memoryview) -> Answer:
+    def waits(self) -> t.Waits:
+        """Return whether requests to targets are under way, and which targets are silent."""
         pacers = {one.name: self._keeper.connection(one.id).pacer for one in self._registry.records.values()}
         silent = tuple(name for name, pacer in pacers.items() if pacer.outage_began is not None)
-        return t.Waits(bool(silent) or any(pacer.running for pacer in pacers.values()), silent), ()
+        return t.Waits(bool(silent) or any(pacer.running for pacer in pacers.values()), silent)
 
     async def _work(self, session: Session, message: t.WorkOnTarget, payload: memoryview) -> Answer:
         if (job := self._jobs.get(message.ticket)) is None:

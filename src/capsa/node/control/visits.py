@@ -1,8 +1,8 @@
-"""Tell a restore which nodes are online, and which of the owner's claim parts they have."""
+"""Tell a command which nodes are online or cut off, and which of the owner's claim parts they have."""
 
 from __future__ import annotations
 
-from capsa.core.control.visits import FetchPartAt, ListOnlineNodes, ListPartsAt, Presence
+from capsa.core.control.visits import FetchPartAt, ListOnlineNodes, ListOutages, ListPartsAt, Outages, Presence
 from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX, GetPart, Got, Inventory, Message, Parts
 from capsa.errors import LostConnectionError, ProtocolError, UnreachableError
@@ -20,12 +20,22 @@ class VisitHandlers(Component):
         super().__init__(context)
         self._members = peers.members
         self._links = peers.links
-        self.handlers: Handlers = {ListOnlineNodes: self._presence, ListPartsAt: self._list, FetchPartAt: self._fetch}
+        self._prober = peers.gossiper.prober
+        self.handlers: Handlers = {
+            ListOnlineNodes: self._presence,
+            ListOutages: self._outages,
+            ListPartsAt: self._list,
+            FetchPartAt: self._fetch,
+        }
 
     async def _presence(self, session: Session, message: ListOnlineNodes, payload: memoryview) -> Answer:
         others = set(self._members.others())
         online = others.intersection(self._links.within_reach())
         return Presence(tuple(sorted(online)[:LIST_MAX]), name_nodes(self._members, others - online)), ()
+
+    async def _outages(self, session: Session, message: ListOutages, payload: memoryview) -> Answer:
+        silent = self._prober.fallen_silent(message.milliseconds / 1000)
+        return Outages(name_nodes(self._members, silent)), ()
 
     async def _list(self, session: Session, message: ListPartsAt, payload: memoryview) -> Answer:
         if message.node == self._config.node:

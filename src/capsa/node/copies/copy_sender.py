@@ -11,6 +11,7 @@ import logging
 from collections import defaultdict, deque
 from collections.abc import Container, Iterable, Mapping, Sequence, Set
 from typing import Final
+from weakref import WeakValueDictionary
 
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart, check_receipt
@@ -108,6 +109,8 @@ class CopySender(Component):
         self._fetcher = fetcher
         self._blocks = blocks
         self._transfers = transfers
+        self._turns = WeakValueDictionary[tuple[bytes, NodeId], asyncio.Lock]()
+        """A lock for each claim part and node, so that a command and a background repair do not both send a block."""
 
     # --- as a holder
 
@@ -169,8 +172,9 @@ class CopySender(Component):
         """
 
         async def deliver(node: NodeId, indexes: Sequence[int]) -> None:
+            turn = self._turns.setdefault((delivery.part.digest, node), asyncio.Lock())
             try:
-                async with self._blocks.waiting_for(node, is_for_write=delivery.is_for_write):
+                async with self._blocks.waiting_for(node, is_for_write=delivery.is_for_write), turn:
                     error = await self._deliver(delivery, node, indexes, as_home=True)
             except PassedOverError:
                 delivery.failed.add(node)

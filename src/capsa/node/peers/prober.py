@@ -60,8 +60,10 @@ class Prober(Component):
         self._for_others: set[NodeId] = set()
         self._away: set[NodeId] = set()
         """Nodes that were gone, and are not connected since."""
-        self._pinged = dict[Session, int]()
-        """The sessions with an unanswered ping, each with the bytes that it had received when the ping was sent."""
+        self._pinged = dict[Session, tuple[int, float]]()
+        """The sessions with an unanswered ping, each with its received bytes and the time when the ping was sent."""
+        self._timed_out = set[NodeId]()
+        """Nodes whose last session ended while they were silent."""
         self.tried: set[NodeId] = set()
         """Nodes that were asked whether they are there, or connected, since this one started."""
 
@@ -77,6 +79,7 @@ class Prober(Component):
     def opened(self, session: Session) -> None:
         """Note that a session with a member opened."""
         self.heard(session)
+        self._timed_out.discard(session.peer.node)
         self.tried.add(session.peer.node)
         if session.hello is not None:
             self._members.table.able(session.peer.node, able=supports(session, PROBES))
@@ -84,6 +87,9 @@ class Prober(Component):
     def closed(self, session: Session) -> None:
         """Report a closed session to the failure detector, unless it was closed on purpose or for being idle."""
         node = session.peer.node
+        if node not in self._pool.sessions and self._is_silent(session):
+            self._timed_out.add(node)
+        self._pinged.pop(session, None)
         expected = session.retiring or loop_time() - session.used_at > IDLE_SECONDS
         if node not in self._pool.sessions and not (expected and self._members.table.is_probed(node)):
             self._members.table.lost(node, loop_time())
@@ -92,6 +98,17 @@ class Prober(Component):
         """Note that a message came from a peer."""
         if self._members.roster.owner_of(session.peer.node) is not None:
             self._members.table.heard(session.peer.node, loop_time())
+
+    def fallen_silent(self, seconds: float) -> set[NodeId]:
+        """Return the nodes that were last heard within `seconds`, and then fell silent without closing the session."""
+        silent = self._timed_out | {node for node, session in self._pool.sessions.items() if self._is_silent(session)}
+        views = self._members.table.view(loop_time()) if silent else ()
+        return silent & {view.node for view in views if view.seen_age_s is not None and view.seen_age_s < seconds}
+
+    def _is_silent(self, session: Session) -> bool:
+        """Whether nothing has arrived on a session since a ping that is overdue."""
+        received, pinged_at = self._pinged.get(session, (None, 0.0))
+        return received == session.channel.moved_in() and loop_time() - pinged_at >= self._timing.hedge
 
     # --- asking
 
@@ -132,17 +149,16 @@ class Prober(Component):
 
         A node that only sends bulk data is still pinged, and so it knows that this node is alive too.
         """
-        for session, received in list(self._pinged.items()):
-            if session.closed:
-                del self._pinged[session]
-            elif session.channel.moved_in() > received:
+        for session, (received, _) in list(self._pinged.items()):
+            if session.channel.moved_in() > received:
                 del self._pinged[session]
                 self.heard(session)
 
     async def _ping(self, node: NodeId) -> None:
         try:
             session = await self._links.session(node)
-            self._pinged.setdefault(session, session.channel.moved_in())
+            if not session.closed:
+                self._pinged.setdefault(session, (session.channel.moved_in(), loop_time()))
             await self._ping_session(session)
             self._pinged.pop(session, None)
         except CapsaError as error:

@@ -17,7 +17,7 @@ from capsa.net.base import Receiver, ReceiverFactory
 from capsa.testing.world.connections import End
 from capsa.testing.world.sources import seeded_rng
 from capsa.testing.world.trace import Trace
-from capsa.testing.world.wires import Link, Tap, Uplink, Wire
+from capsa.testing.world.wires import Bottleneck, Link, Tap, Wire
 
 DIAL_SECONDS: Final = 10.0
 """The timeout for a connection attempt that gets no answer."""
@@ -61,9 +61,17 @@ class SimNetwork:
 
     def narrow(self, source: str, targets: Iterable[str], bandwidth_bytes_per_s: float) -> None:
         """Limit the combined upload bandwidth from one host to the given hosts."""
-        uplink = Uplink(bandwidth_bytes_per_s)
+        uplink = Bottleneck(bandwidth_bytes_per_s)
         for target in targets:
             self._wire(source, target).uplink = uplink
+
+    def slow_down(self, host: str, others: Iterable[str], bandwidth_bytes_per_s: float) -> None:
+        """Give a host one slow connection to the other hosts, with this bandwidth in each direction."""
+        uplink = Bottleneck(bandwidth_bytes_per_s)
+        downlink = Bottleneck(bandwidth_bytes_per_s)
+        for other in others:
+            self._wire(host, other).uplink = uplink
+            self._wire(other, host).downlink = downlink
 
     def partition(self, one: Iterable[str], other: Iterable[str]) -> None:
         """Cut all wires between two groups of hosts, until `heal`; cuts add up."""

@@ -17,6 +17,10 @@ WINDOW_BYTES: Final = 256 * 1024
 """Bytes that one direction of a connection accepts before the reader reads: about what kernels buffer."""
 
 SEGMENT_BYTES_MAX: Final = 64 * 1024
+_PACKET_BYTES: Final = 1500
+_SEGMENT_SECONDS: Final = 0.05
+_WINDOW_SEGMENTS: Final = 12
+"""The segments that a connection accepts behind a bottleneck, as TCP adapts its window to the bandwidth."""
 # This share of the segments is cut at a random place, because readers must not rely on receiving whole writes.
 _SHORT_SEGMENTS: Final = 1 / 16
 # A connection whose data cannot be delivered is reset after a random time in this range.
@@ -36,15 +40,17 @@ class Link:
     """The probability that a segment breaks its connection."""
 
 
-class Uplink:
-    """A host's limited upload bandwidth, which its connections to several other hosts share."""
+class Bottleneck:
+    """A host's limited bandwidth in one direction, which its connections to several other hosts share."""
 
     def __init__(self, bandwidth_bytes_per_s: float) -> None:
         self._bandwidth = bandwidth_bytes_per_s
         self._free_at = 0.0
+        self.segment_size = max(_PACKET_BYTES, int(bandwidth_bytes_per_s * _SEGMENT_SECONDS))
+        """The largest segment, so that data arrives steadily and connections take turns."""
 
     def passed(self, size: int, now: float) -> float:
-        """Queue `size` bytes on the uplink, and return the time at which they will have been sent."""
+        """Queue `size` bytes, and return the time at which they will have passed."""
         self._free_at = max(self._free_at, now) + size / self._bandwidth
         return self._free_at
 
@@ -71,7 +77,8 @@ class Wire:
         self.source = source
         self.target = target
         self.link = link
-        self.uplink: Uplink | None = None
+        self.uplink: Bottleneck | None = None
+        self.downlink: Bottleneck | None = None
         self.cut = False
         self.tap = tap
         self._rng = rng
@@ -80,14 +87,25 @@ class Wire:
     def arrival(self, size: int) -> float:
         """Return when `size` bytes sent now arrive; they occupy the wire according to its bandwidth."""
         now = asyncio.get_running_loop().time()
-        self._free_at = max(self._free_at, now if self.uplink is None else self.uplink.passed(size, now))
+        self._free_at = max(self._free_at, now, *(one.passed(size, now) for one in self._bottlenecks()))
         if self.link.bandwidth_bytes_per_s is not None:
             self._free_at += size / self.link.bandwidth_bytes_per_s
         return self._free_at + self.link.latency_s * (1 + self._rng.random() * self.link.jitter)
 
+    def room(self, unread: int) -> int:
+        """Return how many more bytes a connection accepts, if the reader has not taken `unread` bytes yet."""
+        if not (sizes := [one.segment_size for one in self._bottlenecks()]):
+            return WINDOW_BYTES - unread
+        room = min(WINDOW_BYTES, _WINDOW_SEGMENTS * min(sizes)) - unread
+        # Filling every small gap would split the stream into ever smaller segments.
+        return room if room >= min(SEGMENT_BYTES_MAX, *sizes) else 0
+
+    def _bottlenecks(self) -> list[Bottleneck]:
+        return [one for one in (self.uplink, self.downlink) if one is not None]
+
     def segment_size(self, size: int) -> int:
         """Choose how many of `size` bytes are sent in the next network segment."""
-        size = min(size, SEGMENT_BYTES_MAX)
+        size = min(size, SEGMENT_BYTES_MAX, *(one.segment_size for one in self._bottlenecks()))
         return self._rng.randint(1, size) if self._rng.random() < _SHORT_SEGMENTS else size
 
     def breaks(self) -> bool:
@@ -110,17 +128,17 @@ class Pipe:
         self._wire = wire
         self._arrive = arrive
         self._give_up = give_up
-        self._room = WINDOW_BYTES
+        self._unread = 0
         self._under_way: deque[tuple[float, Item]] = deque()
         self._timer: asyncio.TimerHandle | None = None
         self._held: asyncio.TimerHandle | None = None
 
     def take(self, data: memoryview) -> memoryview:
         """Send as much data as the flow control window allows, and return the rest."""
-        while len(data) and self._room:
-            size = self._wire.segment_size(min(len(data), self._room))
+        while len(data) and (room := self._wire.room(self._unread)):
+            size = self._wire.segment_size(min(len(data), room))
             segment, data = bytes(data[:size]), data[size:]
-            self._room -= size
+            self._unread += size
             self._send(segment, size)
             self._wire.tap(self._wire.source, self._wire.target, segment)
             if self._wire.breaks():
@@ -138,7 +156,7 @@ class Pipe:
 
     def free(self, size: int) -> None:
         """Note that the reader has taken `size` bytes."""
-        self._room += size
+        self._unread -= size
 
     def resume(self) -> None:
         """Send what was held, after the wire was repaired."""

@@ -94,6 +94,7 @@ from capsa.frontends.cli.point_in_time import name_snapshot
 from capsa.frontends.cli.reports import PutReport, warn_if_lowered
 from capsa.frontends.cli.schedule.dialogue import ScheduleDialogue, scheduling
 from capsa.frontends.cli.space import show_shortages, show_space_of_backup
+from capsa.frontends.cli.start import wait_out_outages
 from capsa.frontends.cli.targets import add_bucket_options, show_added, show_updates
 from capsa.frontends.cli.versions import show_copies
 from capsa.platform.limits import share_one_heap
@@ -339,6 +340,7 @@ async def _back_up(
             return may_forget
 
         wanted = how.get("copies", connection.facts.copies) + 1
+        wait_out_outages(connection, screen)
         async with nullcontext() if dry_run else progress.watching(connection, wanted=wanted):
             done = await backup(
                 connection,

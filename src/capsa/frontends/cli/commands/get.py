@@ -45,7 +45,7 @@ from capsa.frontends.cli.outlets import Outlet, is_stdout, open_outlet, open_std
 from capsa.frontends.cli.output import Screen, and_more, one_line, path_as_text
 from capsa.frontends.cli.point_in_time import add_at, pointing_to_imports, view_at
 from capsa.frontends.cli.reports import Report
-from capsa.frontends.cli.start import connect_command
+from capsa.frontends.cli.start import connect_command, wait_out_outages
 
 EXPLANATION: Final = (
     "Existing files are overwritten only with --force. A file gets its final name only when it is complete and "
@@ -177,6 +177,7 @@ async def _get_file(options: Namespace, asked: Spellings | Cap, byte_range: Byte
         start, stop = span or (0, file.root.size)
         with Progress(screen, "get", stop - start) as progress:
             progress.begin(file.path or file.root.name)
+            wait_out_outages(connection, screen)
             async with progress.watching(connection):
                 if (outlet := _outlet(options.output)) is None:
                     target = await file.save(options.output, span, overwrite=options.force, progress=progress)
@@ -241,6 +242,7 @@ async def _get_folder(options: Namespace, asked: Spellings | Cap, screen: Screen
                 progress=progress,
                 begin=progress.begin,
             )
+            wait_out_outages(connection, screen)
             async with progress.watching(connection), aclosing(results):
                 async for result in results:
                     progress.end()

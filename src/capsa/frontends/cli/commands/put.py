@@ -51,7 +51,7 @@ from capsa.frontends.cli.line_buffer import buffered_output
 from capsa.frontends.cli.options import TakesCommand, add_passphrase_options
 from capsa.frontends.cli.output import Screen, one_line
 from capsa.frontends.cli.reports import PutReport, warn_if_lowered
-from capsa.frontends.cli.start import connect_command
+from capsa.frontends.cli.start import connect_command, wait_out_outages
 from capsa.platform.machine.paths import in_disk_case
 
 EXPLANATION: Final = (
@@ -275,6 +275,7 @@ async def _put_once(
             wait=how.wait,
             retain_until=how.retain_until,
         )
+        wait_out_outages(connection, screen)
         async with nullcontext() if dry_run else progress.watching(connection, wanted=wanted):
             async for result in put_sources(
                 connection, sources, how, dry_run=dry_run, progress=progress, begin=progress.begin

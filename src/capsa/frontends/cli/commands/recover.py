@@ -17,6 +17,7 @@ import sys
 from argparse import ArgumentParser, Namespace
 from collections.abc import Iterator
 from contextlib import AbstractAsyncContextManager, contextmanager
+from functools import partial
 from typing import Final
 
 from capsa.advice import advise, join_advice
@@ -58,7 +59,7 @@ from capsa.frontends.cli.losses import warnings_of
 from capsa.frontends.cli.options import add_passphrase_options, expanded
 from capsa.frontends.cli.output import Screen, is_terminal, safe_line, show_name
 from capsa.frontends.cli.runner import run
-from capsa.frontends.cli.start import connect_command
+from capsa.frontends.cli.start import connect_command, report_outage
 from capsa.frontends.cli.targets import add_bucket_options, bucket_arguments_of
 
 EXPLANATION: Final = (
@@ -158,7 +159,10 @@ def main(options: Namespace, screen: Screen) -> Exit:
     if known:
         run(recover_keystore(root, entropy, options, screen))
     passphrase = None if known else new_passphrase(options, screen)
-    recovery = recovering(root, entropy, card, name=options.name, passphrase=passphrase, source=source)
+    on_outage = partial(report_outage, screen)
+    recovery = recovering(
+        root, entropy, card, name=options.name, passphrase=passphrase, source=source, on_outage=on_outage
+    )
     return run(_recover(recovery, options.replaces, screen, verbose=options.verbose))
 
 

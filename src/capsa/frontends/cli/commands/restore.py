@@ -83,7 +83,7 @@ from capsa.frontends.cli.options import add_passphrase_options, expanded
 from capsa.frontends.cli.outlets import DASH, open_stdout
 from capsa.frontends.cli.output import Screen, and_more, is_terminal, path_as_text, safe_line
 from capsa.frontends.cli.point_in_time import add_at, name_snapshot, note_covered
-from capsa.frontends.cli.start import connect_command
+from capsa.frontends.cli.start import connect_command, wait_out_outages
 
 EXPLANATION: Final = (
     "The command restores the newest snapshot, or the one that --at selects, with links, times, permissions, owners "
@@ -179,6 +179,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
                 progress.end()
                 files.add(file)
 
+            wait_out_outages(connection, screen)
             visits = OfflineHolderReport(connection, screen)
             done = await restore_folder(
                 connection,

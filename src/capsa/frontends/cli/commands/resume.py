@@ -56,6 +56,7 @@ from capsa.frontends.cli.keys.prompts import ask_whether, is_interactive
 from capsa.frontends.cli.options import add_passphrase_options, expanded
 from capsa.frontends.cli.output import Json, Screen, about, describe, safe_line
 from capsa.frontends.cli.schedule.dialogue import ScheduleDialogue, scheduling
+from capsa.frontends.cli.start import wait_out_outages
 
 EXPLANATION: Final = (
     "--restore restores the last complete backup of STORED_PATH, or of all folders of a lost computer, to where they "
@@ -261,6 +262,7 @@ async def _restore(connection: CommandContext, backup: Backup, options: Namespac
             progress.set(state.size, state.size_total, state.files)
 
         progress.begin(backup.key)
+        wait_out_outages(connection, screen)
         async with progress.watching(connection):
             report = OfflineHolderReport(connection, screen)
             done = await restore_backup(

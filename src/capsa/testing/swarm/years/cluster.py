@@ -36,6 +36,7 @@ from capsa.testing.world.world import Host, World
 
 T = TypeVar("T")
 
+_SLOW_BYTES_PER_SECOND: Final = (32_000.0, 125_000.0)
 QUICK: Final = replace(
     TIMING,
     replicate=10.0,
@@ -219,8 +220,15 @@ class Cluster(Machines):
             self.grid.change(name, capacity=0)
         self.host(name).clock.offset = self._slept
         self.born[name] = now()
+        if Feature.SLOW in self.plan.features:
+            self._slow_down()
         self._rewire()
         return name
+
+    def _slow_down(self) -> None:
+        for home in self.homes:
+            rate = seeded_rng(self.plan.seed, f"bandwidth {home}").choice(_SLOW_BYTES_PER_SECOND)
+            self.world.network.slow_down(home, [other for other in self.homes if other != home], rate)
 
     # --- machines
 

@@ -171,6 +171,7 @@ class Feature(StrEnum):
     NO_ALLOWANCE = "full friends also refuse catalog pages"
     TARGET = "a drive is a target"
     REMOTE = "that target is an eventually consistent remote"
+    SLOW = "each computer has a slow connection"
 
 
 MUST_HAPPEN: Final = (*ActionKind, *RareEvent)
@@ -188,6 +189,7 @@ _FEATURE_SHARES: Final = {
     Feature.OLD_FILES: 0.8,
     Feature.PACKED_FILES: 0.85,
 }
+_SEEDS_PER_SLOW: Final = 7
 _NO_ALLOWANCE_SHARE: Final = 0.25
 _EPISODES: Final = (
     (ActionKind.NO_SPACE, ActionKind.BACKUP, ActionKind.BACKUP, ActionKind.DAYS, ActionKind.SPACE),
@@ -286,6 +288,8 @@ class YearsPlan(Struct, frozen=True):
 def draw_years(seed: int) -> YearsPlan:
     """Generate a plan in which other members hold the copies. Every fourth seed also gets a backup drive."""
     plan = draw_without_target(seed)
+    if seed % _SEEDS_PER_SLOW == _SEEDS_PER_SLOW - 1:
+        plan = replace(plan, features=(*plan.features, Feature.SLOW))
     return _with_target(plan) if seed % _SEEDS_PER_TARGET == _SEEDS_PER_TARGET - 1 else plan
 
 
