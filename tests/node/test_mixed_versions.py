@@ -136,7 +136,7 @@ async def test_a_request_is_judged_by_todays_roster_whatever_the_handshake_said(
     retired = []
     session = SimpleNamespace(peer=Peer(NodeId(bytes(32)), None, admitted=True), retire=lambda: retired.append(True))
     peers = Mock(members=SimpleNamespace(roster=SimpleNamespace(owner_of=lambda node: None)))
-    handlers = PeerHandlers(Mock(), peers, Mock(), Mock(), Mock())
+    handlers = PeerHandlers(Mock(), peers, Mock(), Mock(), Mock(is_hung_for_long=False))
     with pytest.raises(NotMemberError):
         await handlers.handle(session, Ping(), memoryview(b""))  # type: ignore[arg-type]
     assert retired

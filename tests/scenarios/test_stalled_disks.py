@@ -12,11 +12,13 @@ from capsa.api.files.remove import remove
 from capsa.api.health.assessment import assess
 from capsa.api.home.node_status import ask_status
 from capsa.client.scan.jobs import Job, PutOptions
+from capsa.core.control.status import Holders, HoldersReply
 from capsa.core.members.features import ABILITIES, DISK_CHECKS
 from capsa.core.messages import Sync
+from capsa.node.copies.releases import PendingReleases
 from capsa.node.members.membership import Members
 from capsa.node.settings import Timing
-from capsa.runtime import Lane, loop_time
+from capsa.runtime import Lane, concurrently, loop_time
 from capsa.testing.swarm.servers.cluster import Servers
 from capsa.testing.world.members import Content
 from capsa.testing.world.wires import Link
@@ -123,6 +125,22 @@ def test_a_spare_host_takes_the_copies_of_a_sick_one(on_hosts, sickness):
 
 
 @pytest.mark.full
+def test_unanswered_checks_of_a_hung_host_do_not_use_up_its_session(on_hosts):
+    @on_hosts()
+    async def story(hosts):
+        SICKNESSES["everything hangs"](hosts.host("c"))
+        await hosts.write("a", "during", 100)
+        await asyncio.sleep(TIMING.transfer)
+
+        async def ask_for_proofs(connection):
+            await concurrently(connection.link.ask(Holders((bytes(32),)), HoldersReply) for _ in range(40))
+
+        for path in ("one", "two"):
+            await hosts.command("a", ask_for_proofs)
+            assert (await hosts.write("a", path, 100))[1] < 1
+
+
+@pytest.mark.full
 def test_a_write_takes_a_spare_at_once_when_a_host_was_stopped(on_hosts):
     @on_hosts(copies=1)
     async def story(hosts):
@@ -166,7 +184,7 @@ def test_a_holder_behind_a_slow_connection_is_not_passed_over(on_hosts):
 @pytest.mark.full
 def test_a_hung_host_of_an_older_release_is_passed_over_until_it_responds(on_hosts, monkeypatch):
     monkeypatch.setattr("capsa.node.peer_stack.ABILITIES", tuple(set(ABILITIES) - {DISK_CHECKS}))
-    monkeypatch.setattr("capsa.node.disk_watch.DiskWatch.refuses_writes", False)
+    monkeypatch.setattr("capsa.node.disk_watch.DiskWatch.is_hung_for_long", False)
 
     @on_hosts()
     async def story(hosts):
@@ -220,17 +238,17 @@ def test_a_write_is_refused_if_its_head_is_only_in_the_memory_of_a_hung_host(on_
 
 @pytest.mark.safety
 def test_nothing_is_released_while_the_removal_is_only_in_the_memory_of_a_hung_host(on_hosts, monkeypatch):
-    released = []
-    release = "capsa.node.copies.releases.PendingReleases.release"
+    released, release = [], PendingReleases.release
 
     async def note(self, note):
         released.append(note)
+        await release(self, note)
 
     @on_hosts("a b", copies=1)
     async def story(hosts):
         hang_after_the_receipts(hosts, monkeypatch)
         with monkeypatch.context() as patched:
-            patched.setattr(release, note)
+            patched.setattr(PendingReleases, "release", note)
             await hosts.command("a", partial(remove, path="first", version=None, recursive=False, expected=None))
             await asyncio.sleep(2 * TIMING.transfer)
         assert not released

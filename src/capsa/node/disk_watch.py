@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import Final, ParamSpec, TypeVar
 
 from capsa.core.peers.disk_states import DiskState, judge_busy_disk
-from capsa.errors import DeadlineError, DiskError, NoSpaceError
+from capsa.errors import DiskError, NoSpaceError
 from capsa.node.context import Component, NodeContext
 from capsa.runtime import Lane, Workers, loop_time, wait_at_most
 from capsa.suppression import suppress_and_log
@@ -107,14 +107,6 @@ class DiskWatch(Component):
         )
 
     @property
-    def refuses_writes(self) -> bool:
+    def is_hung_for_long(self) -> bool:
         """Whether the disk has hung for longer than any other node waits for an answer."""
         return self._watched.stalled_seconds >= self._timing.transfer
-
-    def check_writes(self) -> None:
-        """Refuse a request that would wait for a hung disk, because such requests would use up their session's slots.
-
-        The error is a `DeadlineError`, after which every release leaves this node alone for a while.
-        """
-        if self.refuses_writes:
-            raise DeadlineError("This node's disk does not respond.")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from itertools import takewhile
 
@@ -69,6 +70,7 @@ from capsa.core.peers.rumours import ProbeFor, ProbePing
 from capsa.core.publications import ComparePublications, TradePublications
 from capsa.core.store.unclaimed import UnclaimedPuts
 from capsa.errors import (
+    DeadlineError,
     IntegrityError,
     NoSpaceError,
     NotFoundError,
@@ -78,7 +80,7 @@ from capsa.errors import (
     UnknownKindError,
 )
 from capsa.net.rpc import Answer
-from capsa.net.session import Handlers, Session
+from capsa.net.session import Handlers, MessageHandler, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.disk_watch import DiskWatch
@@ -177,17 +179,30 @@ class PeerHandlers(Component):
             session.retire()
             raise NotMemberError("This node belongs to no member of the network.")
         self._gossiper.prober.heard(session)
-        if isinstance(message, Put | PassOn | Claim | Release):
-            self._disk_watch.check_writes()
+        if self._disk_watch.is_hung_for_long:
+            return await self._handle_without_disk(handler, session, message, payload)
         return await handler(session, message, payload)
+
+    async def _handle_without_disk(
+        self, handler: MessageHandler, session: Session, message: Message, payload: memoryview
+    ) -> Answer:
+        """Answer a request while the disk hangs. Requests that waited for it would use up their session's slots.
+
+        Writes are refused at once, and other requests if they take long. The error is a `DeadlineError`, after which
+        every release leaves this node alone for a while.
+        """
+        if isinstance(message, Sync):
+            await self._gossiper.take_notice(session, message)
+        elif not isinstance(message, Put | PassOn | Claim | Release):
+            with suppress(TimeoutError):
+                async with asyncio.timeout(self._timing.hung_disk):
+                    return await handler(session, message, payload)
+        raise DeadlineError("This node's disk does not respond.")
 
     async def _ping(self, session: Session, message: Ping, payload: memoryview) -> Answer:
         return Pong(), ()
 
     async def _sync(self, session: Session, message: Sync, payload: memoryview) -> Answer:
-        if self._disk_watch.refuses_writes:
-            await self._gossiper.take_notice(session, message)
-            self._disk_watch.check_writes()
         return await self._gossiper.answer(session, message), ()
 
     async def _notice(self, session: Session, message: Notice, payload: memoryview) -> Answer:
