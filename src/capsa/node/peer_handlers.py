@@ -179,7 +179,8 @@ class PeerHandlers(Component):
             session.retire()
             raise NotMemberError("This node belongs to no member of the network.")
         self._gossiper.prober.heard(session)
-        if self._disk_watch.is_hung_for_long:
+        # A relayed connection needs no disk, and may be slow for other reasons.
+        if self._disk_watch.is_hung_for_long and type(message) not in RELAY_MESSAGES:
             return await self._handle_without_disk(handler, session, message, payload)
         return await handler(session, message, payload)
 

@@ -1,4 +1,4 @@
-"""Which nodes take blocks, by what they say of their space."""
+"""Which nodes take blocks, by what they say of their space, and which are asked for them first."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ import pytest
 
 from capsa.core.ids import NodeId
 from capsa.core.members.statements import NodeRecord
+from capsa.core.peers.disk_states import DiskState
 from capsa.node.blocks.placement import Placement
 
 BEN = NodeId(b"b" * 32)
@@ -28,6 +29,14 @@ def test_only_a_node_that_would_keep_them_gets_more_copies_than_wanted(
 ) -> None:
     record = NodeRecord(bytes(32), (), capacity, free, "", full, 1, "ben")
     members, links = Mock(record={BEN: record}.get), Mock(reachable=lambda: {BEN})
-    placement = Placement(members, links)
+    placement = Placement(members, links, Mock())
     assert placement.takers() == ({BEN} if takes else set())
     assert placement.spacious() == ({BEN} if spacious else set())
+
+
+def test_a_node_with_a_bad_disk_is_asked_for_a_block_last() -> None:
+    order = [Mock(node=name) for name in ("hung", "distrusted", "good")]
+    members = Mock(orders=lambda: Mock(of=lambda block: order))
+    links = Mock(reachable=lambda: {one.node for one in order}, distrusted=lambda node: node == "distrusted")
+    placement = Placement(members, links, Mock(states={"hung": DiskState.HUNG}))
+    assert placement.readers(bytes(32)) == ["good", "distrusted", "hung"]

@@ -10,6 +10,7 @@ from capsa.core.ids import BlockId, NodeId, OwnerId
 from capsa.core.members.statements import NodeRecord
 from capsa.core.store.owner_limits import is_scarce
 from capsa.node.members.membership import Members
+from capsa.node.peers.disks import PeerDisks
 from capsa.node.peers.links import Links
 
 
@@ -25,9 +26,10 @@ class Preference(Protocol):
 class Placement:
     """Chooses the nodes to store a block on or read it from, based on the current membership."""
 
-    def __init__(self, members: Members, links: Links) -> None:
+    def __init__(self, members: Members, links: Links, disks: PeerDisks) -> None:
         self._members = members
         self._links = links
+        self._disks = disks
 
     def preferring(self, home: NodeId, avoid: Container[NodeId] = ()) -> Preference:
         """Return a function that ranks holders, online or not, for blocks that the node `home` stored.
@@ -68,7 +70,10 @@ class Placement:
         return node in self.preferring(home)(block, (node,))[:copies]
 
     def readers(self, block: BlockId) -> list[NodeId]:
-        """Return the reachable nodes in the order in which to ask them for a block, the trusted ones first."""
+        """Return the reachable nodes in the order in which to ask them for a block.
+
+        Nodes whose disks hang or crawl come last, and before them the nodes that have recently failed to deliver.
+        """
         reachable = self._links.reachable()
         order = [one.node for one in self._members.orders().of(block) if one.node in reachable]
-        return sorted(order, key=self._links.distrusted)
+        return sorted(order, key=lambda node: (node in self._disks.states, self._links.distrusted(node)))

@@ -38,7 +38,7 @@ class ReplicationStack:
     def __init__(self, context: NodeContext, peers: PeerStack, probe: MachineProbe | None = None) -> None:
         context.storage.copy_rule = peers.members.copy_rule
         self.transfers = transfers = TransferTotals()
-        self.placement = placement = Placement(peers.members, peers.links)
+        self.placement = placement = Placement(peers.members, peers.links, peers.disks)
         self.fetcher = fetcher = Fetcher(context, peers, placement, transfers)
         self.pause = Pause(context, probe)
         self.pause.on_resumed = self._accept_again

@@ -17,6 +17,7 @@ from capsa.api.files.remove import remove
 from capsa.api.home.connection import CommandContext
 from capsa.api.results import File
 from capsa.client.scan.jobs import Job, PutOptions
+from capsa.core.control.status import Holders, HoldersReply
 from capsa.core.health.files import Safety
 from capsa.errors import IncompleteError, NotFoundError, UnreachableError
 from capsa.testing.swarm.coverage import Coverage
@@ -119,10 +120,11 @@ class ServersSimulation:
         job = Job(action.path, partial(Content, data), len(data))
         sick = [other for other in servers.reached_by(home) if other in servers.sick]
         copies = min(self._plan.copies, len(servers.reached_by(home)) - len(sick))
+        is_bounded = copies > 0 and not (sick and await self._needs_sick_node(action, connection))
         bound = bound_seconds(copies * len(data), BYTES_PER_SECOND, detection_seconds=servers.detection_seconds(home))
         files, options = connection.files(), PutOptions(new_version=True, needs_holder=copies > 0)
         files.catalog.needs_holder = options.needs_holder
-        async with ending_within(bound if copies else None, f"a write on {home}"):
+        async with ending_within(bound if is_bounded else None, f"a write on {home}"):
             [stored] = [one async for one in files.put([job], options)]
         if stored.error is not None:
             violated(Invariant.CAN_PUT, f"{home}: {stored.error.message}")
@@ -135,6 +137,15 @@ class ServersSimulation:
             # The read may be refused.
             with suppress(IncompleteError, UnreachableError):
                 await servers.command(other, partial(self._check_fresh, action, written))
+
+    async def _needs_sick_node(self, action: Action, connection: CommandContext) -> bool:
+        """Whether no healthy node has the path's current version, from which a new version inherits its privacy."""
+        if (current := (await (await connection.contents()).look_up(action.path)).current) is None:
+            return False
+        servers = self._servers
+        healthy = {servers.grid.members[home].device.node for home in servers.homes if home not in servers.sick}
+        reply = await connection.link.ask(Holders((current.cap.root,)), HoldersReply)
+        return healthy.isdisjoint(line.node for line in reply.nodes)
 
     async def _check_fresh(self, action: Action, written: Set[bytes], connection: CommandContext) -> None:
         """Check that a node with a bad disk delays a read, or shows the version that was just written."""
