@@ -41,8 +41,10 @@ _QUICK: Final = replace(
 )
 _HASTY: Final = replace(_QUICK, repair_after=1.0)
 _SETTLING_SECONDS: Final = 25.0
-BYTES_PER_SECOND: Final = 12.5e6
-_LOCAL_NETWORK: Final = Link(latency_s=0.0005, bandwidth_bytes_per_s=BYTES_PER_SECOND)
+_BYTES_PER_SECOND: Final = 12.5e6
+_REMOTE_BYTES_PER_SECOND: Final = 125_000.0
+_BETWEEN_SITES: Final = Link(latency_s=0.02)
+_LOCAL_NETWORK: Final = Link(latency_s=0.0005, bandwidth_bytes_per_s=_BYTES_PER_SECOND)
 _DISK_DETECTION_SECONDS: Final = _QUICK.slow_disk + 2 * _QUICK.hung_disk
 """How long a write may wait for a bad disk that its node does not know of yet."""
 _SILENCE_DETECTION_SECONDS: Final = _SETTLING_SECONDS + 2 * _QUICK.ask
@@ -112,6 +114,8 @@ class Servers(Machines):
             self.host(home).disk.has_journals = False
         for pair in combinations(homes, 2):
             world.network.set_link(*pair, _LOCAL_NETWORK)
+        self.bytes_per_second = _BYTES_PER_SECOND
+        """The bandwidth of the slowest connection."""
         self._folders = {home: create_data_directory(self.grid, home, scratch / home) for home in homes}
         self.cut_off = frozenset[str]()
         self.sick: dict[str, set[str]] = {}
@@ -124,6 +128,14 @@ class Servers(Machines):
         running = [home for home in self.homes if self.host(home).running]
         sides = ([home for home in running if (home in self.cut_off) == side] for side in (False, True))
         return [side for side in sides if side]
+
+    def move_to_remote_site(self, home: str) -> None:
+        """Put a node behind a slow connection, which its sessions with all other nodes share."""
+        others = [other for other in self.homes if other != home]
+        for other in others:
+            self.world.network.set_link(home, other, _BETWEEN_SITES)
+        self.world.network.slow_down(home, others, _REMOTE_BYTES_PER_SECOND)
+        self.bytes_per_second = _REMOTE_BYTES_PER_SECOND
 
     def split(self, *cut_off: str) -> None:
         """Let these nodes reach only each other; without any, heal the network."""

@@ -29,6 +29,7 @@ class ActionKind(StrEnum):
     STOP = "stop a node cleanly"
 
 
+_SEEDS_PER_REMOTE_SITE: Final = 5
 _SICKNESSES: Final = (ActionKind.HANG, ActionKind.CRAWL, ActionKind.STOP)
 """The faults that are followed at once by writes on another node, which must not wait for the affected node."""
 
@@ -53,6 +54,8 @@ class ServersPlan(Struct, frozen=True):
     actions: tuple[Action, ...]
     repairs_soon: bool
     """Whether offline nodes count as lost, which starts repairs, before the run's comparison of nodes, or never."""
+    has_remote_site: bool = False
+    """Whether the last node is at another site, behind a slow connection."""
 
 
 def draw_servers(seed: int) -> ServersPlan:
@@ -66,7 +69,14 @@ def draw_servers(seed: int) -> ServersPlan:
         Action(kind, rng.choice(homes), rng.choice(_PATHS)) for kind in (ActionKind.PUT, *drawn, ActionKind.COMPARE)
     )
     actions = _add_sicknesses(actions, homes, seeded_rng(seed, "sick servers"))
-    return ServersPlan(seed, homes, rng.randrange(1, len(homes)), actions, repairs_soon=rng.random() < 0.3)
+    return ServersPlan(
+        seed,
+        homes,
+        rng.randrange(1, len(homes)),
+        actions,
+        repairs_soon=rng.random() < 0.3,
+        has_remote_site=seed % _SEEDS_PER_REMOTE_SITE == _SEEDS_PER_REMOTE_SITE - 1,
+    )
 
 
 def _add_sicknesses(actions: Sequence[Action], homes: Sequence[str], rng: random.Random) -> tuple[Action, ...]:
@@ -83,5 +93,7 @@ def _add_sicknesses(actions: Sequence[Action], homes: Sequence[str], rng: random
 def describe_servers(plan: ServersPlan) -> Iterator[str]:
     """Yield a line that describes the cluster, and a line for each action."""
     yield f"{', '.join(plan.homes)}; {plan.copies} copies besides the writer's{'; repairs soon' * plan.repairs_soon}"
+    if plan.has_remote_site:
+        yield f"{plan.homes[-1]} is behind a slow connection"
     for action in plan.actions:
         yield f"{action.home} {action.kind}{f' ({action.path})' * (action.kind in (ActionKind.PUT, ActionKind.REMOVE))}"

@@ -22,7 +22,7 @@ from capsa.core.health.files import Safety
 from capsa.errors import IncompleteError, NotFoundError, UnreachableError
 from capsa.testing.swarm.coverage import Coverage
 from capsa.testing.swarm.results import RunResult, run_simulation
-from capsa.testing.swarm.servers.cluster import BYTES_PER_SECOND, TICK_SECONDS, Answers, Servers, ask_everything
+from capsa.testing.swarm.servers.cluster import TICK_SECONDS, Answers, Servers, ask_everything
 from capsa.testing.swarm.servers.plans import Action, ActionKind, ServersPlan
 from capsa.testing.swarm.violations import Invariant, bound_seconds, ending_within, violated
 from capsa.testing.swarm.years.folders import scratch_folder
@@ -42,6 +42,8 @@ class ServersSimulation:
         self._plan = plan
         self._done = done
         self._servers = Servers(world, plan.homes, plan.copies, scratch, repairs_soon=plan.repairs_soon)
+        if plan.has_remote_site:
+            self._servers.move_to_remote_site(plan.homes[-1])
         self._seen = set[bytes]()
         """The ids of the versions that a later writer of their path has seen, or whose conflict was acknowledged."""
 
@@ -121,7 +123,8 @@ class ServersSimulation:
         sick = [other for other in servers.reached_by(home) if other in servers.sick]
         copies = min(self._plan.copies, len(servers.reached_by(home)) - len(sick))
         is_bounded = copies > 0 and not (sick and await self._needs_sick_node(action, connection))
-        bound = bound_seconds(copies * len(data), BYTES_PER_SECOND, detection_seconds=servers.detection_seconds(home))
+        detection_seconds = servers.detection_seconds(home)
+        bound = bound_seconds(copies * len(data), servers.bytes_per_second, detection_seconds=detection_seconds)
         files, options = connection.files(), PutOptions(new_version=True, needs_holder=copies > 0)
         files.catalog.needs_holder = options.needs_holder
         async with ending_within(bound if is_bounded else None, f"a write on {home}"):
