@@ -9,6 +9,7 @@ import pytest
 
 from capsa.client.outages import OUTAGE_SECONDS
 from capsa.client.scan.jobs import PutOptions
+from capsa.core.claims import ClaimItem
 from capsa.core.control.commands import Kept, StoreBlocks
 from capsa.core.control.status import Peers, PeersReply
 from capsa.core.ids import block_id
@@ -23,14 +24,15 @@ pytestmark = pytest.mark.full
 
 MEGABIT = 125_000
 BLOCK_SIZE = 2**20
+REAL_TIMING = Timing()
 
 
 class Household:
     """Ann, who keeps nothing for others, and her friends. Their nodes have the timeouts of real nodes."""
 
-    def __init__(self, world, *friends, copies=1):
+    def __init__(self, world, *friends, copies=1, timing=REAL_TIMING):
         self.world, self.friends = world, friends
-        self.grid = Grid(world, [*friends, "ann"], bare=["ann"], copies=copies, timing=Timing())
+        self.grid = Grid(world, [*friends, "ann"], bare=["ann"], copies=copies, timing=timing)
         self.crossed = Counter()
         """The bytes that Ann has sent ("up") and received ("down")."""
         self.awaited = []
@@ -44,6 +46,9 @@ class Household:
 
     async def start(self, rate):
         await self.grid.gather()
+        self.slow_down(rate)
+
+    def slow_down(self, rate):
         self.world.network.slow_down("ann", self.friends, rate)
         self.crossed.clear()
 
@@ -129,7 +134,11 @@ def test_a_reply_with_many_small_blocks_is_not_discarded_while_it_arrives():
 def test_a_transfer_just_above_the_slowest_rate_goes_on_for_half_an_hour_and_both_nodes_stay_alive(direction):
     async def main(world):
         house = Household(world, "ben")
-        await house.start(1.2 * SLOWEST_RATE)
+        await house.grid.gather()
+        # The connection is fast at first, so Ben sends large frames, behind which his pongs then wait for a minute.
+        await house.give_friends(earlier := house.blocks(1))
+        await house.grid.run("ann", lambda client: fetch(client, earlier))
+        house.slow_down(1.2 * SLOWEST_RATE)
         blocks, states, ended = house.blocks(8), set(), asyncio.Event()
 
         async def watch(client):
@@ -188,6 +197,27 @@ def test_an_upload_waits_out_an_outage_of_two_minutes_and_sends_the_rest_once(ne
         assert stored.durable == 2
         assert house.awaited == [["ben"]]
         assert house.crossed["up"] < 1.7 * len(data), "The tiny blocks of a simulation add a third."
+
+    simulate(main, 1)
+
+
+@pytest.mark.parametrize(
+    ("timing", "seconds"), [(REAL_TIMING, 120), (Timing(transfer=12.0), 14)], ids=["gone", "timed out"]
+)
+def test_after_an_outage_the_command_and_the_repair_do_not_both_send_the_blocks(timing, seconds):
+    async def main(world):
+        house = Household(world, "ben", timing=timing)
+        await house.start(10 * MEGABIT)
+        blocks = house.blocks(12)
+        item = ClaimItem(bytes(16), 1, 0, tuple(blocks), (BLOCK_SIZE,) * len(blocks))
+
+        async def work(client):
+            await store(client, blocks, copies=0)
+            house.cut("ben", after=1, seconds=seconds)
+            return await client.files.catalog.recorder.signer.commit(0, [item])
+
+        assert await house.patiently(work) == (2,)
+        assert house.crossed["up"] < 17 * BLOCK_SIZE, "One interrupted message of four blocks may be sent again."
 
     simulate(main, 1)
 

@@ -176,7 +176,7 @@ class BlockSender(Component):
             refusals.discard(node)
 
     def clear_timeouts(self, node: NodeId) -> None:
-        """Forget that a node timed out, because it has reconnected or its disk responds again."""
+        """Forget that a node timed out, because its disk responds again."""
         self._silent.discard(node)
         self._forwarding_timed_out.discard(node)
 

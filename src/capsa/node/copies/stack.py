@@ -75,7 +75,6 @@ class ReplicationStack:
     def on_connected(self, session: Session) -> None:
         """Notify the replication jobs that a peer has connected, so that work that waited for it continues."""
         self.sender.clear_refusals(session.peer.node)
-        self.sender.clear_timeouts(session.peer.node)
         self.auditor.on_connected(session.peer.node)
         self.census.on_connected(session.peer.node)
         self.replicator.wake()
