@@ -72,6 +72,7 @@ def test_a_seed_is_the_same_each_time(seed):
         pytest.param(931079, id="the index of a disk must survive a power cut, because its listing is incomplete"),
         pytest.param(931120, id="a drill misses objects that are not listed"),
         pytest.param(931151, id="every read of the newest state fails"),
+        pytest.param(934058, id="objects that are not listed keep their parity"),
     ],
 )
 def test_a_seed_that_has_found_a_fault(seed):

@@ -414,7 +414,10 @@ class TargetCollector(Component):
                 # The parity files are listed first, because each is written after the file that it protects.
                 parity, existing = await list_sizes(requests, folder), await list_sizes(requests, originals)
                 for path in parity:
-                    if prefix_of(path) == prefix and protected_path(path) not in existing:
+                    if prefix_of(path) != prefix or (original := protected_path(path)) in existing:
+                        continue
+                    # A listing can be incomplete, so the protected file is asked for by name.
+                    if original is None or await requests.get(original, 0, 1) is None:
                         await requests.delete(path)
 
     async def _delete_unused_prefixes(self, connection: TargetConnection, used: str, ripe: float) -> None:
