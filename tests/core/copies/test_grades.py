@@ -86,3 +86,10 @@ def test_the_stored_count_is_frozen():
 def test_the_one_wanted_copy_of_a_backup_without_local_copy_waits_for_nothing():
     claim, statuses = ClaimRange(b"", 2, 2, 1), {"laptop": HolderStatus.PRESENT}
     assert grade_other(claim, {"me": ALL}, statuses, home="laptop", me="me") is UNCOPIED
+
+
+def test_all_computers_agree_that_a_lost_computers_file_is_on_only_one_of_them():
+    claim, statuses = ClaimRange(b"", 2, 2, 1), {"n1": HolderStatus.LOST, "n2": HolderStatus.PRESENT}
+    for me in ("n2", "n3"):
+        computers = {"n1", "n2", "n3"} - {me}
+        assert grade_other(claim, {"n2": ALL}, statuses, home="n1", me=me, computers=computers) is ALONE

@@ -172,7 +172,8 @@ def grade_other(
         return Grade.ALONE if claim.copies and not is_as_asked else Grade.UNCOPIED
     counted = claim if home in computers else replace(claim, offloaded=True, without_local_copy=True)
     if (copies := count_other(counted, held, statuses, home=home)).under_replicated:
-        return Grade.SHORT
+        # Another of the owner's computers that has a block's only copy reports that, and this one must agree.
+        return Grade.SHORT if all(have_all(counting - {other}) for other in computers) else Grade.ALONE
     answering = {node for node in counting if statuses[node] is HolderStatus.PRESENT}
     readers = {me, *(computers & answering if copies.offline else ())}
     return Grade.SAFE if all(have_all(answering - {reader}) for reader in readers) else Grade.ASLEEP
