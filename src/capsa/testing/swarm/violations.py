@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import asynccontextmanager, contextmanager
 from enum import StrEnum
 from typing import Final, NoReturn
+
+from capsa.runtime import loop_time
 
 _OVERHEAD_SECONDS: Final = 2.0
 """The time for the round trips and disk writes of an operation without data."""
@@ -95,3 +97,14 @@ async def ending_within(seconds: float | None, operation: str) -> AsyncIterator[
         if not deadline.expired():
             raise
         violated(Invariant.LIVENESS, f"{operation} has not ended after {seconds:.1f} s")
+
+
+@contextmanager
+def checking_duration(bound: Callable[[], float], operation: str) -> Iterator[None]:
+    """Like `ending_within`, for an operation whose bound is known only once it has ended or was cancelled."""
+    began = loop_time()
+    try:
+        yield
+    finally:
+        if (seconds := loop_time() - began) > bound():
+            violated(Invariant.LIVENESS, f"{operation} has taken {seconds:.0f} s, with a bound of {bound():.0f} s")

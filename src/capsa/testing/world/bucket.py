@@ -19,7 +19,7 @@ from capsa.errors import NoSpaceError
 from capsa.runtime import loop_time
 from capsa.stores.bucket.base import BucketError, BucketRefusedError, ObjectInfo, UnreadableError
 from capsa.stores.bucket.lag import CUT_TAIL_SIZE
-from capsa.stores.bucket.pacing import Pacer, current_attempt
+from capsa.stores.bucket.pacing import RATE_MIN, Pacer, current_attempt
 
 _THROTTLED_SECONDS: Final = 15.0
 """How long a request waits after it has hit a rate limit."""
@@ -197,6 +197,10 @@ class SimService:
 
         self.lag = lambda name: (delay(0.1), delay(0.9 if f"/{OBJECTS}/" in name else 0.2))
         self.fault_share = 0.02
+
+    def draw_bandwidth(self, rng: random.Random) -> None:
+        """Give half of the services a slow connection, whose rate is at least the slowest that capsa waits for."""
+        self.uplink.rate = self.downlink.rate = rng.choice((math.inf, math.inf, 1.25 * RATE_MIN, 10 * RATE_MIN))
 
     async def travel(self) -> None:
         """Simulate the network delay of a request or response, which may randomly be throttled, dropped or hang."""

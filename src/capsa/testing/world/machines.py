@@ -18,7 +18,9 @@ T = TypeVar("T")
 
 PATIENCE_SECONDS: Final = 90.0
 """The time after which a simulated user cancels a command."""
-REMOTE_PATIENCE_SECONDS: Final = 900.0
+REMOTE_FAULT_SECONDS: Final = 900.0
+"""How long a remote's delays, hung requests and outages may add to a command."""
+REMOTE_PATIENCE_SECONDS: Final = 3600.0
 """How many seconds a simulated user waits for a command that uses a slow remote target."""
 
 

@@ -205,6 +205,7 @@ class MediaSet:
             cluster.patience_s = REMOTE_PATIENCE_SECONDS
             remote.service = SimService(rng := seeded_rng(cluster.plan.seed, "remote of years"))
             remote.service.misbehave(_LAG_SECONDS[0] if cluster.plan.friends else rng.choice(_LAG_SECONDS))
+            remote.service.draw_bandwidth(seeded_rng(cluster.plan.seed, "bandwidth of the remote"))
             remote.service.cut_end = seeded_rng(cluster.plan.seed, "cut uploads").choice(list(CutEnd))
         self.clones: dict[str, Medium] = {}
         """For each cloned disk, by name, whichever of the original and the clone is not in use."""

@@ -33,14 +33,14 @@ from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import Subfolder
 from capsa.stores.targets.directory import OutOfReachError
 from capsa.stores.targets.states import list_states
-from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.swarm.violations import Invariant, bound_seconds, checking_duration, violated
 from capsa.testing.swarm.years.cluster import Cluster, Command, slot_of
 from capsa.testing.swarm.years.model import Model
 from capsa.testing.swarm.years.oracle import DataView, NodeData
 from capsa.testing.swarm.years.plans import ActionKind, Feature, RareEvent
 from capsa.testing.swarm.years.restores import Restores
 from capsa.testing.world.bucket import SimRemote, SimService
-from capsa.testing.world.machines import REMOTE_PATIENCE_SECONDS
+from capsa.testing.world.machines import REMOTE_FAULT_SECONDS, REMOTE_PATIENCE_SECONDS
 from capsa.testing.world.places import SimDrive
 from capsa.testing.world.sources import seeded_rng
 from capsa.testing.world.targets import add_drive, parity_file_of, recover_from_drive
@@ -71,6 +71,7 @@ class Targets:
         self._drive = model.drive
         self._service = SimService(seeded_rng(cluster.plan.seed, "remote of years"))
         self._service.misbehave(_LAG_SECONDS)
+        self._service.draw_bandwidth(seeded_rng(cluster.plan.seed, "bandwidth of the remote"))
         if Feature.REMOTE in cluster.plan.features:
             cluster.patience_s = REMOTE_PATIENCE_SECONDS
         self._copied: dict[str, Snapshot] = {}
@@ -129,7 +130,8 @@ class Targets:
 
         async def work(connection: CommandContext) -> bool:
             own = {one.id: one for one in await list_snapshots(connection) if one.device == node and not one.damaged}
-            done = await sync_targets(connection, check=rng.random() < 0.2)
+            with checking_duration(self._bound_seconds, f"target sync at {how.home}"):
+                done = await sync_targets(connection, check=rng.random() < 0.2)
             self._cluster.log(f"  {[(one.state, one.failure) for one in done]}")
             self._last_advice = " ".join(one.advice for one in done)
             if is_current := [one.state for one in done] == ["current"]:
@@ -139,6 +141,10 @@ class Targets:
             return is_current
 
         return await self._cluster.command(how, work) is True
+
+    def _bound_seconds(self) -> float:
+        """Return how long an update may take that reads and writes everything that is on the drive now."""
+        return bound_seconds(2 * self._drive.size, self._service.uplink.rate, detection_seconds=REMOTE_FAULT_SECONDS)
 
     def expect(self, files: list[VersionEntry], snapshots: set[str]) -> None:
         """Keep a copy of the drive. The status has just said that these files and snapshots are on it."""
