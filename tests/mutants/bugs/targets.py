@@ -199,4 +199,18 @@ TARGETS: Final[tuple[Mutant, ...]] = (
         needs=_damage_is_repaired,
         workload=WORKLOAD,
     ),
+    mutant(
+        "a server counts as full only in words that capsa knows",
+        {Invariant.SPACE_RETURNS},
+        Edit("node/targets/keeper.py", "connection.failed_writes.mean_full = True", "raise"),
+        needs=lambda plan: _is_alone(plan) and plan.has(ActionKind.EMPTY_BIN),
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a cut upload is read to its end, or not at all",
+        {Invariant.NO_FALSE_ALARM, Invariant.BACKUP_HEALS},
+        Edit("stores/bucket/listing.py", ".may_lag and listed.size < name.size:", ".may_lag and False:"),
+        needs=lambda plan: _is_alone(plan) and REMOTE in plan.media and plan.has(ActionKind.UNPLUG),
+        workload=WORKLOAD,
+    ),
 )

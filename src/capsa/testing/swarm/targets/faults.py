@@ -27,6 +27,7 @@ from capsa.testing.swarm.targets.recoveries import Recoveries
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.cluster import QUICK, Cluster, Command
 from capsa.testing.swarm.years.plans import RareEvent
+from capsa.testing.world.bucket import CutEnd
 from capsa.testing.world.targets import parity_file_of
 
 _REQUESTS_MAX: Final = 60
@@ -86,6 +87,9 @@ class FaultInjector:
         """Unplug all disks of a computer at one of its next requests to them, or let a remote fail at a write."""
         if medium.name == REMOTE:
             medium.writes_left = rng.randrange(_WRITES_MAX)
+            if medium.service.cut_end is not CutEnd.READABLE:
+                # A random write is seldom the second half of an upload that nothing repeats.
+                medium.writes_left, medium.counted_names = 1, f"/{rng.choice((OBJECTS, OBJECTS, STATES))}/"
             return True
         places, left = self._cluster.grid.places(how.home), rng.randrange(_REQUESTS_MAX)
 

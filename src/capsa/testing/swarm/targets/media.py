@@ -80,6 +80,8 @@ class Medium:
         """The eventual consistency behaviour of this medium, if it is a remote."""
         self.writes_left = math.inf
         """The number of puts until an outage begins. An upload to a remote takes two, so it may be left truncated."""
+        self.counted_names = ""
+        """A text that the name of a put must contain to count against `writes_left`."""
 
     @property
     def is_bucket(self) -> bool:
@@ -135,7 +137,7 @@ class _Attachment(SimDrive):
         self._home = home
 
     def _begin_request(self, method: str, name: str) -> RequestFault | None:
-        if method == "put":
+        if method == "put" and self.medium.counted_names in name:
             self.medium.writes_left -= 1
             if self.medium.writes_left < 0:
                 self.medium.is_down, self.medium.writes_left = True, math.inf
