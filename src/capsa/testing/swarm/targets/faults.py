@@ -26,7 +26,7 @@ from capsa.testing.swarm.targets.plans import REMOTE
 from capsa.testing.swarm.targets.recoveries import Recoveries
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.cluster import QUICK, Cluster, Command
-from capsa.testing.swarm.years.plans import RareEvent
+from capsa.testing.swarm.years.plans import ActionKind, RareEvent
 from capsa.testing.world.bucket import CutEnd
 from capsa.testing.world.targets import parity_file_of
 
@@ -214,6 +214,10 @@ class FaultInjector:
         share = rng.choice((0.3, 0.7, 1.0))
         segments = {name for name in _names_in(medium, OBJECTS) if rng.random() < share}
         states = {name for name in _names_in(medium, STATES) if rng.random() < share}
+        # The spare copy of an unreadable state is used only if the listing confirms its size, so both faults together
+        # are real damage.
+        if self._cluster.plan.has(ActionKind.WEAR):
+            states.clear()
         medium.hidden = segments | rng.choice((states, set()))
         self._cluster.log(f"  {len(segments)} segments and {len(medium.hidden - segments)} states")
         intact, sick = medium.copy(), medium.copy()
