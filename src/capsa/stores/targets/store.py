@@ -194,7 +194,8 @@ class TargetStore(BucketStore):
 
     async def compare_after_opening(self) -> None:
         """Do what `compare` does, but reuse the listing that `open` has made if it had to build the index."""
-        if not self._is_listed or self._unlisted_objects:
+        # A damaged object that the first listing has taken in is only inspected after the second.
+        if not self._is_listed or self.skipped_objects:
             await self.compare()
             return
         alarm = self._lease.alarm
