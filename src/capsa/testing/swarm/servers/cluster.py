@@ -49,6 +49,7 @@ _DISK_DETECTION_SECONDS: Final = _QUICK.slow_disk + 2 * _QUICK.hung_disk
 """How long a write may wait for a bad disk that its node does not know of yet."""
 _SILENCE_DETECTION_SECONDS: Final = _SETTLING_SECONDS + 2 * _QUICK.ask
 """How long after a power failure a write may still wait for the silent node: until it is gone, and a dial has ended."""
+_DISK_LANES: Final = (Lane.DISK, Lane.READ, Lane.CARE)
 _CRAWLING_SECONDS: Final = (1.2, 4.0)
 """The range of the time for one job of a crawling disk."""
 
@@ -150,7 +151,7 @@ class Servers(Machines):
     def hang_disk(self, home: str) -> None:
         """Let a running node's disk hang: either only its writes, or its reads too."""
         self.sick.setdefault(home, set())
-        self.host(home).workers.hang(*self.world.rng.choice([(Lane.DISK,), (Lane.DISK, Lane.READ, Lane.CARE)]))
+        self.host(home).workers.hang(*self.world.rng.choice([(Lane.DISK,), _DISK_LANES]))
 
     def slow_disk_down(self, home: str) -> None:
         """Let a running node's disk crawl."""
@@ -168,7 +169,8 @@ class Servers(Machines):
             return
         for home in sick:
             self.end_disk_fault(home)
-            await self.host(home).workers.run(Lane.DISK, lambda: None)
+            for lane in _DISK_LANES:
+                await self.host(home).workers.run(lane, lambda: None)
         await self.settle()
 
     async def cut_power(self, home: str) -> None:

@@ -142,8 +142,13 @@ class ServersSimulation:
                 await servers.command(other, partial(self._check_fresh, action, written))
 
     async def _needs_sick_node(self, action: Action, connection: CommandContext) -> bool:
-        """Whether no healthy node has the path's current version, from which a new version inherits its privacy."""
-        if (current := (await (await connection.contents()).look_up(action.path)).current) is None:
+        """Whether a write must read something that no healthy node has: a catalog, or the path's current version."""
+        contents = await connection.contents()
+        try:
+            contents.check_whole("A write reads every catalog")
+        except IncompleteError:
+            return True
+        if (current := (await contents.look_up(action.path)).current) is None:
             return False
         servers = self._servers
         healthy = {servers.grid.members[home].device.node for home in servers.homes if home not in servers.sick}
