@@ -14,6 +14,8 @@ from capsa.runtime import loop_time
 OUTAGE_SECONDS: Final = 180
 """How long a command waits for a node, counted from the last time that the node was heard."""
 _POLL_SECONDS: Final = 1.0
+_WAITS_MAX: Final = 5
+"""How many outages one request waits for. The node that comes and goes may not be the one that it needs."""
 
 T = TypeVar("T")
 
@@ -35,13 +37,15 @@ class OutageWaiter:
         self._lock = asyncio.Lock()
         self._waits = 0
         """The number of waits that have ended."""
+        self._given_up = set[NamedNode]()
+        """The nodes that the last wait has awaited in vain, although the local node still lists them."""
 
     async def repeat(self, request: Callable[[], Awaitable[T]], lacks_node: Callable[[T], bool] = lambda _: False) -> T:
         """Return the result of an idempotent request, which is made again after each outage that has made it fail.
 
         The request has failed if it raises `UnreachableError`, or if `lacks_node` is true for its result.
         """
-        while True:
+        for _ in range(_WAITS_MAX):
             waits = self._waits
             try:
                 result = await request()
@@ -54,6 +58,7 @@ class OutageWaiter:
             else:
                 if not (lacks_node(result) and await self._wait(waits)):
                     return result
+        return await request()
 
     async def _wait(self, waits_before: int) -> bool:
         """Wait until a silent node returns or its time is up; return whether a wait has ended since the request began.
@@ -63,12 +68,13 @@ class OutageWaiter:
         if self.on_wait is None:
             return False
         async with self._lock:
-            if self._waits == waits_before and (awaited := await self._silent_nodes()):
+            if self._waits == waits_before and (awaited := await self._silent_nodes() - self._given_up):
                 self.on_wait(sorted(one.called for one in awaited))
-                silent = awaited
-                while awaited <= silent:
+                silent, deadline = awaited, loop_time() + OUTAGE_SECONDS
+                while awaited <= silent and loop_time() < deadline:
                     await asyncio.sleep(_POLL_SECONDS)
                     silent = await self._silent_nodes()
+                self._given_up = awaited & silent if loop_time() >= deadline else set()
                 self._waits += 1
         return self._waits != waits_before
 

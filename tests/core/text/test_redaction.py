@@ -45,3 +45,16 @@ def test_everything_that_may_be_a_secret_is_left_out(message, shown):
 def test_a_long_message_keeps_its_end():
     shown = redact_message("step failed: " * 100 + "the cause")
     assert len(shown) < 210 and shown.startswith("... ") and shown.endswith(" the cause")
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        'password "correct horse" rejected',
+        "500 'PASS CorrectHorse': command not understood",
+        "invalid token horse",
+        "<Password>horse</Password>",
+    ],
+)
+def test_the_word_after_a_label_without_a_colon_is_left_out(message):
+    assert "horse" not in redact_message(message).lower()

@@ -88,7 +88,7 @@ def test_parallel_downloads_cross_a_slow_connection_once(rate, size):
 def test_parallel_uploads_whose_progress_is_hidden_cross_a_slow_connection_once():
     async def story(server, requests):
         await concurrently(requests.send(str(number), [bytes(MIB)] * 16) for number in range(3))
-        assert server.bandwidth.carried == 48 * MIB
+        assert server.bandwidth.carried == pytest.approx(48 * MIB, rel=0.001)
 
     run(story)
 
@@ -98,7 +98,7 @@ def test_a_hidden_upload_gets_more_time_until_it_fits_and_the_next_one_gets_that
         await requests.send("first", [bytes(MIB)])
         before = server.bandwidth.carried
         await requests.send("second", [bytes(MIB)])
-        assert server.bandwidth.carried - before == MIB
+        assert server.bandwidth.carried - before == pytest.approx(MIB, rel=0.001)
 
     run(story, 2 * RATE_MIN)
 
@@ -182,5 +182,17 @@ def test_one_failing_object_on_a_server_that_answers_is_no_outage(failure):
         await requests.look_up("descriptor")
         server.failures["bad"] = failure
         assert await seconds_until_failure(requests.get("bad", 0, MIB)) < 10
+
+    run(story)
+
+
+def test_an_outage_during_a_hidden_upload_is_noticed_long_before_its_deadline():
+    async def story(server, requests):
+        await requests.look_up("descriptor")
+        server.failures[""] = None
+        upload = asyncio.create_task(seconds_until_failure(requests.send("large", [bytes(MIB)] * 16)))
+        await asyncio.sleep(2 * SILENCE_SECONDS)
+        assert server.pacer.outage_began is not None
+        assert await upload < OUTAGE_SECONDS + 3 * SILENCE_SECONDS
 
     run(story)

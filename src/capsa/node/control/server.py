@@ -175,6 +175,8 @@ class CommandHandlers(Component):
                     "Mount it for writing again. The system log shows whether the disk failed.",
                 )
             self.was_asked_to_change = True
+            if self._targets:
+                self._targets.note_writing(session)
         return await handler(session, message, payload)
 
     def closed(self, session: Session) -> None:

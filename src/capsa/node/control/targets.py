@@ -7,6 +7,7 @@ import os
 from bisect import bisect_right
 from pathlib import PurePath
 from typing import Final
+from weakref import WeakSet
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -58,6 +59,7 @@ class TargetHandlers(Component):
         self._keeper = keeper
         self._registry = keeper.registry
         self._jobs: dict[bytes, _Job] = {}
+        self._writers = WeakSet[Session]()
         self._relying: Session | None = None
         self._sole_claims: dict[str, list[ClaimId]] = {}
         """The claims that depend on a target for their only copy, by target id, cached during a paginated listing."""
@@ -74,9 +76,14 @@ class TargetHandlers(Component):
             t.AcknowledgeCorrections: self._acknowledge,
         }
 
+    def note_writing(self, session: Session) -> None:
+        """Record that a command changes data, and so may list a target for its own use."""
+        self._writers.add(session)
+
     def closed(self, session: Session) -> None:
         """End the tasks of a command that has ended: its user may want to unplug the disk."""
-        self._keeper.expire_listings()
+        if session in self._writers:
+            self._keeper.expire_listings()
         if self._relying is session:
             self._stop_relying()
         for ticket, job in list(self._jobs.items()):

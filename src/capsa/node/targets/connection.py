@@ -24,7 +24,7 @@ from capsa.errors import CapsaError, NotFoundError
 from capsa.node.context import Component, NodeContext
 from capsa.node.targets.parity_records import ParityRecords
 from capsa.runtime import concurrently, in_parallel, loop_time
-from capsa.stores.bucket.base import Bucket, BucketError, BucketRefusedError, MissingBucketError
+from capsa.stores.bucket.base import Bucket, BucketError, BucketRefusedError, MissingBucketError, copy_error
 from capsa.stores.bucket.pacing import Pacer, pacer_of
 from capsa.stores.bucket.requests import AT_ONCE, Requests
 from capsa.stores.targets.contents import Places, Subfolder, read_descriptor
@@ -153,6 +153,7 @@ class TargetConnection(Component):
         self._listing = asyncio.Lock()
         self._unused = asyncio.Event()
         self._absent_until = -math.inf
+        self._locating_failure: CapsaError | None = None
         self._prefixes: Sequence[str] | None = None
         """The target's subfolders whose block stores a read searches; None until the manifests have been listed."""
         self._reported_losses = set[BlockId]()
@@ -242,6 +243,7 @@ class TargetConnection(Component):
         self._prefixes, self._reported_losses = None, set()
         was_present, self.is_present = self.is_present, found is not None and found.id == self.id
         if found is None or not self.is_present:
+            self._locating_failure = copy_error(failure)
             raise failure
         # A disk that has returned may be an older copy of the target, so everything known about it is checked again.
         if not was_present:
@@ -454,8 +456,12 @@ class TargetConnection(Component):
         if not self.is_present:
             if loop_time() < self._absent_until:
                 raise absence_of(self.address.kind)
+            earlier_failure = self._locating_failure
             async with self._one_reader_first(self._locating):
                 if not self.is_present:
+                    # This reader shares the outcome of the one for which it has waited, instead of waiting again.
+                    if self._locating_failure is not None and self._locating_failure is not earlier_failure:
+                        raise copy_error(self._locating_failure)
                     await self.locate()
         try:
             data = await self._search(block, own_prefix)

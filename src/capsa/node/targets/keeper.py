@@ -8,7 +8,7 @@ from collections.abc import Collection, Coroutine, Mapping, Set
 from contextlib import suppress
 from typing import Any, Final
 
-from capsa.advice import advise
+from capsa.advice import Advice, advise
 from capsa.core.backup.settings import DAY
 from capsa.core.bucket.objects import short_id
 from capsa.core.catalog.heads import Head
@@ -49,7 +49,7 @@ from capsa.node.targets.writes import TargetWrites
 from capsa.runtime import TaskOwner, concurrently, loop_time
 from capsa.stores.bucket.base import BucketError, BucketRefusedError
 from capsa.stores.bucket.requests import Requests
-from capsa.stores.targets.contents import Places, create_target, read_descriptor, repair_descriptor
+from capsa.stores.targets.contents import Places, create_target, read_descriptor, repair_descriptor, with_target_options
 from capsa.stores.targets.directory import AbsentError, FolderFullError, OutOfReachError, RemoteAbsentError
 from capsa.stores.targets.reserve import try_to_fill
 from capsa.suppression import log_suppressed, suppress_and_log
@@ -402,7 +402,7 @@ class TargetKeeper(Component, TaskOwner):
             await self._note_failure(connection.id, _with_target_name(error, name).message)
             if await self.note_if_refused(connection.id, error) and connection.failed_writes.names:
                 error.advice += advise(
-                    "If the target is full, `capsa bin empty --target {name}` deletes your removed data from it.",
+                    "If the target is full, `capsa bin empty --target={name}` deletes your removed data from it.",
                     web="If the target is full, empty its bin.",
                     name=name,
                 )
@@ -750,4 +750,5 @@ def _with_target_name(error: CapsaError, name: str) -> CapsaError:
     for subject in ("The target", "The bucket"):
         message = message.replace(subject, name, 1) if message.startswith(subject) else message
     hint = _FULL_HINT if isinstance(error, NoSpaceError) and not isinstance(error, FolderFullError) else error.advice
+    hint = with_target_options(Advice.of(hint))
     return type(error)(message, hint) if message != error.message else error

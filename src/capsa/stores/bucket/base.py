@@ -29,6 +29,10 @@ class SilenceError(BucketError):
     """A request has timed out."""
 
 
+class ThrottledError(BucketError):
+    """The service has said that it gets too many requests."""
+
+
 class BucketRefusedError(BucketError):
     """The bucket cannot be used now, and an immediate retry would fail as well."""
 

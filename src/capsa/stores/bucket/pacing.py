@@ -12,6 +12,7 @@ import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
+from functools import partial
 from typing import Final
 
 from capsa.runtime import Signal, loop_time
@@ -115,7 +116,7 @@ class Direction:
 
     def __init__(self, *, shows_progress: bool, rate: float) -> None:
         self._shows_progress = shows_progress
-        self._rate = rate
+        self.rate = rate
         """The bytes per second that the next transfer is expected to reach if it runs alone."""
         self._parallel = _PARALLEL_FIRST
         self._admitted = 0
@@ -144,23 +145,23 @@ class Direction:
         self._sizes[attempt] = size
         for one, its_size in () if self._shows_progress else self._sizes.items():
             sharing_size = sum(min(other, its_size) for other in self._sizes.values())
-            one.allow_hidden(sharing_size / max(RATE_MIN, self._rate / _SLACK))
-        began, rate = loop_time(), self._rate
+            one.allow_hidden(sharing_size / max(RATE_MIN, self.rate / _SLACK))
+        began, rate = loop_time(), self.rate
         try:
             yield
         finally:
             del self._sizes[attempt]
         self._note_finished(size, max(loop_time() - began, 0.001), rate)
 
-    def note_timeout(self) -> None:
-        """Expect less of the connection, since it may have become slower."""
-        self._rate = max(RATE_MIN, self._rate / _SLACK)
+    def note_timeout(self, expected_rate: float) -> None:
+        """Expect less of the connection than a transfer did that has timed out, since it may have become slower."""
+        self.rate = max(RATE_MIN, min(self.rate, expected_rate / _SLACK))
         self._parallel = max(_PARALLEL_MIN, self._parallel // 2)
 
     def _note_finished(self, size: int, seconds: float, expected_rate: float) -> None:
         rate = size / seconds
         credible_rate = min(rate, _SLACK * expected_rate, _RATE_MAX)
-        self._rate = credible_rate if seconds >= _QUICK_SECONDS else max(self._rate, credible_rate)
+        self.rate = credible_rate if seconds >= _QUICK_SECONDS else max(self.rate, credible_rate)
         if seconds >= _QUICK_SECONDS and rate < _SHARE_RATE:
             self._parallel = max(_PARALLEL_MIN, min(self._parallel, int(rate * self._admitted / _SHARE_RATE)))
         elif self._admitted >= self._parallel:
@@ -180,6 +181,7 @@ class Pacer:
         rate = _FIRST_REMOTE_RATE if is_remote_target else _FIRST_RATE
         self.uploads = Direction(shows_progress=shows_uploads, rate=rate)
         self.downloads = Direction(shows_progress=shows_downloads, rate=rate)
+        self.hides_remote_uploads = is_remote_target and not shows_uploads
         self._is_remote_target = is_remote_target
         self._answered_at = -math.inf
         self._given_up_at = -math.inf
@@ -201,7 +203,7 @@ class Pacer:
             return
         async with (
             direction.admission(),
-            self._timed(answer_s, direction.count_running, direction.note_timeout) as attempt,
+            self._timed(answer_s, direction.count_running, partial(direction.note_timeout, direction.rate)) as attempt,
         ):
             with direction.measuring(attempt, size):
                 yield

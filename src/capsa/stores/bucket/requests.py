@@ -15,6 +15,7 @@ from capsa.core.bucket.budget import Usage, month_of
 from capsa.core.bucket.objects import OBJECTS
 from capsa.runtime import Clock, Entropy, flat_task_group, loop_time
 from capsa.stores.bucket.base import (
+    WAIT_HINT,
     Bucket,
     BucketError,
     BucketRefusedError,
@@ -24,7 +25,7 @@ from capsa.stores.bucket.base import (
     drive_seconds_of,
 )
 from capsa.stores.bucket.lag import ABSENCE_SECONDS, may_lag, poll, wait_until_shown
-from capsa.stores.bucket.pacing import BULK_SIZE_MIN, Direction, pacer_of
+from capsa.stores.bucket.pacing import BULK_SIZE_MIN, SILENCE_SECONDS, Direction, pacer_of
 
 R = TypeVar("R")
 
@@ -123,7 +124,13 @@ class Requests:
 
         async def attempt() -> str:
             self.usage.puts += 1
-            return await self._bucket.put(name, pieces)
+            if size < BULK_SIZE_MIN or not self._pacer.hides_remote_uploads:
+                return await self._bucket.put(name, pieces)
+            async with flat_task_group() as group:
+                watching = group.create_task(self._watch_connection())
+                etag = await self._bucket.put(name, pieces)
+                watching.cancel()
+            return etag
 
         size = sum(map(len, pieces))
         extra_s = _COMMIT_SECONDS if size >= BULK_SIZE_MIN else size / _SMALL_RATE
@@ -140,7 +147,7 @@ class Requests:
         size, tail = sum(map(len, pieces)), _tail_of(pieces)
 
         async def is_readable() -> bool:
-            found = await self._get(name, size - len(tail), size)
+            found = await self.get_once(name, size - len(tail), size)
             return found is not None and (found[0], found[1].size) == (tail, size)
 
         await wait_until_shown(is_readable)
@@ -175,7 +182,7 @@ class Requests:
 
         In an eventually consistent bucket, a missing object is first polled for a while.
         """
-        read = partial(self._get, name, start, stop)
+        read = partial(self.get_once, name, start, stop)
         if (found := await read()) or not self.may_lag:
             return found
         seconds_left = self._missing_since.setdefault(name, loop_time()) + ABSENCE_SECONDS - loop_time()
@@ -184,7 +191,9 @@ class Requests:
         self._unlisted.discard(name)
         return None
 
-    async def _get(self, name: str, start: int, stop: int) -> tuple[bytes, ObjectInfo] | None:
+    async def get_once(self, name: str, start: int, stop: int) -> tuple[bytes, ObjectInfo] | None:
+        """Like `get`, but do not wait for a missing object to appear."""
+
         async def attempt() -> tuple[bytes, ObjectInfo] | None:
             self.usage.gets += 1
             return await self._bucket.get(name, start, stop)
@@ -276,7 +285,7 @@ class Requests:
         async def delete_and_check() -> bool:
             # The deletion is repeated before each check, because a cloud drive may have several files of one name.
             await self._with_retries(attempt, 0.0)
-            return not self.may_lag or await self._get(name, 0, 1) is None
+            return not self.may_lag or await self.get_once(name, 0, 1) is None
 
         await wait_until_shown(delete_and_check)
         if self.may_lag:
@@ -312,6 +321,13 @@ class Requests:
         """
         may_wait = self._pacer.is_in_task(began) and not _is_refusal(error)
         return may_wait and await self._pacer.wait_for_answer(loop_time(), self._is_answering)
+
+    async def _watch_connection(self) -> None:
+        """Raise if an outage does not end during an upload, whose silence says nothing and whose deadline is far."""
+        while True:
+            await asyncio.sleep(SILENCE_SECONDS)
+            if not await self._pacer.wait_for_answer(loop_time(), self._is_answering):
+                raise UnansweredError("The bucket does not answer in time.", WAIT_HINT)
 
     async def _is_answering(self) -> bool:
         """Whether the service answers a small request, even if with a refusal."""

@@ -25,6 +25,7 @@ from capsa.stores.bucket.base import (
     Credentials,
     MissingBucketError,
     ObjectInfo,
+    ThrottledError,
 )
 from capsa.stores.bucket.pacing import Pacer, current_attempt
 
@@ -282,7 +283,8 @@ def _explain(text: str, *, writing: bool) -> CapsaError:
             "The bucket has reached its quota.", advise("Raise the quota, or run `capsa bin empty` on its node.")
         )
     if status >= "500" or status in ("408", "409", "429") or code == "RequestTimeout":
-        return BucketError(f"The bucket's service is busy or down ({said}).", WAIT_HINT)
+        kind = ThrottledError if status == "429" or code == "SlowDown" else BucketError
+        return kind(f"The bucket's service is busy or down ({said}).", WAIT_HINT)
     if code == "NoSuchBucket":
         return MissingBucketError("The bucket does not exist.", "Check its name, or create it at the service.")
     if code == "RequestTimeTooSkewed" or "too old" in message:

@@ -18,7 +18,8 @@ async def is_same_folder(original: Requests, other: Requests, token: bytes) -> b
     with suppress_and_log(CapsaError, reason="Without a proof, the other place counts as a copy."):
         try:
             await original.put(name, [token])
-            found = await other.get(name, 0, len(token))
+            # A mirror of the folder would get the file too, if it were given time.
+            found = await other.get_once(name, 0, len(token))
             is_same = found is not None and found[0] == token
         finally:
             await original.delete(name)

@@ -113,9 +113,16 @@ async def read_descriptor(places: Places, address: TargetAddress, *, is_glance: 
     except CapsaError as error:
         if address.kind is not S3_KIND:
             error.message = error.message.replace("The bucket", "The target", 1)
-        for option, ours in _OPTIONS.items():
-            error.advice = Advice(error.hint.replace(option, ours), error.advice.web)
+        error.advice = with_target_options(error.advice)
         raise
+
+
+def with_target_options(advice: Advice) -> Advice:
+    """Return the advice of a bucket's error with the options that a target has, in place of those of a node's store."""
+    text = advice.text
+    for option, ours in _OPTIONS.items():
+        text = text.replace(option, ours)
+    return advice if text == advice.text else Advice(text, advice.web)
 
 
 async def _read_descriptor(bucket: Bucket, *, is_glance: bool) -> Descriptor | None:

@@ -10,7 +10,15 @@ from collections.abc import Sequence
 from typing import Any
 
 from capsa.errors import NoSpaceError
-from capsa.stores.bucket.base import Bucket, BucketError, ObjectInfo, SilenceError
+from capsa.stores.bucket.base import (
+    Bucket,
+    BucketError,
+    BucketRefusedError,
+    ObjectInfo,
+    SilenceError,
+    ThrottledError,
+    UnansweredError,
+)
 from capsa.stores.targets.directory import AbsentError
 
 
@@ -19,9 +27,9 @@ class FailedWrites:
 
     def __init__(self) -> None:
         self.names = set[str]()
-        """The objects whose latest upload has ended with an error, rather than with a timeout or a disconnection."""
+        """The objects whose latest upload has ended with an error, other than a timeout, an absence or a rate limit."""
         self.mean_full = False
-        """Whether such an error is raised as `NoSpaceError`."""
+        """Whether such an error is raised as `NoSpaceError`, once it is a refusal or has been repeated."""
 
     def reset(self) -> None:
         """Forget the failures, and report further ones as they are."""
@@ -44,14 +52,16 @@ class WatchedBucket:
         return getattr(self._bucket, name)
 
     async def put(self, name: str, pieces: Sequence[bytes]) -> str:
+        has_failed_before = name in self._failed.names
         self._failed.names.discard(name)
         try:
             return await self._bucket.put(name, pieces)
-        except (AbsentError, SilenceError):
+        except (AbsentError, SilenceError, ThrottledError, UnansweredError):
             raise
         except BucketError as error:
             self._failed.names.add(name)
-            if self._failed.mean_full:
+            # A full server may end the connection or report an internal error, but then it does so at the retry too.
+            if self._failed.mean_full and (has_failed_before or isinstance(error, BucketRefusedError)):
                 raise NoSpaceError(error.message, error.advice) from None
             raise
 

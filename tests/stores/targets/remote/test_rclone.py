@@ -12,7 +12,7 @@ import pytest
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.errors import CapsaError, NoSpaceError
 from capsa.runtime import concurrently
-from capsa.stores.bucket.base import BucketError, BucketRefusedError, UnreadableError
+from capsa.stores.bucket.base import BucketError, BucketRefusedError, ThrottledError, UnreadableError
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.directory import OutOfReachError, RemoteAbsentError
 from capsa.stores.targets.remote.rclone import RcloneRemote
@@ -138,8 +138,8 @@ async def test_a_vanished_folder_is_absent_and_is_not_created_again(ask):
         ("googleapi: Error 403: The storage quota has been exceeded., storageQuotaExceeded", NoSpaceError, "full"),
         ("quotaLimitReached: Quota limit reached", NoSpaceError, "full"),
         ("upload failed: path/insufficient_space/..", NoSpaceError, "full"),
-        ("googleapi: Error 403: Quota exceeded for quota metric 'Queries', rateLimitExceeded", BucketError, "rate"),
-        ("too_many_write_operations/.", BucketError, "rate"),
+        ("googleapi: Error 403: Quota exceeded for quota metric 'Queries', rateLimitExceeded", ThrottledError, "rate"),
+        ("too_many_write_operations/.", ThrottledError, "rate"),
         ("couldn't fetch token: invalid_grant: maybe token expired?", BucketRefusedError, "login"),
         ('refresh with "rclone config reconnect a:": dial tcp: no such host', OutOfReachError, "out of reach"),
         ("x509: certificate has expired", BucketRefusedError, "certificate"),

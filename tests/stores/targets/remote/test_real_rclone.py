@@ -16,7 +16,7 @@ from urllib.parse import quote
 import pytest
 
 from capsa.errors import CapsaError, NoSpaceError
-from capsa.stores.bucket.base import BucketError, BucketRefusedError, UnreadableError
+from capsa.stores.bucket.base import BucketError, BucketRefusedError, ThrottledError, UnreadableError
 from capsa.stores.targets.directory import OutOfReachError, RemoteAbsentError
 from capsa.stores.targets.remote import rclone_process
 from capsa.stores.targets.remote.rclone import RcloneRemote
@@ -86,7 +86,7 @@ async def test_changes_on_the_server_are_seen_at_once(dav, bucket):
         (403, BucketRefusedError, "denies access"),
         (404, RemoteAbsentError, "not there"),
         (418, BucketError, "has failed"),
-        (429, BucketError, "limits the rate"),
+        (429, ThrottledError, "limits the rate"),
         (503, BucketError, "busy or down"),
         (0, BucketError, "lost its connection"),
     ],

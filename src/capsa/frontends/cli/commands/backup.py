@@ -58,7 +58,7 @@ from typing import Any, Final, cast
 
 from msgspec.structs import asdict, replace
 
-from capsa.advice import advise
+from capsa.advice import advise, at_terminal
 from capsa.api.backup.arguments import BackupArguments
 from capsa.api.backup.command import backup
 from capsa.api.backup.jobs.editing import continue_backup, read_schedules, stop_backup
@@ -239,7 +239,9 @@ async def _back_up_all(
         try:
             codes.append(await _back_up(dialogue, path, stored_path, how, exclude_files, screen))
         except CapsaError as error:
-            if isinstance(error, NoSpaceError):
+            if isinstance(error, NoSpaceError) and how.get("local_copy") == "yes":
+                error.advice = at_terminal("Free some space, or back up to a target with --local-copy no.")
+            elif isinstance(error, NoSpaceError):
                 await show_shortages(dialogue.connection, screen, is_disk_full=True)
             if len(sources) == 1:
                 raise

@@ -17,12 +17,13 @@ import msgspec
 
 from capsa.core.text.redaction import redact_message
 from capsa.errors import CapsaError, NoSpaceError
-from capsa.stores.bucket.base import WAIT_HINT, BucketError, BucketRefusedError, copy_error
+from capsa.stores.bucket.base import WAIT_HINT, BucketError, BucketRefusedError, ThrottledError, copy_error
 from capsa.stores.targets.directory import OutOfReachError
 
 NOT_FOUND: Final = "object not found"
 """The cause that rclone logs if the service has said that there is no such file."""
 CHECK_HINT: Final = "To test the remote, copy a large file to it and back with 'rclone copy -v'."
+_START_HINT: Final = "If the remote's configuration is wrong, 'rclone lsd REMOTE:' shows rclone's whole message."
 _LAST_MESSAGES: Final = 3
 _FAILED_REQUEST: Final = re.compile(
     r"(?:(GET|HEAD|Post|Delete) request (?:rcat |remove )?error|list failed): |(?=Get request open|Didn't finish)"
@@ -53,6 +54,9 @@ _CAUSES: Final[dict[str, CapsaError]] = {
     r"failed to load config file": BucketRefusedError(
         "rclone cannot read its configuration file.", "'rclone listremotes' shows what is wrong with it."
     ),
+    r"is it obscured": BucketRefusedError(
+        "A password in rclone's configuration is not in rclone's obscured form.", "Enter it again with 'rclone config'."
+    ),
     r"unknown (flag|command)": BucketRefusedError(
         "This version of rclone lacks an option that capsa needs.", "Install rclone 1.60 or later."
     ),
@@ -65,15 +69,16 @@ _CAUSES: Final[dict[str, CapsaError]] = {
     r"dial tcp|no such host|network is unreachable": OutOfReachError(
         "The target is out of reach: rclone cannot connect to its server."
     ),
-    r"rate ?limit ?exceeded|too[ _]many[ _](requests|write)|activityLimitReached|downloadQuotaExceeded": BucketError(
+    r"rate ?limit ?exceeded|too[ _]many[ _](requests|write)|activityLimitReached|downloadQuotaExceeded": ThrottledError(
         "The remote's service limits the rate of requests or transfers.", "Try again later. A running node does so."
     ),
     r"401 Unauthorized|error 401\b|invalid_grant|config reconnect|(expired|invalid)_access_token"
     r"|InvalidAuthenticationToken|unable to authenticate": BucketRefusedError(
         "The remote refuses rclone's login, which may have expired.",
-        "Log in again with 'rclone config reconnect REMOTE:', or correct the password with 'rclone config'.",
+        "Correct the password with 'rclone config', or log in to a cloud drive with 'rclone config reconnect REMOTE:'.",
     ),
-    r"403 Forbidden|error 403\b|permission denied|access ?denied|read-only file system": BucketRefusedError(
+    r"403 Forbidden|(error|status ?code:) 403\b"
+    r"|permission denied|access ?denied|read-only file system": BucketRefusedError(
         "The remote denies access to the target's files.", "The account must be allowed to read, write and delete them."
     ),
     r"413 (Request Entity|Payload|Content) Too Large": BucketRefusedError(
@@ -105,10 +110,10 @@ def is_undecryptable(cause: str) -> bool:
     return bool(_UNDECRYPTABLE.search(cause))
 
 
-def unknown_error(sentence: str, cause: str) -> BucketError:
+def unknown_error(sentence: str, cause: str, hint: str = CHECK_HINT) -> BucketError:
     """Return the error for a cause that `explain` does not know. It quotes the cause, without secrets."""
     quoted = redact_message(cause).rstrip(". ")
-    return BucketError(f"{sentence}: {quoted}." if quoted else f"{sentence}.", CHECK_HINT)
+    return BucketError(f"{sentence}: {quoted}." if quoted else f"{sentence}.", hint)
 
 
 class _Line(msgspec.Struct):
@@ -160,4 +165,6 @@ class RcloneLog:
     def explain_exit(self) -> CapsaError:
         """Return the error for a process that has exited by itself."""
         last = self._last_messages[-1] if self._last_messages else ""
-        return explain("\n".join(self._last_messages)) or unknown_error("rclone has stopped unexpectedly", last)
+        return explain("\n".join(self._last_messages)) or unknown_error(
+            "rclone has stopped unexpectedly", last, _START_HINT
+        )

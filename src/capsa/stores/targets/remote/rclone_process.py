@@ -21,7 +21,7 @@ from urllib.parse import quote
 from capsa.core.targets.rclone_location import RcloneLocation
 from capsa.errors import CapsaError, reason_of
 from capsa.runtime import loop_time, wait_at_most
-from capsa.stores.bucket.base import WAIT_HINT, BucketError, BucketRefusedError, copy_error
+from capsa.stores.bucket.base import WAIT_HINT, BucketRefusedError, SilenceError, copy_error
 from capsa.stores.bucket.pacing import current_attempt
 from capsa.stores.targets.remote.child import Child
 from capsa.stores.targets.remote.http2 import Exchange, Http2Client
@@ -261,7 +261,7 @@ class RcloneProcess:
         return not is_uploading and loop_time() - max(began, self._client.heard_at) >= _HANG_SECONDS
 
     def _kill(self) -> None:
-        self._failure = BucketError("rclone does not answer in time.", WAIT_HINT)
+        self._failure = SilenceError("rclone does not answer in time.", WAIT_HINT)
         self._client.close()
         self._child.kill()
 

@@ -11,7 +11,7 @@ from typing import Final, TypeAlias, TypeVar
 from capsa.core.targets.sftp_location import SftpLocation
 from capsa.errors import ProtocolError
 from capsa.runtime import Signal, loop_time, shielded
-from capsa.stores.bucket.base import BucketError, BucketRefusedError, UnansweredError, copy_error
+from capsa.stores.bucket.base import BucketError, BucketRefusedError, SilenceError, UnansweredError, copy_error
 from capsa.stores.bucket.pacing import SILENCE_SECONDS, Attempt
 from capsa.stores.targets.remote.child import Child
 from capsa.stores.targets.remote.sftp.packets import (
@@ -167,7 +167,7 @@ class Session:
             await self._child.close()
             self._failure = self._explain_end(self._child)
         except TimeoutError:
-            silence = BucketError if self._login.done() else UnansweredError
+            silence = SilenceError if self._login.done() else UnansweredError
             self._failure = silence("The target's server does not answer.", NETWORK_HINT)
         except ProtocolError as error:
             self._failure = BucketRefusedError(error.message, SERVER_HINT)
