@@ -67,6 +67,7 @@ def test_a_seed_is_the_same_each_time(seed):
         pytest.param(922087, id="a remote that a revoked computer has left behind is added again"),
         pytest.param(923036, id="a restored file is deleted again before any backup has seen it"),
         pytest.param(923059, id="another computer has removed the lost files that a target lacks"),
+        pytest.param(950157, id="another computer's new backup is imported while a listing is incomplete"),
         pytest.param(930131, id="only a drill fails to read an object"),
         pytest.param(930218, id="a drill fails to read an object of another computer"),
         pytest.param(931079, id="the index of a disk must survive a power cut, because its listing is incomplete"),

@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Container, Mapping, Sequence, Set
 from contextlib import suppress
 from functools import partial
-from typing import Protocol
+from typing import Final, Protocol
 
 from capsa.core.batches import batched
 from capsa.core.catalog.heads import Head
 from capsa.core.claims import ClaimPart, ReleaseNote, is_page_claim
 from capsa.core.control.targets import DeviceMark
-from capsa.core.ids import BlockId, Buffer, ClaimId, OwnerId, block_id
+from capsa.core.ids import ID_SIZE, BlockId, Buffer, ClaimId, OwnerId, block_id
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX, Sync
 from capsa.core.targets.state import TargetState
 from capsa.errors import IntegrityError, NotFoundError
@@ -30,6 +30,9 @@ from capsa.stores.bucket.base import BucketError
 from capsa.stores.targets.directory import AbsentError
 from capsa.stores.targets.states import States, list_states
 from capsa.stores.targets.store import TargetStore
+
+_MISSED_MAX: Final = 1024
+"""How many of the blocks and claim parts that an import has missed are remembered, to notice when they reappear."""
 
 
 class StoreWithReleases(BlockStore, Protocol):
@@ -147,7 +150,24 @@ class TargetRecovery(Component):
         """
         store.check_fully_listed()
         await store.salvage_again()
-        return await self._take_in(connection, store, states, progress)
+        heads = await self._take_in(connection, store, states, progress)
+        missed = sorted(progress.lacking)[:_MISSED_MAX]
+        if missed != await self.missed(connection, states.prefix):
+            key = _missed_key(connection, states.prefix)
+            await self._on_disk(self._state.database.set_value, key, b"".join(missed))
+        return heads
+
+    async def missed(self, connection: TargetConnection, prefix: str) -> list[BlockId]:
+        """Return some of the blocks and claim parts that the last `take_in` from a computer's folder did not find."""
+        saved = await self._on_disk(self._state.database.value, _missed_key(connection, prefix)) or b""
+        return [BlockId(saved[start : start + ID_SIZE]) for start in range(0, len(saved), ID_SIZE)]
+
+    async def has_missed_data(self, connection: TargetConnection, store: TargetStore, prefix: str) -> bool:
+        """Whether a store now has data that the last `take_in` did not find, as after an incomplete listing."""
+        if not (missed := await self.missed(connection, prefix)):
+            return False
+        has_part = not set(missed).isdisjoint(await store.parts(self._config.owner))
+        return has_part or len(await store.missing(missed)) < len(missed)
 
     async def _take_in(
         self,
@@ -326,3 +346,7 @@ class TargetRecovery(Component):
             if found := await read_blocks(store, batch):
                 await self._storage.store.put(blocks[batch[0]], list(found.items()))
                 progress.copied += sum(map(len, found.values()))
+
+
+def _missed_key(connection: TargetConnection, prefix: str) -> str:
+    return f"missed on target {connection.id} {prefix}"

@@ -372,9 +372,15 @@ class TargetUpdater(Component):
             return
         for prefix, states in (await connection.states(others)).authentic.items():
             taken = self._registry.get(connection.id).taken
-            if states.newest and str(states.newest.name) not in taken:
-                async with connection.using(prefix, compare=True) as store:
-                    if await self._recovery.take_in(connection, store, states, Progress()):
+            if states.newest is None:
+                continue
+            is_new = str(states.newest.name) not in taken
+            if not (is_new or await self._recovery.missed(connection, prefix)):
+                continue
+            async with connection.using(prefix, compare=True) as store:
+                if is_new or await self._recovery.has_missed_data(connection, store, prefix):
+                    heads = await self._recovery.take_in(connection, store, states, Progress())
+                    if heads and is_new:
                         await self._registry.change(connection.id, taken=(*taken, str(states.newest.name)))
 
     async def _follow_carried(self, connection: TargetConnection, found: StateListing, used: str) -> None:
@@ -393,7 +399,7 @@ class TargetUpdater(Component):
             if not is_ahead and prefix not in await connection.used_prefixes():
                 continue
             async with connection.using(prefix, compare=True) as store:
-                if is_ahead:
+                if is_ahead or await self._recovery.has_missed_data(connection, store, prefix):
                     await self._recovered.note(heads)
                     await self._recovery.take_in(connection, store, states, Progress())
                 else:
