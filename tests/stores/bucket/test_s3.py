@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from capsa.errors import CapsaError, NoSpaceError
 from capsa.installation import how_to_add
-from capsa.stores.bucket.base import BucketError, BucketRefusedError, Credentials, MissingBucketError
+from capsa.stores.bucket.base import BucketError, BucketRefusedError, Credentials, MissingBucketError, ThrottledError
 from capsa.stores.bucket.s3 import S3Bucket
 from tests.stores.bucket.service import KEY, error, s3_service
 
@@ -49,8 +49,8 @@ async def test_objects_are_written_read_listed_and_deleted(bucket, service):
 @pytest.mark.parametrize(
     ("answer", "kind", "cause"),
     [
-        (error(503, "SlowDown"), BucketError, "503 SlowDown"),
-        (error(429, "TooManyRequests", "request quota exceeded"), BucketError, "429"),
+        (error(503, "SlowDown"), ThrottledError, "503 SlowDown"),
+        (error(429, "TooManyRequests", "request quota exceeded"), ThrottledError, "429"),
         (error(400, "RequestTimeout"), BucketError, "busy"),
         ((200, b"<html>Please log in</html>", {}), BucketError, "cannot be reached"),
         (error(400, "ExpiredToken"), BucketRefusedError, "credentials"),
