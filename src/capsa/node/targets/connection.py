@@ -174,7 +174,7 @@ class TargetConnection(Component):
     @property
     def pacer(self) -> Pacer:
         """Return the pacer of the connection to a remote target. It is a new one for a drive or a bad address."""
-        with suppress(CapsaError):
+        with suppress_and_log(CapsaError, reason="Each request to the target reports that it cannot be opened."):
             return pacer_of(self._places.open(self.address))
         return Pacer()
 

@@ -129,7 +129,7 @@ class Direction:
 
     @asynccontextmanager
     async def admission(self) -> AsyncIterator[None]:
-        """Wait, in the order of arrival, until the connection has room for one more transfer."""
+        """Wait, in the order of arrival, until the bandwidth allows one more transfer."""
         async with self._turn:
             await self._freed.until(lambda: self._admitted < self._parallel)
             self._admitted += 1
