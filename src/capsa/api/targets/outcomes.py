@@ -148,7 +148,7 @@ def _explain(shortfall: Shortfall, line: TargetLine, *, has_revoked: bool) -> tu
             if has_revoked:
                 # An incomplete update passes on no releases, so a recovery may have brought claims that nothing needs.
                 advice += at_terminal("If `capsa verify` finds nothing missing, run `capsa repair --release-unneeded`.")
-            else:
+            elif not line.observed.is_older_copy:
                 # This computer may still claim the blocks of lost files that another computer has removed.
                 advice += at_terminal("If `capsa verify` finds nothing missing, run `capsa repair`.")
         case Shortfall.LOST_MEANWHILE:
