@@ -77,7 +77,7 @@ class TargetHandlers(Component):
         }
 
     def note_writing(self, session: Session) -> None:
-        """Record that a command changes data, and so may list a target for its own use."""
+        """Record that a command changes data, so that the targets' cached listings expire when it ends."""
         self._writers.add(session)
 
     def closed(self, session: Session) -> None:

@@ -123,7 +123,7 @@ class TargetWrites(Component):
     async def _on_any(
         self, attempt: Callable[[TargetConnection], Awaitable[None]], *, is_transfer: bool = False
     ) -> None:
-        """Try the targets in turn. `is_transfer` says that an attempt sends only the caller's own data."""
+        """Try a write on each target until one succeeds. With `is_transfer`, a remote upload has no time limit."""
         failures = dict[str, CapsaError]()
         deadline = asyncio.get_running_loop().time() + _PATIENCE_SECONDS
         for record in self._candidates():

@@ -323,7 +323,7 @@ class Requests:
         return may_wait and await self._pacer.wait_for_answer(loop_time(), self._is_answering)
 
     async def _watch_connection(self) -> None:
-        """Raise if an outage does not end during an upload, whose silence says nothing and whose deadline is far."""
+        """Probe the server during an upload that shows no progress, and raise if an outage lasts too long."""
         while True:
             await asyncio.sleep(SILENCE_SECONDS)
             if not await self._pacer.wait_for_answer(loop_time(), self._is_answering):
