@@ -14,35 +14,18 @@ import sys
 import tempfile
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from pathlib import Path
-from urllib.parse import urlsplit
 
-from benchmarks.network import meet
-from benchmarks.processes import FailedError, Home, Node, node, telling_failures
-from benchmarks.s3_servers.client import BUCKET, S3, connect
+from benchmarks.processes import FailedError, Node, telling_failures
+from benchmarks.s3_servers.client import S3, connect
+from benchmarks.storage_cluster import cluster, make_bucket, s3_of
 
 RATIO_MAX = 2
 _ONSET_SECONDS = 15.0
 """The time after the start of the hang in which writes may still be slow."""
 _PAUSE_SECONDS = 0.2
 _SIZE = 9000
-
-
-@contextmanager
-def cluster(folder: Path) -> Iterator[tuple[Node, ...]]:
-    """Run three hosts of one owner that each keep every file. The first one serves S3."""
-    first, kit = Home("store1", folder / "store1"), folder / "kit.txt"
-    first.run("--quiet", "init", "--name", first.name, "--copies", "2", "--no-passphrase")
-    with ExitStack() as stack:
-        nodes = [stack.enter_context(node(first, "--s3", "127.0.0.1:0"))]
-        first.run("kit", "--no-passphrase", "-o", kit)
-        for name in ("store2", "store3"):
-            home = Home(name, folder / name)
-            home.run("--quiet", "recover", "--kit", kit, "--name", name, "--replaces", "", "--no-passphrase")
-            nodes.append(stack.enter_context(node(home)))
-        meet(tuple(nodes))
-        yield tuple(nodes)
 
 
 @contextmanager
@@ -55,11 +38,6 @@ def hanging_disk(host: Node) -> Iterator[None]:
             yield
         finally:
             tracer.kill()
-
-
-async def make_bucket(s3: S3) -> None:
-    async with connect(s3) as line:
-        await line.ask("PUT", "")
 
 
 async def time_writes(s3: S3, seconds: float) -> list[float]:
@@ -84,8 +62,7 @@ def main() -> int:
         tempfile.TemporaryDirectory(prefix="capsa-bench-", dir=options.folder) as folder,
         cluster(Path(folder)) as (writer, _, sick),
     ):
-        key = writer.home.ask("access", "add", "bench", "--folder", BUCKET, "--can", "read,add,delete")
-        s3 = S3(urlsplit(key["s3"]).netloc, key["id"], key["secret"])
+        s3 = s3_of(writer)
         asyncio.run(make_bucket(s3))
         usual = asyncio.run(time_writes(s3, options.seconds))
         with hanging_disk(sick):
