@@ -446,6 +446,7 @@ def walk_the_way_back(walk: Walk, opened: tuple[str, ...]) -> None:
     drilled = run(walk.folder / "ann", "drill", *everything)
     assert drilled.code in (0, 4) and drilled.last["words_checked"], drilled  # 4 while copies are on their way
     walk.note("drill", everything)
+    has(walk("again", "join", "--kit", kit, "--no-passphrase")[0], "owner node network files answered warnings")
     has(walk("again", "recover", "--kit", kit, "--no-passphrase")[0], "owner node network files answered warnings")
     [third] = walk("third", "recover", card, "--phrase-file", phrase, "--name", "spare", *opened)
     has(third, "owner node files answered")

@@ -23,7 +23,7 @@ _TRANSLATED_PATH_OPTIONS: Final = ("what", "key", "keys", "prefix", "sources", "
 """The names of the options and arguments in which a local path is translated to its stored path."""
 _COMMANDS_WITH_NEW_PATHS: Final = ("put", "backup")
 """Commands that create stored paths, so that their arguments are not translated from local paths."""
-_STDIN_WITHOUT: Final = (("invite", "invite_file"), ("card", "kit", "source"))
+_STDIN_WITHOUT: Final = (("invite", "invite_file", "kit"), ("card", "kit", "source"))
 """Groups of alternative options. A command reads stdin if none of a group's options is given."""
 
 

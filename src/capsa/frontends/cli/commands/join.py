@@ -1,14 +1,20 @@
-"""`capsa join`: create a data directory with new keys, and join a network with an invite.
+"""`capsa join`: join a network, either as a new member with an invite, or as another computer of yours with a kit.
 
 If a member already has the name that you chose, `join` asks whether you are that member before it uses the invite,
-because a second computer of the same person needs [`recover`](#recover) instead. Without a terminal, `join` prints a
-warning and joins.
+because a second computer of the same person needs `--kit` instead. Without a terminal, `join` prints a warning and
+joins.
+
+With `--kit`, `join` adds a computer to the owner of that [recovery kit](#kit), such as a host of a storage cluster. A
+node of the network must answer; otherwise the exit status is 6, and no data directory is left behind. If the kit's
+addresses are out of date, also give a newer contact card as the argument. The command can be repeated in the same data
+directory. To take the place of a lost computer, use [`recover`](#recover).
 
 With `--again`, `join` uses the existing data directory and its keys, for [a member who is locked
 out](recovery.md#if-a-member-is-locked-out). It exits with status 6 unless the inviter's node then accepts the computer.
 It cannot undo the revocation of a computer, or a revocation by the leader.
 
-JSON: the same fields as `init`; with `--again`, only `admitted`
+JSON: the same fields as `init`; with `--kit`, `owner, network, node, files, answered, warnings[]`; with `--again`, only
+`admitted`
 """
 
 from __future__ import annotations
@@ -20,16 +26,20 @@ from typing import Final
 from capsa.advice import advise
 from capsa.api.home.addresses import explain_unusable
 from capsa.api.home.create import join_network, read_invite
+from capsa.api.home.recovery_phrase import wordlist
 from capsa.api.members.guest import direct_addresses
 from capsa.api.members.invite_preview import is_name_taken
 from capsa.api.members.reach import widest_reach
 from capsa.api.members.readmission import join_again
 from capsa.api.runtime import ThreadWorkers
+from capsa.core.keystore.recovery_phrase import PHRASE_WORDS
 from capsa.core.members.cards import Invite
 from capsa.core.members.statements import check_name
+from capsa.core.text.armour import SCHEME_INVITE, has_card, has_scheme
 from capsa.errors import NotFoundError, RefusedError, UsageError
 from capsa.frontends.cli.commands.init import new_home_root, show_new_home
-from capsa.frontends.cli.inputs import STDIN, read_pasted
+from capsa.frontends.cli.commands.recover import Recovery, prepare_recovery, read_kit, recovered_as_json, show_recovered
+from capsa.frontends.cli.inputs import STDIN, read_pasted, read_text
 from capsa.frontends.cli.keys.passphrases import new_passphrase
 from capsa.frontends.cli.keys.prompts import ask_whether, can_prompt, read_or_paste
 from capsa.frontends.cli.options import add_passphrase_options, expanded
@@ -38,12 +48,15 @@ from capsa.frontends.cli.runner import run
 from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
-    "You get your own encryption keys, so no other member can read your files. If no member is reachable now, run "
-    "'capsa up', and the node completes the join automatically."
+    "With an invite, you get your own encryption keys, so no other member can read your files. If no member is "
+    "reachable now, run 'capsa up', and the node completes the join automatically.\n\n"
+    "With --kit, this computer gets the keys of the kit's owner, and shares all files with that owner's other "
+    "computers. This adds a host to a storage cluster."
 )
 EXAMPLES: Final = (
     ("capsa join --name Ben --invite-file invite.txt", "join with the invite in a file"),
     ("capsa join --name Ben", "ask for the invite, which keeps it out of the shell's history"),
+    ("capsa join --kit kit.txt --name store2", "add this computer to your own, with the kit from 'capsa kit'"),
     ("capsa join --again invite.txt", "if members refuse this computer: become a member again, and keep its data"),
 )
 _NO_PUBLIC_ADDRESS: Final = advise(
@@ -58,19 +71,30 @@ def add_options(parser: ArgumentParser) -> None:
         "invite", nargs="?", metavar="INVITE", help="the invite, or a file that contains it (default or '-': stdin)"
     )
     parser.add_argument("--invite-file", type=expanded, metavar="FILE", help="read the invite from this file")
+    parser.add_argument(
+        "--kit", type=expanded, metavar="FILE", help="add a computer to the owner of this recovery kit ('-' for stdin)"
+    )
     who = parser.add_mutually_exclusive_group()
-    who.add_argument("--name", default="", metavar="NAME", help="your name in the network (default: user name)")
+    who.add_argument(
+        "--name", default="", metavar="NAME", help="your name (default: user name), or with --kit this computer's name"
+    )
     who.add_argument("--again", action="store_true", help="join the same network again, with your keys and data")
     add_passphrase_options(parser, making=True)
 
 
 def main(options: Namespace, screen: Screen) -> None:
-    """Create a data directory and join the invite's network, or with `--again` rejoin with the existing keys."""
+    """Create a data directory and join a network, or with `--again` rejoin with the existing keys."""
+    if options.kit is not None:
+        run(_add_computer(_prepare_with_kit(options, screen), screen))
+        return
     if options.again:
         run(_join_again(options, _invite_text(options), screen))
         return
     root = new_home_root(options)
-    invite = read_invite(_invite_text(options))
+    text = _invite_text(options)
+    if not has_scheme(SCHEME_INVITE, text) and wordlist().count(text) >= PHRASE_WORDS and has_card(text):
+        raise UsageError("This is a recovery kit, not an invite.", "To add a computer of its owner, use --kit FILE.")
+    invite = read_invite(text)
     # The name is checked first, so that the user does not type a passphrase in vain.
     name = check_name(options.name)
     run(_check_is_new(invite, name, screen))
@@ -86,6 +110,24 @@ def main(options: Namespace, screen: Screen) -> None:
         if widest_reach(direct_addresses(invite.card)) != "internet":
             screen.note(_NO_PUBLIC_ADDRESS.text)
         screen.note("If the invite's addresses are out of date, add any member's: 'capsa up --peer tcp://HOST:PORT'.")
+
+
+def _prepare_with_kit(options: Namespace, screen: Screen) -> Recovery:
+    if options.again or options.invite_file:
+        raise UsageError("--kit cannot be combined with --again or --invite-file.", "Leave out one of them.")
+    # The name is checked first, so that the user does not type a passphrase in vain.
+    check_name(options.name)
+    kit = read_text(options.kit)
+    if has_scheme(SCHEME_INVITE, kit) and wordlist().count(kit) < PHRASE_WORDS // 2:
+        raise UsageError("This is an invite, not a kit: it has no recovery words.", "Give it without --kit.")
+    return prepare_recovery(options, screen, *read_kit(kit, options.invite))
+
+
+async def _add_computer(recovery: Recovery, screen: Screen) -> None:
+    async with recovery as (_, home):
+        show_recovered(home, screen, with_ids=True)
+        screen.document(recovered_as_json(home))
+    screen.say(advise("\nThis computer has joined. Delete the kit's file, and start the node with `capsa up`.").text)
 
 
 async def _join_again(options: Namespace, invite: str, screen: Screen) -> None:

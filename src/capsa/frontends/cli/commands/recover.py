@@ -18,12 +18,12 @@ from argparse import ArgumentParser, Namespace
 from collections.abc import Iterator
 from contextlib import AbstractAsyncContextManager, contextmanager
 from functools import partial
-from typing import Final
+from typing import Final, TypeAlias
 
 from capsa.advice import advise, join_advice
 from capsa.api.backup.jobs.listing import list_backups
 from capsa.api.home.connection import CommandContext
-from capsa.api.home.create import FROM_DISK_HINT, is_home_of, recovering
+from capsa.api.home.create import FROM_DISK_HINT, RecoverySource, is_home_of, recovering
 from capsa.api.home.folder import DataDirectory
 from capsa.api.home.recovery_phrase import read_phrase, wordlist
 from capsa.api.members.replacement import NO_MEMBER_KNOWN, find_replaced, list_replaceable, replace_computer
@@ -62,11 +62,13 @@ from capsa.frontends.cli.runner import run
 from capsa.frontends.cli.start import connect_command, report_outage
 from capsa.frontends.cli.targets import add_bucket_options, bucket_arguments_of
 
+Recovery: TypeAlias = AbstractAsyncContextManager[tuple[CommandContext, RecoveredHome]]
+
 EXPLANATION: Final = (
     "This computer becomes another of your devices: it can list and fetch all your files, and files that you store "
-    "here appear on your other devices. So the command also adds a node to a cluster of your own computers. If the "
-    "network has other members, and fewer than three of them answer, the newest files may be missing. In that "
-    "case, repeat the command when more members are online.\n\n"
+    "here appear on your other devices. If the network has other members, and fewer than three of them answer, the "
+    "newest files may be missing. In that case, repeat the command when more members are online. To add a computer "
+    "when none was lost, 'capsa join --kit FILE' is enough.\n\n"
     "--from recovers from a target. That needs only the recovery words, and no member has to be online. The target is "
     "only read. Keep it connected until your files are restored. With a recovery kit or a contact card, --from also "
     "accepts the data directory of a failed computer, or the S3 prefix of a node that stored its data in a bucket, "
@@ -155,37 +157,47 @@ def main(options: Namespace, screen: Screen) -> Exit:
     else:
         entropy, offered = _read_words_and_optional_card(options, screen)
         source, card = run(find_source(options.source, bucket_arguments_of(options), entropy, offered))
+    recovery = prepare_recovery(options, screen, entropy, card, source)
+    return run(_recover(recovery, options.replaces, screen, verbose=options.verbose))
+
+
+def prepare_recovery(
+    options: Namespace, screen: Screen, entropy: bytes, card: ContactCard, source: RecoverySource | None = None
+) -> Recovery:
+    """Ask for the passphrase of the keys, and return the recovery, which starts when it is entered."""
+    root = home_root(options)
     known = is_home_of(root, OwnerKeys.from_entropy(entropy), card)
     if known:
         run(recover_keystore(root, entropy, options, screen))
     passphrase = None if known else new_passphrase(options, screen)
     on_outage = partial(report_outage, screen)
-    recovery = recovering(
-        root, entropy, card, name=options.name, passphrase=passphrase, source=source, on_outage=on_outage
-    )
-    return run(_recover(recovery, options.replaces, screen, verbose=options.verbose))
+    return recovering(root, entropy, card, name=options.name, passphrase=passphrase, source=source, on_outage=on_outage)
 
 
-async def _recover(
-    recovery: AbstractAsyncContextManager[tuple[CommandContext, RecoveredHome]],
-    replaces: str | None,
-    screen: Screen,
-    *,
-    verbose: bool,
-) -> Exit:
+def show_recovered(home: RecoveredHome, screen: Screen, *, with_ids: bool) -> None:
+    """Print the data directory, the number of files, who answered, and the warnings."""
+    if with_ids:
+        show_ids(home, screen)
+    else:
+        screen.result(f"home     {home.home}")
+    screen.result(f"files    {home.files}")
+    if home.computers and home.others == 1:
+        screen.result(f"answered {count_of(home.computers, 'other computer')} of yours")
+    elif home.others or home.answered:
+        screen.result(f"answered {home.answered} of {home.others} other members")
+    for warning in home.warnings:
+        (screen.note if home.complete else screen.warn)(warning)
+
+
+def recovered_as_json(home: RecoveredHome) -> dict[str, object]:
+    """Return the JSON fields that `recover` and `join --kit` have in common."""
+    return {**ids_of(home), "files": home.files, "answered": home.answered, "warnings": home.warnings}
+
+
+async def _recover(recovery: Recovery, replaces: str | None, screen: Screen, *, verbose: bool) -> Exit:
     async with recovery as (connection, home):
         shows_network = verbose or bool(home.others or home.answered)
-        if shows_network:
-            show_ids(home, screen)
-        else:
-            screen.result(f"home     {home.home}")
-        screen.result(f"files    {home.files}")
-        if home.computers and home.others == 1:
-            screen.result(f"answered {count_of(home.computers, 'other computer')} of yours")
-        elif home.others or home.answered:
-            screen.result(f"answered {home.answered} of {home.others} other members")
-        for warning in home.warnings:
-            (screen.note if home.complete else screen.warn)(warning)
+        show_recovered(home, screen, with_ids=shows_network)
         replaced, backups = None, Backups()
         try:
             name = await _ask_which_to_replace(connection, screen) if replaces is None else replaces
@@ -193,10 +205,9 @@ async def _recover(
             backups = await _name_backups(connection, screen)
         finally:
             # The data directory has been recovered even if these steps fail, so the result is still printed.
-            found = {"files": home.files, "answered": home.answered, "warnings": home.warnings}
             damaged = [snapshot[:SNAPSHOT_ID_SHOWN] for snapshot in home.damaged_snapshots]
             lacks = {"complete": home.complete, "missing": home.missing, "damaged_snapshots": damaged}
-            screen.document({**ids_of(home), **found, **lacks, "replaced": replaced, "backups": backups})
+            screen.document({**recovered_as_json(home), **lacks, "replaced": replaced, "backups": backups})
     if not home.complete:
         screen.warn((_INCOMPLETE if home.missing or home.damaged_snapshots else _MAYBE_INCOMPLETE).text)
     screen.say("")
@@ -315,15 +326,22 @@ def _read_words_and_card(options: Namespace, screen: Screen) -> tuple[bytes, Con
         return read_phrase(_phrase_text(options.phrase_file, screen)), card
     if options.phrase_file is not None:
         raise UsageError("A kit already has the recovery words.", "Leave out --kit or --phrase-file.")
-    kit = read_text(options.kit)
+    return read_kit(read_text(options.kit), options.card)
+
+
+def read_kit(kit: str, newer_card: str | None) -> tuple[bytes, ContactCard]:
+    """Return the master secret and the contact card in the text of a recovery kit; `UsageError` if one is missing.
+
+    `newer_card` replaces the kit's card. It is a card or an invite, or the name of a file with either.
+    """
     if has_scheme(SCHEME_CARD, kit) and wordlist().count(kit) < PHRASE_WORDS // 2:
         raise UsageError(
             "This is a contact card, not a kit: it has no recovery words.",
-            "Give it as CARD, and type the words when asked.",
+            advise("Give it as CARD to `capsa recover`, and type the words when asked."),
         )
     entropy = read_phrase(kit)
-    if options.card is not None:
-        return entropy, _card(_card_text(options.card))
+    if newer_card is not None:
+        return entropy, _card(_card_text(newer_card))
     try:
         return entropy, _card(kit)
     except UsageError as error:
