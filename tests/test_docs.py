@@ -16,6 +16,7 @@ import capsa
 from capsa.api.home.backup_settings import KEEP_SETTINGS
 from capsa.api.home.settings import SETTINGS_FILE, HomeSettings, read_settings
 from capsa.core.control.commands import COMMAND_MESSAGES
+from capsa.core.gossip.quorum import QUORUM_MESSAGES
 from capsa.core.keys import Label
 from capsa.core.members.secrets import SECRET_MESSAGES
 from capsa.core.mesh.messages import MESH_MESSAGES
@@ -42,7 +43,14 @@ PEERS = ROOT / "docs" / "specifications" / "peers.md"
 PAGES = find_pages(ROOT)
 COMMON_OPTIONS = {"--help", "--home", "--json", "--quiet", "--version", "--passphrase-file", "--no-passphrase"}
 """Options that the page on the command line explains once, for all commands."""
-NODE_MESSAGES = {*PEER_MESSAGES, *RELAY_MESSAGES, *PROBE_MESSAGES, *SECRET_MESSAGES, *PUBLICATION_MESSAGES}
+NODE_MESSAGES = {
+    *PEER_MESSAGES,
+    *RELAY_MESSAGES,
+    *PROBE_MESSAGES,
+    *SECRET_MESSAGES,
+    *PUBLICATION_MESSAGES,
+    *QUORUM_MESSAGES,
+}
 MESSAGES = sorted({*NODE_MESSAGES, *COMMAND_MESSAGES, *MESH_MESSAGES}, key=lambda message: message.code)
 
 _CODE = re.compile(r"```.*?```|`[^`\n]*`", re.DOTALL)

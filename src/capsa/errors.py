@@ -110,6 +110,12 @@ class IncompleteError(UnreachableError):
     """The device ids of the computers whose catalogs cannot be read."""
 
 
+class NoQuorumError(UnreachableError):
+    """A majority of the owner's hosts is required, and does not answer. A failed write may still take effect."""
+
+    kind = "no_quorum"
+
+
 class IncompleteWarning(UserWarning):
     """A result may be incomplete or out of date, because the newest catalog of another computer cannot be read."""
 

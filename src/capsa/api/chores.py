@@ -62,7 +62,7 @@ async def reconcile_unattended(root: Path, clock: Clock, backing_up: Callable[[]
     from capsa.client.catalog.current import ask_heads
 
     async with connect_running_node(root) as connection:
-        if await ask_heads(connection.link):
+        if await ask_heads(connection.link, may_be_stale=True):
             unlocked = replace(connection, opened=await open_unattended(connection))
             from capsa.api.copies.reconciliation import reconcile_if_due
 

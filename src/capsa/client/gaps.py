@@ -5,7 +5,7 @@ See `capsa.core.catalog.gaps`.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from capsa.core.catalog.gaps import Gap
@@ -19,6 +19,8 @@ from capsa.errors import NotFoundError
 
 _WHOLE_SECONDS: Final = 60.0
 """How long a catalog tree that was found complete on the local node is trusted without another check."""
+_WHOLE_MAX: Final = 65_536
+"""The number of pages that are remembered as complete, after which all are checked again."""
 _PRUNED_MAX: Final = 1024
 _OTHER_MEMBERS: Final = "To read another member's file, you need its cap, or the member must publish its folder."
 
@@ -38,9 +40,13 @@ class GapLog:
         """The owner's computers that did not answer when their newest catalogs were last looked up."""
         self.reads = 0
         """The number of times that the catalog heads were read."""
+        self.needs_quorum = False
+        """Whether the node requires a quorum, so that a reader must fail rather than show an incomplete catalog."""
         self._has_other_members = False
         self._met: dict[bytes, tuple[int, Gap]] = {}
-        self._whole: dict[BlockId, float] = {}
+        self._whole: set[BlockId] = set()
+        """The catalog pages that the local node has, together with all pages below them."""
+        self._whole_until = 0.0
 
     def note(self, gap: Gap) -> None:
         """Record that a reader has found a part of a device's catalog unreadable."""
@@ -57,6 +63,7 @@ class GapLog:
     def note_heads(self, reply: HeadsReply) -> None:
         """Record from a reply which of the owner's computers did not answer, and whether there are other members."""
         self.reads += 1
+        self.needs_quorum = reply.needs_quorum
         self.silent, self._has_other_members = reply.silent, reply.has_other_members
 
     def describe_silent(self) -> str:
@@ -84,17 +91,19 @@ class GapLog:
             del self.pruned[block]
         self.pruned |= pages
 
-    def unchecked(self, roots: Collection[BlockId], now: float) -> set[BlockId]:
-        """Return the roots of the catalog trees that were not found complete recently.
+    def unchecked(self, pages: Iterable[BlockId], now: float) -> set[BlockId]:
+        """Return those of these catalog pages whose subtrees were not found complete recently."""
+        if now >= self._whole_until:
+            self._whole.clear()
+        return {page for page in pages if page not in self._whole}
 
-        Roots not given are forgotten.
-        """
-        self._whole = {root: until for root, until in self._whole.items() if root in roots and until > now}
-        return set(roots) - self._whole.keys()
-
-    def found_whole(self, roots: Iterable[BlockId], now: float) -> None:
-        """Record that the local node has all pages of these catalog trees."""
-        self._whole |= dict.fromkeys(roots, now + _WHOLE_SECONDS)
+    def found_whole(self, pages: Iterable[BlockId], now: float) -> None:
+        """Record that the local node has these catalog pages, and all pages below them."""
+        if len(self._whole) > _WHOLE_MAX:
+            self._whole.clear()
+        if not self._whole:
+            self._whole_until = now + _WHOLE_SECONDS
+        self._whole.update(pages)
 
     def mark_for_recheck(self) -> None:
         """Make the next reader check all catalog trees for completeness again, because a page was missing."""

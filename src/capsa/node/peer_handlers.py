@@ -11,6 +11,7 @@ from itertools import takewhile
 from capsa.core.batches import pack, unpack
 from capsa.core.claims import ClaimPart, ReleaseNote, make_receipt
 from capsa.core.copies.proofs import SAMPLE_SIZE, proof, sample_offset
+from capsa.core.gossip.quorum import ExchangeHeads
 from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId, OwnerId
 from capsa.core.members.admission import is_among
 from capsa.core.members.secrets import GetSecrets, TakeSecret
@@ -129,6 +130,7 @@ class PeerHandlers(Component):
             Ping: self._ping,
             Sync: self._sync,
             Notice: self._notice,
+            ExchangeHeads: peers.quorum.answer,
             CheckDisk: self._check_disk,
             Admit: self._admit,
             FindName: self._find_name,

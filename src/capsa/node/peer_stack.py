@@ -7,6 +7,7 @@ from collections import ChainMap
 from collections.abc import Callable, Mapping
 from typing import cast
 
+from capsa.core.gossip.quorum import QUORUM_MESSAGES
 from capsa.core.ids import NodeId
 from capsa.core.members.features import ABILITIES, METERED, RELAY
 from capsa.core.members.secrets import SECRET_MESSAGES
@@ -24,6 +25,7 @@ from capsa.node.context import NodeContext
 from capsa.node.gossip.features import NodeFeatures
 from capsa.node.gossip.gossiper import Gossiper
 from capsa.node.gossip.publications import PublicationExchange
+from capsa.node.gossip.quorum import Quorum
 from capsa.node.gossip.rotation import SecretExchange
 from capsa.node.gossip.succession import TakeoverWitness
 from capsa.node.members.admission import Admissions
@@ -78,7 +80,14 @@ class PeerStack:
             Identity(context, members, secrets),
             self._handle,
             entropy=entropy,
-            messages=(*PEER_MESSAGES, *RELAY_MESSAGES, *PROBE_MESSAGES, *SECRET_MESSAGES, *PUBLICATION_MESSAGES),
+            messages=(
+                *PEER_MESSAGES,
+                *RELAY_MESSAGES,
+                *PROBE_MESSAGES,
+                *SECRET_MESSAGES,
+                *PUBLICATION_MESSAGES,
+                *QUORUM_MESSAGES,
+            ),
             greet=self._greet,
             on_open=self._opened,
             on_close=self._closed,
@@ -91,6 +100,7 @@ class PeerStack:
         self.clocks = Clocks(context, members, links, self._greet)
         self.disks = PeerDisks(pool, config.timing)
         self.gossiper = gossiper = Gossiper(context, pool, members, links, self.disks)
+        self.quorum = Quorum(context, pool, members, links, gossiper, self.disks)
         self.features = features = NodeFeatures(context, pool, members, gossiper)
         self.secret_exchange = SecretExchange(context, pool, members, secrets, gossiper, features)
         self.publications = PublicationExchange(context, pool, members)
@@ -106,6 +116,7 @@ class PeerStack:
     async def open(self) -> None:
         """Load what `state.db` has of the other nodes."""
         await self.members.open()
+        await self.quorum.open()
         await self.secrets.open()
         await self.reputations.open()
         await self.liveness.open()
@@ -127,6 +138,7 @@ class PeerStack:
         await self.pool.listen(self.relays.address)
         async with asyncio.TaskGroup() as group:
             group.create_task(self.gossiper.run())
+            group.create_task(self.quorum.run())
             group.create_task(self.disks.run())
             group.create_task(self.duplicates.run())
             group.create_task(self.witness.run())

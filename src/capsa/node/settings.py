@@ -138,6 +138,8 @@ class NodeConfig:
     """The fraction of the time during which background repairs may use the network."""
     packs: bool | None = None
     """Whether commands write packs. None enables packs once all nodes that must read them support them."""
+    needs_quorum: bool = False
+    """Whether reads and writes must reach a majority of the owner's hosts."""
     pause_rules: PauseRules = field(default_factory=PauseRules)
     timing: Timing = field(default_factory=Timing)
 

@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from capsa.core.gossip.quorum import QUORUM_MESSAGES
 from capsa.core.members.secrets import SECRET_MESSAGES
 from capsa.core.messages import PEER_MESSAGES, Message, Ping, Pong
 from capsa.core.peers.relays import RELAY_MESSAGES
@@ -19,7 +20,7 @@ from tests.core.wire.samples import body
 from tests.fuzz.targets.wire import sample
 
 VECTORS: dict[str, Any] = json.loads((Path(__file__).parents[2] / "vectors" / "envelope.json").read_text())
-MESSAGES = (*PEER_MESSAGES, *RELAY_MESSAGES, *SECRET_MESSAGES, *PUBLICATION_MESSAGES)
+MESSAGES = (*PEER_MESSAGES, *RELAY_MESSAGES, *SECRET_MESSAGES, *PUBLICATION_MESSAGES, *QUORUM_MESSAGES)
 CODEC = Codec(MESSAGES)
 
 

@@ -458,7 +458,7 @@ def walk_the_way_back(walk: Walk, opened: tuple[str, ...]) -> None:
     assert (revoked["revoked"], revoked["name"]) == (third["node"], "spare")
     [again] = walk("ann", "revoke", third["node"], "--stolen", "--yes", *opened)
     assert revoked["secret"] and (again["changed"], again["secret"]) == (False, None)
-    assert not walk("ann", "revoke", third["node"], "--now", "--yes", *opened)[0]["changed"]
+    assert not walk("ann", "revoke", third["node"], "--now", "--override-quorum", "--yes", *opened)[0]["changed"]
     has(walk("ann", "revoke", third["node"], "--if-safe", "--yes", *opened)[0], "loss fetched hindrance")
     [replaced] = walk("again", "recover", "--replaces", "spare", "--yes", "--verbose")
     assert replaced["replaced"] == third["node"]

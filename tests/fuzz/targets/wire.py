@@ -10,6 +10,7 @@ from typing import Final
 import msgspec
 
 from capsa.core.control.commands import COMMAND_MESSAGES
+from capsa.core.gossip.quorum import QUORUM_MESSAGES
 from capsa.core.gossip.sync import Gossip
 from capsa.core.keys import DeviceKey
 from capsa.core.members.roster import Roster
@@ -44,7 +45,14 @@ _KEY_SIZE: Final = 32
 _PAYLOAD: Final = b"payload"
 _BULK_MAX: Final = 64 * 1024
 _PORTION: Final = 7
-_BETWEEN_NODES: Final = (*PEER_MESSAGES, *RELAY_MESSAGES, *PROBE_MESSAGES, *SECRET_MESSAGES, *PUBLICATION_MESSAGES)
+_BETWEEN_NODES: Final = (
+    *PEER_MESSAGES,
+    *RELAY_MESSAGES,
+    *PROBE_MESSAGES,
+    *SECRET_MESSAGES,
+    *PUBLICATION_MESSAGES,
+    *QUORUM_MESSAGES,
+)
 _ANNOUNCER: Final = Announcer(seed("network"))
 _PEER: Final = sign_record(DeviceKey(seed("peer")), seed("network"), PeerFacts(bytes(16), "Ann", ("tcp://ann:1",)))
 _SYNCS: Final = Codec((Sync,))

@@ -76,4 +76,19 @@ SERVERS: Final[tuple[Mutant, ...]] = (
         needs=_has(ActionKind.STOP),
         workload=WORKLOAD,
     ),
+    mutant(
+        "a read asks no majority",
+        {Invariant.READS_BACK},
+        Edit(
+            "node/control/catalog.py",
+            """
+        is_current = self._config.needs_quorum and not message.may_be_stale
+""",
+            """
+        is_current = False
+""",
+        ),
+        needs=lambda plan: bool(plan.quorum_events),
+        workload=WORKLOAD,
+    ),
 )

@@ -11,6 +11,7 @@ from capsa.advice import advise, at_terminal
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import status_polls
 from capsa.api.members.loss import try_predict_loss
+from capsa.api.members.quorum import find_quorum_fault
 from capsa.api.results import Loss
 from capsa.client.members import read_roster
 from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep, Readiness, judge_readiness
@@ -63,6 +64,15 @@ async def leave(connection: CommandContext, *, now: bool = False) -> AsyncIterat
     Repeating the call resumes an interrupted departure. If no other node answers or accepts the data, the departure is
     undone and `RefusedError` is raised. If `now` is set, the computer leaves immediately, even if copies are lost.
     """
+    if not now and (fault := await find_quorum_fault(connection.link, without={connection.home.node})):
+        raise RefusedError(
+            f"This host has not left, because reads and writes would fail on the others. {fault}",
+            advise(
+                "Start the other hosts first. If only one is to remain, run `capsa revoke NAME --override-quorum` "
+                "there, with this host's name.",
+                web="Start the other hosts first.",
+            ),
+        )
     reply = await connection.link.ask(Leave(LeaveStep.ASK if now else LeaveStep.BEGIN), LeaveReply)
     stuck, before = 0, reply
     async for _ in status_polls(None):

@@ -107,7 +107,7 @@ async def wait_for_copies(
 
 async def _find_awaited_computers(link: ControlClient) -> list[str]:
     """Name the owner's computers that do not answer, unless the missing copies can be made without them."""
-    await ask_heads(link)
+    await ask_heads(link, may_be_stale=True)
     if not link.gaps.silent:
         return []
     summary = await cached_summary(link)

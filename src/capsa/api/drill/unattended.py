@@ -52,7 +52,7 @@ class UnattendedDrill:
         attempt cannot be recorded, because it would be repeated endlessly.
         """
         connection, root, on_disk = self._connection, self._connection.home.root, self._connection.workers.run
-        if not await ask_heads(connection.link):
+        if not await ask_heads(connection.link, may_be_stale=True):
             return None
         connection = replace(connection, opened=connection.opened or await open_unattended(connection))
         now, new = connection.clock.now(), connection.entropy.take(SEED_SIZE)

@@ -36,7 +36,7 @@ from capsa.core.control.status import Balance, BalanceLine, BalanceReply
 from capsa.core.copies.grades import Grade, GradeSummary, effective_grade
 from capsa.core.copies.reconciliation import WEEK_SECONDS
 from capsa.core.health.diagnosis.findings import Finding, Level
-from capsa.core.health.diagnosis.network import check_gaps
+from capsa.core.health.diagnosis.network import check_gaps, check_quorum
 from capsa.core.health.files import FileFacts, Safety, judge_files, targets_to_check
 from capsa.core.health.lost_catalogs import check_lost_catalogs
 from capsa.core.health.status import HealthFacts, HealthStatus, Notice, judge
@@ -164,7 +164,8 @@ async def _assess(connection: CommandContext, patience: float | None) -> Assessm
     targets = await ask_targets(connection, look=True)
     summary, findings = await _count(connection, patience)
     status, now = await ask_status(link), connection.clock.now()
-    heads = [Head.parse(head, home.network) for head in await ask_heads(link)] if locked or summary is None else []
+    signed_heads = await ask_heads(link, may_be_stale=True) if locked or summary is None else []
+    heads = [Head.parse(head, home.network) for head in signed_heads]
     if summary is None:
         summary = _guess_summary(connection, status, heads, findings)
     findings += check_lost_catalogs([one.computer for one in summary.lost_catalogs])
@@ -177,6 +178,7 @@ async def _assess(connection: CommandContext, patience: float | None) -> Assessm
     findings += await connection.workers.run(Lane.DISK, check)
     findings += check_other_backups(home.root, heads, now, locked=locked)
     findings += check_warnings(home.root)
+    findings += check_quorum(status.quorum_fault)
     findings += await check_overlaps(connection, patience)
     peers = await ask_peers(link) if status.suspect or status.gone else ()
     silent = tuple(line for line in peers if line.state != "alive")

@@ -303,13 +303,13 @@ async def watch_events(connection: CommandContext, interval: float, *, begin: bo
     If `begin` is set, the first event has the kind `status`, and reports the current health.
     """
     states = {peer.node: peer.state for peer in await ask_peers(connection)}
-    before, heads = await read_status(connection), await ask_heads(connection.link)
+    before, heads = await read_status(connection), await ask_heads(connection.link, may_be_stale=True)
     if begin:
         yield Event("status", moment(connection.clock.now()), state=before.health)
     while True:
         await asyncio.sleep(interval)
         at = moment(connection.clock.now())
-        if (found := await ask_heads(connection.link)) != heads:
+        if (found := await ask_heads(connection.link, may_be_stale=True)) != heads:
             heads = found
             yield Event("files", at)
         for peer in await ask_peers(connection):

@@ -100,7 +100,10 @@ class CommandContext:
 
     async def contents(self) -> CurrentContents:
         """Read the catalog as it is now."""
-        return await self.catalog.read(self.link, self.owner(), await ask_heads(self.link))
+        contents = await self.catalog.read(self.link, self.owner(), await ask_heads(self.link))
+        if self.link.gaps.needs_quorum:
+            contents.check_current()
+        return contents
 
     async def roster(self) -> Roster:
         """Read the network's membership from the node.

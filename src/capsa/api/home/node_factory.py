@@ -101,6 +101,8 @@ def make_node(
         care_rate=settings.care_rate or COMPACTION_RATE,
         bucket_budget=Budget(**{name: value for name, value in budget.items() if value is not None}),
         repair_share=(settings.repair_share or REPAIR_PERCENT) / 100,
+        # A node on a read-only disk has no connections, and its setting cannot be changed to get at the files.
+        needs_quorum=settings.consistency == "quorum" and not read_only,
         packs={"yes": True, "no": False}.get(settings.packs or ""),
         pause_rules=PauseRules().changed(settings.pause_on_metered, settings.pause_on_battery),
         timing=Timing(

@@ -128,6 +128,10 @@ ABOUT: Final = {
         "# them is new enough",
         '"auto"',
     ),
+    "consistency": (
+        '"quorum" makes reads and writes fail unless they reach a majority of your hosts; set it on each of them',
+        '"eventual"',
+    ),
     "relay": (
         "connections to pass on at once between members that cannot reach each other; each takes up to 2 MiB of\n"
         "# memory; 0 means none",
@@ -369,6 +373,12 @@ class HomeSettings(Struct, frozen=True):
     `"auto"` waits [until all computers that have to read the files can do
     so](../guides/upgrade.md#packs-and-older-versions). `"yes"` does not wait. `"no"` turns off packing, and also
     `compact`. Default: `"auto"`.
+    """
+    consistency: str | None = None
+    """What a read or a write does while some of your computers do not answer.
+
+    With `"eventual"`, it uses [what this computer knows](files.md#consistency). With `"quorum"`, it fails unless it
+    reaches [a majority of your hosts](cluster.md#quorum). Give all hosts the same value. Default: `"eventual"`.
     """
     passphrase_file: str | None = None
     """A file from which the node reads your passphrase, to [unlock the
@@ -684,6 +694,7 @@ class _Setting(Struct, frozen=True):
             "bin_days": lambda: self._count(*_BIN_DAYS),
             "target_days": lambda: self._count(*_BIN_DAYS),
             "packs": self._packs,
+            "consistency": lambda: self._expect(value in ("eventual", "quorum"), "is not eventual or quorum"),
             "relay": lambda: self._count(0, _RELAY_MAX),
             "limit_upload": self._rate_limit,
             "limit_download": self._rate_limit,

@@ -14,6 +14,7 @@ from capsa.api.home.node_status import PeerLine, ask_peers
 from capsa.api.members.loss import rescue, try_predict_loss
 from capsa.api.members.lost_catalogs import record_lost_catalogs
 from capsa.api.members.network import ask_balance
+from capsa.api.members.quorum import find_quorum_fault, override_majority
 from capsa.api.members.roster import ID_SHOWN, Member, MemberDevice, device_of, find_subjects, member_of
 from capsa.api.members.rotation import Rotation, rotate
 from capsa.api.results import Loss
@@ -58,6 +59,11 @@ class RevokeArguments(TypedDict, total=False):
     """
     progress: Callable[[int], None]
     """A callback for the bytes of last copies that are fetched."""
+    override_quorum: bool
+    """Let the remaining hosts form a quorum, even if they are no majority of the former hosts.
+
+    Writes that only the revoked hosts had are lost.
+    """
 
 
 class Revocation(Struct, frozen=True):
@@ -99,6 +105,8 @@ class Revocation(Struct, frozen=True):
     """The bytes of last copies that were fetched to this computer before the revocation."""
     hindrance: str = ""
     """Why some last copies could not be fetched; empty if there was no problem."""
+    quorum_fault: str = ""
+    """Why the remaining hosts have no quorum; empty if they have one, or if this computer requires none."""
 
 
 async def revoke(
@@ -112,6 +120,7 @@ async def revoke(
     now: bool = False,
     lose: int | None = None,
     progress: Callable[[int], None] = lambda size: None,
+    override_quorum: bool = False,
 ) -> Revocation:
     """Remove a member or a device, given by name or id, from the network. Repeating the call changes nothing.
 
@@ -157,7 +166,10 @@ async def revoke(
         )
     if stolen and not found.device:
         raise UsageError("Only a device can be stolen.", advise("Name one of yours: `capsa members` lists them."))
+    is_own_host = plan.is_device and plan.owner == me
     if plan.nodes and not (now or stolen):
+        if is_own_host and not override_quorum:
+            await _check_quorum_remains(connection, plan.nodes)
         if preview:
             return replace(found, loss=await _predict_plan_loss(connection, plan))
         fetched, hindrance = await rescue(connection.link, plan.nodes, progress)
@@ -166,7 +178,14 @@ async def revoke(
             raise _loss_error(loss, hindrance)
         # Fetching may have taken hours, so the revocation is planned again to keep members who joined meanwhile.
         shown = {one.node for one in found.devices}
-        done = await revoke(connection, found.subject, with_invitees=with_invitees, shown=shown, now=True)
+        done = await revoke(
+            connection,
+            found.subject,
+            with_invitees=with_invitees,
+            shown=shown,
+            now=True,
+            override_quorum=override_quorum,
+        )
         return replace(done, loss=loss, fetched=fetched, hindrance="" if loss and loss.safe else hindrance.text)
     if preview:
         return found
@@ -174,6 +193,9 @@ async def revoke(
     for start in range(0, len(plan.statements), PUBLISHED_MAX):
         told = await publish(connection.link, plan.statements[start : start + PUBLISHED_MAX])
     secret = await rotate_after(connection, found.subject) if stolen else None
+    if is_own_host:
+        fault = await (override_majority(connection.link) if override_quorum else find_quorum_fault(connection.link))
+        found = replace(found, quorum_fault=fault)
     with suppress_and_log(CapsaError, reason="The revocation is in effect, and the next put tries the salvage again."):
         await connection.files().recorder.salvage()
         await record_lost_catalogs(connection)
@@ -182,6 +204,19 @@ async def revoke(
     return replace(
         found, told=told, secret=secret, loss=await _predict_plan_loss(connection, plan, _PREDICTION_SECONDS)
     )
+
+
+async def _check_quorum_remains(connection: CommandContext, nodes: Collection[NodeId]) -> None:
+    """Raise `RefusedError` if reads and writes would fail for lack of a quorum after these hosts were revoked."""
+    if fault := await find_quorum_fault(connection.link, without=nodes):
+        raise RefusedError(
+            f"Nothing was revoked, because reads and writes would fail afterwards. {fault}",
+            advise(
+                "Start the other hosts first. If hosts are lost, or if only one is to remain, revoke with "
+                "--override-quorum: writes that only the revoked hosts have are then lost.",
+                web="Start the other hosts first.",
+            ),
+        )
 
 
 def _check_not_revoked(word: str, own: Sequence[MemberEntry], peers: Mapping[bytes, PeerLine]) -> None:

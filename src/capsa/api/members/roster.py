@@ -77,7 +77,7 @@ async def ask_members(connection: CommandContext, *, revoked: bool = False) -> l
 async def ask_last_stored(connection: CommandContext) -> dict[str, datetime]:
     """Return when each computer of the owner last stored something, by its id."""
     now = connection.clock.now()
-    heads = [Head.parse(head, connection.home.network) for head in await ask_heads(connection.link)]
+    heads = [Head.parse(head, connection.home.network) for head in await ask_heads(connection.link, may_be_stale=True)]
     return {format_id(head.device): moment(min(head.created, now)) for head in heads if head.created}
 
 

@@ -180,6 +180,12 @@ class CurrentContents(CatalogView):
         if self.gaps:
             raise incomplete(self.gaps.values(), consequence)
 
+    def check_current(self) -> None:
+        """Raise `IncompleteError` if an earlier catalog stands in for one that may have an acknowledged write."""
+        if self.gaps or self.awaited:
+            gaps = {device: Gap(device, revoked=True) for device in sorted(self.awaited)} | self.gaps
+            raise incomplete(gaps.values(), "The result could be out of date")
+
     async def read(self) -> CurrentContents:
         """Prepare the catalog for reading, and return `self`.
 
@@ -221,8 +227,6 @@ class CurrentContents(CatalogView):
         log, now = self._link.gaps, asyncio.get_running_loop().time()
         trusted = None if await self._is_own_head_a_branch() else self.owner.device
         others = {device: root for device, root in self.roots.items() if root and device != trusted}
-        unchecked = log.unchecked({root.id for root in others.values()}, now)
-        others = {device: root for device, root in others.items() if root.id in unchecked}
         missing = await self._gather(list(others.values()))
         for device, root in others.items():
             left = await self._prune(root, missing)
@@ -280,10 +284,17 @@ class CurrentContents(CatalogView):
             self._note(gap)
 
     async def _gather(self, roots: Sequence[PageRef]) -> dict[BlockId, bool]:
-        """Fetch all pages of the trees to the local node. Return the missing pages, each with whether it is lost."""
+        """Fetch all pages of the trees to the local node. Return the missing pages, each with whether it is lost.
+
+        Subtrees that were found complete recently are skipped, because a new tree shares most pages with the last one.
+        """
+        log, now = self._link.gaps, asyncio.get_running_loop().time()
         missing: dict[BlockId, bool] = {}
+        checked: set[BlockId] = set()
         level = dict.fromkeys(roots, True)
-        while level:
+        while unchecked := log.unchecked((ref.id for ref in level), now):
+            checked |= unchecked
+            level = {ref: may_be_inner for ref, may_be_inner in level.items() if ref.id in unchecked}
             for some in batched(list(dict.fromkeys(ref.id for ref in level)), LIST_MAX):
                 reply = await self._link.gather_blocks(some)
                 missing |= dict.fromkeys(map(BlockId, reply.missing), reply.lost)
@@ -298,6 +309,8 @@ class CurrentContents(CatalogView):
                     # The local node has just reported that it has this page, so its copy is corrupt.
                     missing[ref.id] = isinstance(error, NotFoundError)
             level = below
+        if not missing:
+            log.found_whole(checked, now)
         self.missing_pages |= dict.fromkeys(missing)
         return missing
 
@@ -364,11 +377,14 @@ def _is_usable(head: Head, owner: Owner) -> bool:
     return False
 
 
-async def ask_heads(link: ControlClient, last: bytes = b"") -> list[bytes]:
-    """Ask the local node for the newest signed catalog heads of the owner's devices, after the device id `last`."""
+async def ask_heads(link: ControlClient, last: bytes = b"", *, may_be_stale: bool = False) -> list[bytes]:
+    """Ask the local node for the newest signed catalog heads of the owner's devices, after the device id `last`.
+
+    A node that requires a quorum raises `NoQuorumError` if there is none, unless the heads `may_be_stale`.
+    """
     heads: list[bytes] = []
     while True:
-        reply = await link.ask(Heads(last), HeadsReply)
+        reply = await link.ask(Heads(last, may_be_stale), HeadsReply)
         heads += reply.heads
         link.gaps.note_heads(reply)
         if not reply.last:
@@ -381,7 +397,7 @@ async def find_missing_roots(link: ControlClient, network: NetworkId, home: Node
 
     Each is recorded in `link.gaps`, so that the user can be warned of incomplete results.
     """
-    heads = newest(Head.parse(head, network) for head in await ask_heads(link)).values()
+    heads = newest(Head.parse(head, network) for head in await ask_heads(link, may_be_stale=True)).values()
     devices = {head.root_id: head.device for head in heads if head.root_id is not None and head.device != home}
     for some in batched(list(devices), LIST_MAX):
         for root in (await link.gather_blocks(some)).missing:
@@ -392,4 +408,7 @@ async def find_missing_roots(link: ControlClient, network: NetworkId, home: Node
 
 async def read_contents(link: ControlClient, owner: Owner, lasting: CatalogPageCache | None = None) -> CurrentContents:
     """Read the owner's current catalog from the local node. `lasting` is an optional cache of catalog pages."""
-    return await CurrentContents(link, owner, await ask_heads(link), lasting).read()
+    contents = await CurrentContents(link, owner, await ask_heads(link), lasting).read()
+    if link.gaps.needs_quorum:
+        contents.check_current()
+    return contents

@@ -52,6 +52,7 @@ from capsa.errors import (
     DeadlineError,
     IntegrityError,
     LostConnectionError,
+    NoQuorumError,
     NoSpaceError,
     UnknownKindError,
     UnreachableError,
@@ -178,6 +179,8 @@ class Recorder:
             try:
                 heads = [*taken.heads, *(await ask_heads(self.link, taken.last) if taken.last else ())]
                 before = await CurrentContents(self.link, self.owner, heads, self._pages).read()
+                if taken.needs_quorum:
+                    before.check_current()
                 reply = await self._ask_chain()
                 chain = NodeId(reply.device)
                 if forks.has_forked(before, chain):
@@ -514,7 +517,7 @@ class CatalogTransaction:
             # committed first. This head's entries would then be reported as stored, but be in no catalog.
             published = await self._recorder.link.ask_on(self._session, request, HeadPublished)
         except CapsaError as error:
-            if not request.needs_holder or isinstance(error, LostConnectionError | DeadlineError):
+            if not request.needs_holder or isinstance(error, LostConnectionError | DeadlineError | NoQuorumError):
                 raise
             await self._recorder.supersede()
             if not isinstance(error, UnreachableError):

@@ -2,5 +2,5 @@
 
 docs/specifications/control-socket.md documents each message.
 
-May use, of the packages beside it: `bucket`, `catalog`, `copies`, `members`, `peers`.
+May use, of the packages beside it: `bucket`, `catalog`, `copies`, `gossip`, `members`, `peers`.
 """

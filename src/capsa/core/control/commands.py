@@ -29,6 +29,7 @@ from capsa.core.control import (
 from capsa.core.copies import grades
 from capsa.core.copies.departure import Leave, LeaveReply
 from capsa.core.copies.offload import Offload, OffloadReply, RoomReply, TellRoom
+from capsa.core.gossip.quorum import CheckQuorum, OverrideQuorum
 from capsa.core.members.choices import CopyRule
 from capsa.core.members.named_nodes import Away, NamedNodes
 from capsa.core.members.secrets import ChangeSecret, SecretChanged
@@ -376,6 +377,8 @@ class Heads(Message, frozen=True, array_like=True):
 
     code = 119
     after: Blob = b""
+    may_be_stale: bool = False
+    """Whether the node answers from what it knows, even if its setting requires a quorum."""
 
 
 class HeadsReply(Message, frozen=True, array_like=True):
@@ -392,6 +395,8 @@ class HeadsReply(Message, frozen=True, array_like=True):
     """The owner's other computers that do not answer, and so may have newer catalogs than this node knows."""
     has_other_members: bool = False
     """Whether the network has other owners, whose files are in catalogs of their own."""
+    needs_quorum: bool = False
+    """Whether the node requires a quorum, so that an incomplete catalog is an error for every reader."""
 
 
 class TakeHeadLock(Message, frozen=True, array_like=True):
@@ -431,6 +436,8 @@ class HeadLockTaken(Message, frozen=True, array_like=True):
     """Whether the owner has, or had, another computer. Only then can writes conflict."""
     clock_lead: Count = 0
     """By how many seconds this computer's clock is ahead of most of the nodes that answer; 0 if it is not."""
+    needs_quorum: bool = False
+    """Whether the node requires a quorum, so that no write may build on an incomplete catalog."""
 
 
 class FreeHeadLock(Message, frozen=True, array_like=True):
@@ -675,6 +682,8 @@ _REPLIES: Replies = {
     catalog.FallBack: Done,
     catalog.Gather: catalog.Gathered,
     catalog.DescribeDevice: catalog.DeviceReport,
+    CheckQuorum: Done,
+    OverrideQuorum: Done,
     catalog.FindReleased: catalog.ReleasedFound,
     catalog.FindOldHeads: OldHeads,
     catalog.CheckExpiredHeads: catalog.ExpiredHeadsChecked,

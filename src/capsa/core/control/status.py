@@ -188,6 +188,8 @@ class StatusReply(Message, frozen=True, array_like=True):
     bucket: BucketLine | None = None
     stalled: NamedNodes = ()
     """The connected nodes whose disks hang or crawl."""
+    quorum_fault: Text = ""
+    """Why the hosts that are online are no quorum; empty if they are one, or if the node requires none."""
 
 
 class Examine(Message, frozen=True, array_like=True):

@@ -6,6 +6,6 @@
 `totals` adds up the figures of the owner's computers. `parity` reports the bad sectors of targets, and `fat32` the
 limit of that file system.
 
-May use, of the packages beside it: `backup`, `catalog`, `control`, `copies`, `files`, `keystore`, `peers`, `snapshots`,
-`store`, `targets`, `text`.
+May use, of the packages beside it: `backup`, `catalog`, `control`, `copies`, `files`, `gossip`, `keystore`, `peers`,
+`snapshots`, `store`, `targets`, `text`.
 """

@@ -63,6 +63,9 @@ LARGE_RECORDS: Final = "large-records"
 DISK_CHECKS: Final = "disk-checks"
 """The feature flag of nodes that test their disk on request, and accept gossip while it hangs (`Notice`)."""
 
+QUORUM: Final = "quorum"
+"""The feature flag of nodes that exchange catalog heads for a quorum (`capsa.core.gossip.quorum`)."""
+
 ABILITIES: Final = (
     *FEATURES,
     REPAIR,
@@ -74,6 +77,7 @@ ABILITIES: Final = (
     PUBLICATIONS,
     LARGE_RECORDS,
     DISK_CHECKS,
+    QUORUM,
 )
 """The feature flags that every node of this release announces in its handshake."""
 

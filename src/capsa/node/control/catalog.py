@@ -29,6 +29,7 @@ from capsa.node.peer_stack import PeerStack
 from capsa.node.state.claims import PageChange
 from capsa.node.targets.keeper import TargetKeeper
 from capsa.node.targets.writes import NoTargetError
+from capsa.runtime import flat_task_group
 from capsa.suppression import suppress_and_log
 
 _SEQUENCE = "head sequence"
@@ -81,6 +82,7 @@ class CatalogHandlers(Component):
         self._writes = targets.writes if targets else None
         self._members = peers.members
         self._gossiper = peers.gossiper
+        self._quorum = peers.quorum
         self._clocks = peers.clocks
         self._links = peers.links
         self._fetcher = replication.fetcher
@@ -110,9 +112,16 @@ class CatalogHandlers(Component):
     async def _heads(self, session: Session, message: c.Heads, payload: memoryview) -> Answer:
         if not self.head_lock.is_held:
             await self._publish_undecided()
-        heads, last = fitting_heads([head for head in self._members.own_heads() if head.device > message.after])
-        has_other_members = len(self._members.roster.members) > 1
-        return c.HeadsReply(tuple(head.signed for head in heads), last, self._silent_computers(), has_other_members), ()
+        is_current = self._config.needs_quorum and not message.may_be_stale
+        known = await self._quorum.read_heads() if is_current else self._members.own_heads()
+        heads, last = fitting_heads([head for head in known if head.device > message.after])
+        return c.HeadsReply(
+            tuple(head.signed for head in heads),
+            last,
+            silent=() if is_current else self._silent_computers(),
+            has_other_members=len(self._members.roster.members) > 1,
+            needs_quorum=self._config.needs_quorum,
+        ), ()
 
     def _silent_computers(self) -> tuple[NamedNode, ...]:
         if not (computers := self._members.other_computers()):
@@ -124,7 +133,12 @@ class CatalogHandlers(Component):
         await self.head_lock.take(session)
         await self._gossiper.catch_up()
         await self._publish_undecided()
-        heads, last = fitting_heads(self._members.own_heads())
+        try:
+            known = await self._quorum.read_heads() if self._config.needs_quorum else self._members.own_heads()
+        except CapsaError:
+            self.head_lock.free(session)
+            raise
+        heads, last = fitting_heads(known)
         device = self._members.chain.own.device
         floor, key = self._members.floor(device), _SEQUENCE
         if device != self._config.node:
@@ -144,6 +158,7 @@ class CatalogHandlers(Component):
             offered=self._offers.pages,
             has_other_writers=self._members.has_had_other_computers(),
             clock_lead=await self._clocks.find_lead(),
+            needs_quorum=self._config.needs_quorum,
         ), ()
 
     async def _free_head_lock(self, session: Session, message: c.FreeHeadLock, payload: memoryview) -> Answer:
@@ -158,7 +173,9 @@ class CatalogHandlers(Component):
             raise RefusedError("A command must hold the head lock to publish a head.", "Run the command again.")
         self.publishing += 1
         try:
-            if message.needs_target:
+            if self._config.needs_quorum and self._quorum.other_hosts():
+                told = await self._publish_to_quorum(head, message)
+            elif message.needs_target:
                 await self._offer_to_targets(head, message)
                 # The head is still sent to other nodes, because a member may have joined meanwhile.
                 told = await self._gossiper.spread(self._news_of(head))
@@ -178,6 +195,18 @@ class CatalogHandlers(Component):
 
     def _news_of(self, head: Head) -> Sync:
         return replace(Learned(heads=(head,)).news(), statements=self._members.chain.own.statements)
+
+    async def _publish_to_quorum(self, head: Head, request: c.PublishHead) -> int:
+        """Commit a new catalog head, and wait until a quorum has it; return how many other nodes have it.
+
+        The head is never withdrawn, because another host may have shown it to a request that was then acknowledged.
+        """
+        await self._commit_head(head, request)
+        hosts, copies = self._quorum.other_hosts(), self._members.roster.copy_rule(self._config.owner).usual
+        async with flat_task_group() as group:
+            to_hosts = group.create_task(self._quorum.publish(head, wanted=copies))
+            to_others = group.create_task(self._gossiper.spread(self._news_of(head), besides=hosts))
+        return to_hosts.result() + to_others.result()
 
     async def _offer(self, head: Head, request: c.PublishHead) -> int:
         """Send a new catalog head to other nodes, and commit it only if one confirms it; return how many have it."""

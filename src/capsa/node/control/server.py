@@ -152,6 +152,7 @@ class CommandHandlers(Component):
             **(TargetBinHandlers(targets).handlers if targets else {}),
             **(TargetDrillHandlers(context, targets).handlers if targets else {}),
             **peers.publications.handlers,
+            **peers.quorum.handlers,
             **(peers.mapper.handlers if peers.mapper else {}),
             **maintenance.collector.handlers,
             **replication.rebalancer.handlers,

@@ -119,6 +119,7 @@ class StatusHandlers(Component):
             shortest_bin=peers.features.shortest_bin(holders),
             bucket=await self._describe_bucket(failure),
             stalled=name_nodes(peers.members, peers.disks.stalled()),
+            quorum_fault=fault.message if (fault := peers.quorum.find_fault()) else "",
         ), ()
 
     async def _without_space(self) -> set[NodeId]:

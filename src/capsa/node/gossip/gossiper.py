@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from itertools import compress
 from typing import Final
@@ -78,6 +78,9 @@ class Gossiper(Component):
         self._synced_nodes: set[NodeId] = set()
         self._streams: dict[NodeId, tuple[float, int]] = {}
         """For each peer, when it last sent a catalog head, and how many it has sent in quick succession."""
+        self._held_back: dict[NodeId, Learned] = {}
+        """For each peer that sends catalog heads in quick succession, the newest one that is not forwarded yet."""
+        self._stream_forwarder = PeriodicWorker(self._forward_streams, pause=None, log=_log, failure="not forwarded")
         self._caught_up = asyncio.Event()
 
     # --- called by the pool and by requests
@@ -97,7 +100,10 @@ class Gossiper(Component):
         directory may have signed them.
         """
         learned = await self._members.absorb(sync)
-        if not self._is_in_stream(learned, session.peer.node):
+        if self._is_in_stream(learned, session.peer.node):
+            self._held_back[session.peer.node] = learned
+            self._stream_forwarder.wake()
+        else:
             self.pass_on(learned, session.peer.node)
         reply, owner = self._members.answer(sync), self._members.roster.owner_of(session.peer.node)
         doubtful = [head.signed for head in learned.doubtful if head.owner == owner and not head.grown]
@@ -113,9 +119,9 @@ class Gossiper(Component):
         self.pass_on(replace(learned, heads=()), session.peer.node)
 
     def _is_in_stream(self, learned: Learned, node: NodeId) -> bool:
-        """Whether an update is only part of a rapid series of the sender's catalog heads, and needs no forwarding.
+        """Whether an update is only part of a rapid series of the sender's catalog heads, and is not forwarded at once.
 
-        The sender informs all its peers itself, and the next periodic exchange brings the newest head to the others.
+        The sender informs all its peers itself, so forwarding matters only to the nodes that it cannot reach.
         """
         has_more = learned.statements or learned.records or learned.others
         if has_more or [head.device for head in learned.heads] != [node]:
@@ -123,6 +129,13 @@ class Gossiper(Component):
         last, count = self._streams.get(node, (0.0, 0))
         self._streams[node] = _, count = loop_time(), count + 1 if loop_time() - last < _STREAM_SECONDS else 1
         return count > _STREAM_HEADS
+
+    async def _forward_streams(self) -> None:
+        """After a moment, forward the newest catalog head of each rapid series."""
+        await asyncio.sleep(_STREAM_SECONDS)
+        while self._held_back:
+            node, learned = self._held_back.popitem()
+            self.pass_on(learned, node)
 
     def settled(self) -> bool:
         """Whether this node has asked which other nodes exist, and each of them is connected or was tried in vain."""
@@ -243,15 +256,15 @@ class Gossiper(Component):
         self.pass_on(learned, None)
         return learned.news()
 
-    async def spread(self, news: Sync) -> int:
+    async def spread(self, news: Sync, *, besides: Collection[NodeId] = ()) -> int:
         """Send a gossip update to all connected nodes now, and return how many have saved it.
 
         A node whose disk hangs or crawls only takes notice of the update, and is not counted. Such nodes are waited for
-        only if no other node has saved the update.
+        only if no other node has saved the update. `besides` has nodes that get the update in another way.
         """
-        nodes = self._links.connected()
+        nodes = [node for node in self._links.connected() if node not in besides]
         outcomes = await concurrently(self._tell_promptly(news, node) for node in nodes)
-        if told := outcomes.count(True):
+        if (told := outcomes.count(True)) or besides:
             return told
         passed_over = [node for node, outcome in zip(nodes, outcomes, strict=True) if outcome is None]
         return sum(await concurrently(self._tell(news, node) for node in passed_over))
@@ -288,6 +301,7 @@ class Gossiper(Component):
             group.create_task(self._exchange_with_new(group))
             group.create_task(self._exchange_with_random())
             group.create_task(self._saver.run())
+            group.create_task(self._stream_forwarder.run())
             group.create_task(self._pass_on_news(group))
             group.create_task(self._dial_bootstrap(group))
 

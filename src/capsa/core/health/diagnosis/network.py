@@ -10,6 +10,7 @@ from msgspec import Struct
 from capsa.advice import Hint, advise, at_terminal
 from capsa.core.catalog.gaps import Gap, incomplete
 from capsa.core.control.status import MISPLACED, StatusReply
+from capsa.core.gossip.quorum import advise_on_missing_quorum
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.home import listed
 from capsa.core.health.space import SEE_USAGE
@@ -342,6 +343,11 @@ def check_gaps(gaps: Sequence[Gap]) -> list[Finding]:
         return []
     told = incomplete(gaps, "Files may be hidden, and none can be removed")
     return [Finding("file list", Level.ERROR, told.message, told.advice, {"devices": list(told.devices)})]
+
+
+def check_quorum(fault: str) -> list[Finding]:
+    """Report that reads and writes fail for lack of a quorum. `fault` says why, and is empty if there is a quorum."""
+    return [Finding("quorum", Level.ERROR, fault, advise_on_missing_quorum())] if fault else []
 
 
 def check_floods(slowed: Sequence[str]) -> list[Finding]:

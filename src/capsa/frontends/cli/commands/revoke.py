@@ -8,6 +8,9 @@ result depends on how you ran the command:
 - With `--yes`: It revokes, names the loss on stderr, and exits with status 0.
 - With `--if-safe`: It does not revoke, and exits with status 7.
 
+With `consistency = "quorum"`, the exit status is also 7 if the remaining hosts would have no quorum, unless you give
+`--now`, `--stolen` or `--override-quorum`. With the last option, it is 6 if a remaining host does not answer.
+
 JSON:
 
 - `revoked`, `name`, `owner`, `device`: The id, name and owner of what was revoked, and whether it is a computer rather
@@ -33,9 +36,10 @@ from msgspec.structs import replace
 from capsa.api.members.revoke import Revocation, revoke
 from capsa.api.members.roster import ID_SHOWN
 from capsa.api.members.rotation import Rotation
+from capsa.core.gossip.quorum import advise_on_missing_quorum
 from capsa.core.text.quantities import count_of, show_size
 from capsa.core.text.times import show_moment
-from capsa.errors import RefusedError, UsageError
+from capsa.errors import NoQuorumError, RefusedError, UsageError
 from capsa.frontends.cli.commands.members import member_as_json
 from capsa.frontends.cli.commands.rotate import show_nodes
 from capsa.frontends.cli.drawing.progress import Progress
@@ -90,6 +94,11 @@ def add_options(parser: ArgumentParser) -> None:
     )
     parser.add_argument("--now", action="store_true", help="do not look for last copies or fetch them first")
     parser.add_argument("--if-safe", action="store_true", help="refuse if any of your files might be lost")
+    parser.add_argument(
+        "--override-quorum",
+        action="store_true",
+        help="let the remaining hosts form a quorum although the majority is lost; the latest writes may be lost",
+    )
     parser.add_argument("--yes", "-y", action="store_true", help="do not ask for confirmation")
     add_passphrase_options(parser)
 
@@ -103,7 +112,9 @@ async def main(options: Namespace, screen: Screen) -> None:
         )
     async with connect_command(options, keys=True, members=True) as context:
         now, lose = options.now or options.stolen, 0 if options.if_safe else None
-        revoking = partial(revoke, context, with_invitees=options.with_invitees)
+        revoking = partial(
+            revoke, context, with_invitees=options.with_invitees, override_quorum=options.override_quorum
+        )
         found = await revoking(options.name, preview=True, now=True)
         if options.stolen and not found.device:
             raise UsageError("--stolen is for a device.", "Name the stolen one: 'capsa members' lists yours.")
@@ -126,7 +137,10 @@ async def main(options: Namespace, screen: Screen) -> None:
         with Progress(screen, "fetch last copies") as progress:
             async with progress.watching(context):
                 done = await revoking(found.subject, shown=shown, now=now, lose=lose, progress=progress)
-        _show_result(done, screen)
+        if done.changed or not options.override_quorum:
+            _show_result(done, screen)
+        if options.override_quorum and not done.quorum_fault:
+            screen.say("The remaining hosts now form a quorum by themselves.")
         # This is a separate step, so that the revocation is reported even if the secret cannot be changed.
         if options.stolen:
             after = await revoking(found.subject, stolen=True)
@@ -138,6 +152,11 @@ async def main(options: Namespace, screen: Screen) -> None:
     screen.document(_as_json(done) | ({"secret": _rotation_as_json(done.secret)} if options.stolen else {}))
     if options.stolen:
         _advise_after_theft(screen, done.secret)
+    if done.quorum_fault:
+        error = NoQuorumError(done.quorum_fault, advise_on_missing_quorum())
+        if options.override_quorum:
+            raise error
+        screen.note(f"{error.message} {error.hint}")
 
 
 def _show_result(done: Revocation, screen: Screen) -> None:

@@ -12,4 +12,6 @@ Their disks hang or crawl, and they are stopped cleanly.
 - A node whose disk hangs or crawls never reads the state from before a write that it was connected for.
 - After healing, exactly the paths with a superseded version that no later writer has seen are in conflict.
 - After healing, the health status is green on all nodes, and none reports a disk failure.
+
+Half of the runs then require a `quorum`, under which no read may be older than an acknowledged write or deletion.
 """

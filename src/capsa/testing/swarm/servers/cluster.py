@@ -40,6 +40,7 @@ _QUICK: Final = replace(
     TIMING, tick=TICK_SECONDS, sync=60.0, replicate=8.0, dial_retry=4.0, dial_retry_max=8.0, confirm_returned=3.0
 )
 _HASTY: Final = replace(_QUICK, repair_after=1.0)
+_SHARED_SETTINGS: Final = ("timing", "segment_size", "preallocation", "needs_quorum")
 _SETTLING_SECONDS: Final = 25.0
 _BYTES_PER_SECOND: Final = 12.5e6
 _REMOTE_BYTES_PER_SECOND: Final = 125_000.0
@@ -118,6 +119,7 @@ class Servers(Machines):
         self.bytes_per_second = _BYTES_PER_SECOND
         """The bandwidth of the slowest connection."""
         self._folders = {home: create_data_directory(self.grid, home, scratch / home) for home in homes}
+        self._scratch = scratch
         self.cut_off = frozenset[str]()
         self.sick: dict[str, set[str]] = {}
         """The nodes whose disks hang or crawl, each with the nodes that have since waited for it in a write."""
@@ -129,6 +131,24 @@ class Servers(Machines):
         running = [home for home in self.homes if self.host(home).running]
         sides = ([home for home in running if (home in self.cut_off) == side] for side in (False, True))
         return [side for side in sides if side]
+
+    def add_host(self, *, via: str) -> str:
+        """Start a further node with the settings of the node `via`, whose address it knows; return its name."""
+        home, model = f"n{len(self.homes) + 1}", self.grid.members[via].config
+        self.grid.add(self.grid.new_device(home, of=via, via=via))
+        self.grid.change(home, **{name: getattr(model, name) for name in _SHARED_SETTINGS})
+        self.host(home).disk.has_journals = False
+        self._folders[home] = create_data_directory(self.grid, home, self._scratch / home)
+        self.start(home)
+        return home
+
+    async def require_quorum(self) -> None:
+        """Give each node the setting `consistency = "quorum"`, in a rolling restart."""
+        for home in self.homes:
+            await self.stop(home)
+            self.grid.change(home, needs_quorum=True)
+            self.start(home)
+        await self.settle()
 
     def move_to_remote_site(self, home: str) -> None:
         """Put a node behind a slow connection, which its sessions with all other nodes share."""
@@ -228,3 +248,12 @@ class Servers(Machines):
         if isinstance(outcome := await self.grid.run(home, main), CapsaError):
             raise outcome
         return outcome
+
+    async def try_command(self, home: str, work: Callable[[CommandContext], Awaitable[T]]) -> T | CapsaError | None:
+        """Run a function of `capsa.api` at a node that may fail; return its error, or None if it did not finish."""
+
+        async def main(client: SimulatedClient) -> T:
+            keys, clock = self.grid.members[home].keys, self.host(home).clock
+            return await work(await connect(client, self._folders[home], keys, clock))
+
+        return await self.run(home, main)

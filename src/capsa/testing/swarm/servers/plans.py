@@ -29,6 +29,17 @@ class ActionKind(StrEnum):
     STOP = "stop a node cleanly"
 
 
+class QuorumEvent(StrEnum):
+    """What happens to a cluster that requires a quorum, while its clients keep reading and writing."""
+
+    SPLIT = "split the network under a quorum"
+    POWER = "switch a node off or on under a quorum"
+    HANG = "let a disk hang under a quorum"
+    ADD = "add a host under a quorum"
+    REVOKE = "revoke a host under a quorum"
+
+
+_SEEDS_PER_QUORUM: Final = 2
 _SEEDS_PER_REMOTE_SITE: Final = 5
 _SICKNESSES: Final = (ActionKind.HANG, ActionKind.CRAWL, ActionKind.STOP)
 """The faults that are followed at once by writes on another node, which must not wait for the affected node."""
@@ -56,6 +67,8 @@ class ServersPlan(Struct, frozen=True):
     """Whether offline nodes count as lost, which starts repairs, before the run's comparison of nodes, or never."""
     has_remote_site: bool = False
     """Whether the last node is at another site, behind a slow connection."""
+    quorum_events: tuple[QuorumEvent, ...] = ()
+    """The events of a last phase, in which all nodes require a quorum; empty if the run has no such phase."""
 
 
 def draw_servers(seed: int) -> ServersPlan:
@@ -76,7 +89,13 @@ def draw_servers(seed: int) -> ServersPlan:
         actions,
         repairs_soon=rng.random() < 0.3,
         has_remote_site=seed % _SEEDS_PER_REMOTE_SITE == _SEEDS_PER_REMOTE_SITE - 1,
+        quorum_events=() if seed % _SEEDS_PER_QUORUM else _draw_quorum_events(seeded_rng(seed, "quorum of servers")),
     )
+
+
+def _draw_quorum_events(rng: random.Random) -> tuple[QuorumEvent, ...]:
+    weights = {**dict.fromkeys(QuorumEvent, 1), QuorumEvent.SPLIT: 4, QuorumEvent.POWER: 2}
+    return tuple(rng.choices(list(weights), list(weights.values()), k=rng.randint(5, 9)))
 
 
 def _add_sicknesses(actions: Sequence[Action], homes: Sequence[str], rng: random.Random) -> tuple[Action, ...]:
@@ -97,3 +116,4 @@ def describe_servers(plan: ServersPlan) -> Iterator[str]:
         yield f"{plan.homes[-1]} is behind a slow connection"
     for action in plan.actions:
         yield f"{action.home} {action.kind}{f' ({action.path})' * (action.kind in (ActionKind.PUT, ActionKind.REMOVE))}"
+    yield from plan.quorum_events

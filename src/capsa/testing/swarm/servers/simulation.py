@@ -24,6 +24,7 @@ from capsa.testing.swarm.coverage import Coverage
 from capsa.testing.swarm.results import RunResult, run_simulation
 from capsa.testing.swarm.servers.cluster import TICK_SECONDS, Answers, Servers, ask_everything
 from capsa.testing.swarm.servers.plans import Action, ActionKind, ServersPlan
+from capsa.testing.swarm.servers.quorum import QuorumTrial
 from capsa.testing.swarm.violations import Invariant, bound_seconds, ending_within, violated
 from capsa.testing.swarm.years.folders import scratch_folder
 from capsa.testing.world.members import Content
@@ -76,6 +77,8 @@ class ServersSimulation:
         expected = await servers.command(servers.homes[0], self._expect_conflicts)
         if (found := [file.key for file in answers.listed if file.conflict]) != expected:
             violated(Invariant.CONFLICTS_TOLD, f"{found} are in conflict, not {expected}")
+        if self._plan.quorum_events:
+            await QuorumTrial(servers, self._done).run(self._plan.quorum_events)
 
     async def _do(self, action: Action) -> None:
         servers, host = self._servers, self._servers.host(action.home)

@@ -1,0 +1,35 @@
+"""Ask whether the owner's hosts have a quorum, and override a majority that is lost."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from capsa.client.link import ControlClient
+from capsa.core.control.commands import Done
+from capsa.core.gossip.quorum import CheckQuorum, OverrideQuorum
+from capsa.core.ids import NodeId
+from capsa.errors import NoQuorumError, UnknownKindError
+
+
+async def find_quorum_fault(link: ControlClient, *, without: Collection[NodeId] = ()) -> str:
+    """Return why the hosts that are online are no quorum; empty if they are one, or if this computer requires none.
+
+    `without` has hosts that are about to be revoked.
+    """
+    try:
+        await link.ask(CheckQuorum(tuple(sorted(without))), Done)
+    except NoQuorumError as error:
+        return error.message
+    except UnknownKindError:
+        # A running node of an older release requires no quorum.
+        return ""
+    return ""
+
+
+async def override_majority(link: ControlClient) -> str:
+    """Let the unrevoked hosts form a quorum by themselves; return why they cannot, or an empty text if they do."""
+    try:
+        await link.ask(OverrideQuorum(), Done)
+    except NoQuorumError as error:
+        return error.message
+    return ""

@@ -1,0 +1,277 @@
+"""A cluster with `consistency = "quorum"` gives a right answer or an error."""
+
+from __future__ import annotations
+
+import asyncio
+from functools import partial
+
+import pytest
+
+from capsa.api.copies.departure import leave
+from capsa.api.files.remove import remove
+from capsa.api.health.assessment import assess
+from capsa.api.members.revoke import revoke
+from capsa.client.scan.jobs import PutOptions
+from capsa.core.health.files import Safety
+from capsa.core.ids import format_id
+from capsa.errors import IncompleteError, NoQuorumError, NotFoundError, RefusedError
+from capsa.node.gossip.quorum import Quorum
+from capsa.testing.swarm.servers.cluster import Servers
+from capsa.testing.world.world import simulate
+
+NEW_VERSION = PutOptions(new_version=True)
+
+
+@pytest.fixture
+def with_quorum(tmp_path):
+    def run(story, nodes=3, copies=2, is_required=True):
+        async def main(world):
+            servers = Servers(world, [f"n{number + 1}" for number in range(nodes)], copies, tmp_path)
+            for home in servers.homes:
+                servers.grid.change(home, needs_quorum=is_required)
+            await servers.gather()
+            await servers.settle()
+            await story(servers, servers.grid)
+
+        simulate(main, 1)
+
+    return run
+
+
+async def listed(servers, home):
+    async def list_paths(connection):
+        return [view.path async for view in (await connection.contents()).scan()]
+
+    return await servers.command(home, list_paths)
+
+
+async def delete(servers, home, path):
+    await servers.command(
+        home, lambda connection: remove(connection, path, version=None, recursive=False, expected=None)
+    )
+
+
+async def revoke_at(servers, home, other, **options):
+    node = format_id(servers.grid.members[other].device.node)
+    return await servers.command(home, partial(revoke, name=node, **options))
+
+
+@pytest.mark.safety
+def test_a_host_that_is_cut_off_refuses_and_the_majority_continues(with_quorum):
+    async def story(servers, grid):
+        stored = await grid.put("n1", {"old": b"old"})
+        assert stored["old"].durable == 3
+        servers.split("n3")
+        await grid.put("n1", {"new": b"new"})
+        with pytest.raises(NoQuorumError, match="no answer comes from n1 and n2"):
+            await listed(servers, "n3")
+        with pytest.raises(NoQuorumError):
+            await delete(servers, "n3", "new")
+        await servers.settle()
+        status = (await servers.command("n3", partial(assess, patience=None))).health_status
+        assert (status.safety, "no quorum" in status.sentence) == (Safety.RISK, True)
+        servers.split("n1")
+        await servers.settle()
+        assert await listed(servers, "n3") == ["new", "old"]
+
+    with_quorum(story)
+
+
+@pytest.mark.safety
+def test_a_deletion_that_failed_and_was_repeated_elsewhere_never_returns(with_quorum, monkeypatch):
+    """The repetition finds the path absent, and writes nothing. So it must pass the failed deletion to a majority."""
+    publish = Quorum.publish
+
+    async def story(servers, grid):
+        async def reach_nobody(self, head, **options):
+            servers.split("n1")
+            return await publish(self, head, **options)
+
+        await grid.put("n1", {"doomed": b"doomed"})
+        await servers.catch_up()
+        with monkeypatch.context() as patch:
+            patch.setattr(Quorum, "publish", reach_nobody)
+            with pytest.raises(NoQuorumError):
+                await delete(servers, "n1", "doomed")
+        # Gossip is too slow to help: only the rounds of the next request carry the deletion.
+        monkeypatch.setattr("capsa.node.gossip.gossiper.Gossiper.pass_on", lambda *arguments: None)
+        monkeypatch.setattr("capsa.node.gossip.gossiper.Gossiper._exchange", lambda *arguments: asyncio.sleep(0))
+        servers.split("n4", "n5")
+        await servers.settle()
+        with pytest.raises(NotFoundError):
+            await delete(servers, "n2", "doomed")
+        servers.split("n1", "n2")
+        await servers.settle()
+        assert await listed(servers, "n5") == []
+
+    with_quorum(story, nodes=5, copies=4)
+
+
+@pytest.mark.safety
+def test_a_write_that_failed_after_its_commit_keeps_its_content(with_quorum, monkeypatch):
+    publish = Quorum.publish
+
+    async def story(servers, grid):
+        async def reach_nobody(self, head, **options):
+            servers.split("n1")
+            return await publish(self, head, **options)
+
+        with monkeypatch.context() as patch:
+            patch.setattr(Quorum, "publish", reach_nobody)
+            outcome = await grid.attempt("n1", lambda client: client.put({"late": b"content"}))
+        assert isinstance(outcome, NoQuorumError)
+        servers.split()
+        await servers.settle()
+        await grid.put("n1", {"next": b"releases the claims of abandoned writes"})
+        assert (await servers.command("n2", partial(assess, patience=None))).health_status.safety is Safety.SAFE
+        assert await grid.get_path("n2", "late") == b"content"
+
+    with_quorum(story)
+
+
+@pytest.mark.full
+def test_a_majority_without_the_pages_of_the_newest_catalog_does_not_show_an_earlier_one(with_quorum):
+    async def story(servers, grid):
+        await grid.put("n1", {"a": b"first"})
+        await servers.catch_up()
+        await grid.put("n1", {"a": b"second"}, NEW_VERSION)
+        await grid.cut_power("n1")
+        await servers.settle()
+        with pytest.raises(IncompleteError, match="could be out of date"):
+            await listed(servers, "n2")
+
+    with_quorum(story, copies=0)
+
+
+@pytest.mark.full
+def test_a_hung_disk_in_the_minority_fails_no_request(with_quorum):
+    async def story(servers, grid):
+        servers.hang_disk("n3")
+        try:
+            await grid.put("n1", {"a": b"a"})
+            assert await listed(servers, "n2") == ["a"]
+        finally:
+            servers.end_disk_fault("n3")
+
+    with_quorum(story)
+
+
+@pytest.mark.full
+def test_added_hosts_do_not_outvote_the_hosts_that_have_a_write(with_quorum):
+    async def story(servers, grid):
+        servers.split("n3")
+        await grid.put("n1", {"a": b"a"})
+        added = [servers.add_host(via="n3") for _ in range(2)]
+        servers.split("n3", *added)
+        await servers.settle()
+        for home in ("n3", *added):
+            with pytest.raises(NoQuorumError):
+                await listed(servers, home)
+        servers.split()
+        await servers.catch_up()
+        servers.split("n1", "n2")
+        await servers.settle()
+        assert await listed(servers, added[0]) == ["a"]
+
+    with_quorum(story)
+
+
+@pytest.mark.full
+def test_every_host_can_be_replaced_in_turn(with_quorum):
+    async def story(servers, grid):
+        await grid.put("n1", {"a": b"a"})
+        for old, helper in (("n1", "n2"), ("n2", "n3"), ("n3", "n4")):
+            await servers.catch_up()
+            await grid.cut_power(old)
+            await servers.settle()
+            assert (await revoke_at(servers, helper, old)).quorum_fault == ""
+            await grid.put(helper, {old: b"was replaced"})
+            servers.add_host(via=helper)
+            await servers.settle()
+        await servers.catch_up()
+        await grid.cut_power("n4")
+        assert await listed(servers, "n6") == ["a", "n1", "n2", "n3"]
+
+    with_quorum(story)
+
+
+@pytest.mark.safety
+def test_a_lost_majority_needs_the_override_and_keeps_the_files(with_quorum):
+    async def story(servers, grid):
+        await grid.put("n1", {"a": b"content"})
+        await grid.cut_power("n1")
+        await grid.cut_power("n2")
+        await servers.settle()
+        with pytest.raises(RefusedError, match="Nothing was revoked"):
+            await revoke_at(servers, "n3", "n1")
+        assert "n2" in (await revoke_at(servers, "n3", "n1", override_quorum=True)).quorum_fault
+        assert "no majority of the former hosts" in (await revoke_at(servers, "n3", "n2", now=True)).quorum_fault
+        with pytest.raises(NoQuorumError):
+            await listed(servers, "n3")
+        assert (await revoke_at(servers, "n3", "n2", override_quorum=True)).quorum_fault == ""
+        await servers.stop("n3")
+        servers.start("n3")
+        assert await grid.get_path("n3", "a") == b"content"
+
+    with_quorum(story)
+
+
+@pytest.mark.full
+def test_without_the_setting_a_lone_host_has_its_files_again(with_quorum):
+    async def story(servers, grid):
+        await grid.put("n1", {"a": b"content"})
+        for home in servers.homes:
+            await servers.stop(home)
+        grid.change("n3", needs_quorum=False)
+        servers.start("n3")
+        assert await grid.get_path("n3", "a") == b"content"
+
+    with_quorum(story)
+
+
+@pytest.mark.full
+def test_the_first_quorum_waits_for_a_host_that_may_have_earlier_writes(with_quorum):
+    async def story(servers, grid):
+        servers.split("n3")
+        await servers.settle()
+        await grid.put("n3", {"a": b"only here"})
+        await servers.require_quorum()
+        with pytest.raises(NoQuorumError, match="all hosts must answer once"):
+            await listed(servers, "n1")
+        servers.split()
+        await servers.settle()
+        assert await listed(servers, "n1") == ["a"]
+
+    with_quorum(story, is_required=False)
+
+
+@pytest.mark.full
+def test_a_host_does_not_leave_if_the_others_would_have_no_quorum(with_quorum):
+    async def story(servers, grid):
+        async def depart(connection):
+            return [step async for step in leave(connection)]
+
+        await grid.cut_power("n3")
+        await servers.settle()
+        with pytest.raises(RefusedError, match="would fail on the others"):
+            await servers.command("n2", depart)
+        servers.start("n3")
+        await servers.catch_up()
+        assert (await servers.command("n2", depart))[-1].left
+        await grid.put("n1", {"a": b"a"})
+        assert await listed(servers, "n3") == ["a"]
+
+    with_quorum(story, copies=1)
+
+
+@pytest.mark.full
+def test_without_a_quorum_a_third_host_forwards_the_last_write_of_a_burst(with_quorum):
+    async def story(servers, grid):
+        servers.world.network.partition(["n1"], ["n3"])
+        await servers.settle()
+        for number in range(24):
+            await grid.put("n1", {f"file {number}": b"content"})
+        await asyncio.sleep(1.0)
+        assert len(await listed(servers, "n3")) == 24
+
+    with_quorum(story, is_required=False)
