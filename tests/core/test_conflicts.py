@@ -9,9 +9,16 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.core.catalog.entries import Dot, RemovalEntry, VersionEntry, encode_entry, read_entry
+from capsa.core.catalog.labels import Labels, with_labels
 from capsa.core.catalog.removals import VersionVector
 from capsa.core.catalog.view import PathView
-from capsa.core.conflicts import as_tracked, conflicting_versions, vector_for_acknowledgement, vector_for_write
+from capsa.core.conflicts import (
+    as_tracked,
+    conflicting_versions,
+    overtaken_versions,
+    vector_for_acknowledgement,
+    vector_for_write,
+)
 from capsa.core.files.pages import Kind
 
 
@@ -91,3 +98,36 @@ def test_the_entries_are_frozen():
     for vector in json.loads((Path(__file__).parents[1] / "vectors" / "conflicts.json").read_text()):
         assert [encode_entry(one).hex() for one in play(vector["story"])] == vector["entries"]
         assert hidden(read_entry(bytes.fromhex(one)) for one in vector["entries"]) == vector["hidden"]
+
+
+def overtaken(story, *, versioned="", retained=""):
+    """Return the contents of the versions that S3 does not list, if all but the `versioned` ones are replaceable."""
+
+    def labelled(entry):
+        if not isinstance(entry, VersionEntry):
+            return entry
+        content = chr(entry.digest[0])
+        entry = replace(entry, retain_until=int(content in retained))
+        return with_labels(entry, Labels(replaceable=content not in versioned))
+
+    view = PathView.of("k", map(labelled, play(story)))
+    return "".join(chr(one.digest[0]) for one in overtaken_versions(view, of_folder=False))
+
+
+@pytest.mark.parametrize(
+    ("story", "options", "expected"),
+    [
+        pytest.param("a=1 b=2 c=3", {}, "21", id="three at once"),
+        pytest.param("a~1 b~2", {}, "1", id="earlier releases"),
+        pytest.param("a=1 b=2 c<a c<b c!", {}, "1", id="acknowledged"),
+        pytest.param("a=1 b=2 c=3", {"versioned": "3"}, "1", id="below a version with an id"),
+        pytest.param("a=1 b=2", {"versioned": "1"}, "", id="beside a version with an id"),
+        pytest.param("a=1 b=2", {"retained": "1"}, "", id="retained"),
+        pytest.param("a=1 a=2", {}, "", id="kept by the same computer"),
+        pytest.param("a=1 b<a b=2", {}, "", id="kept by another computer"),
+        pytest.param("a=1 a-1 a=2 b<a b^1", {}, "", id="restored on another computer"),
+        pytest.param("a=1 b<a b-1 b=2 a<b a^1", {}, "", id="restored by its writer"),
+    ],
+)
+def test_only_replaceable_versions_that_were_written_concurrently_count_as_one(story, options, expected):
+    assert overtaken(story, **options) == expected

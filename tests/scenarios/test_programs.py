@@ -179,3 +179,24 @@ def test_acknowledged_s3_writes_survive_power_failures_and_the_loss_of_the_compu
         await street.run("new", check)
 
     in_street(tmp_path, main, seed)
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize(("key", "left"), [(DESTROYER, []), (KEEPER, [b"ann"])], ids=["replaceable", "kept"])
+def test_concurrent_versions_are_listed_and_deleted_as_one_only_if_they_are_replaceable(tmp_path, key, left):
+    async def delete_null(program):
+        await (await program.view()).delete("b/k", "null", None)
+
+    async def main(street):
+        await street.add_computer("laptop")
+        await asyncio.gather(
+            street.run("ann", lambda program: program.put("b/k", b"ann"), key),
+            street.run("laptop", lambda program: program.put("b/k", b"laptop")),
+        )
+        await asyncio.sleep(60)
+        assert len(await street.run("ann", lambda program: program.history("b/k"))) == 1 + len(left)
+        await street.run("ann", delete_null)
+        await asyncio.sleep(60)
+        assert await street.run("laptop", lambda program: program.history("b/k")) == left
+
+    in_street(tmp_path, main)

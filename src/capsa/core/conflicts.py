@@ -18,8 +18,10 @@ from msgspec.structs import replace
 
 from capsa.core.catalog.branches import writer_of
 from capsa.core.catalog.entries import Dot, VersionEntry
+from capsa.core.catalog.labels import labels_of
 from capsa.core.catalog.removals import WRITER_SIZE
 from capsa.core.catalog.view import PathView
+from capsa.core.files.pages import Kind
 from capsa.core.ids import NodeId
 
 _TRACKED: Final = 2**30
@@ -63,6 +65,32 @@ def conflicting_versions(view: PathView) -> list[VersionEntry]:
             found.append(version)
         writers.add(writer)
     return found
+
+
+def overtaken_versions(view: PathView, of_folder: bool) -> list[VersionEntry]:
+    """Return the replaceable versions that the newest replaceable version would have removed, had its writer seen them.
+
+    S3 treats them as a part of that version, because an object has only one version with the id "null". Versions that
+    its writer did see are left out, such as those that were restored from the bin, and so are retained versions.
+    `of_folder` selects the versions that the path has as a folder, instead of those that it has as a file.
+    """
+    if len(view.versions) < 2:
+        return []
+    replaceable = [
+        one for one in view.versions if (one.kind is Kind.FOLDER) == of_folder and labels_of(one).replaceable
+    ]
+    if len(replaceable) < 2:
+        return []
+    newest, *older = replaceable
+    originals = _originals(view)
+    # A later vector says nothing about the newest version's writer: it may only acknowledge the conflict.
+    seen = _highest(pair for vector in view.vectors if vector.lamport <= newest.lamport for pair in vector.seen)
+
+    def is_concurrent(version: VersionEntry) -> bool:
+        writer = _writer(view, originals[version])
+        return writer != _writer(view, originals[newest]) and version.lamport > seen.get(writer, -1)
+
+    return [one for one in older if not one.retain_until and is_concurrent(one)]
 
 
 def vector_for_write(view: PathView, device: NodeId) -> Vector:

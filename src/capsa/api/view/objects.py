@@ -40,6 +40,7 @@ from capsa.core.catalog.notes import attributes_of
 from capsa.core.catalog.removals import Marker
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView, UnionCursor
+from capsa.core.conflicts import overtaken_versions
 from capsa.core.files.exact_names import path_of_name, stored_form
 from capsa.core.files.names import PATH_SIZE_MAX, SEPARATOR
 from capsa.core.files.pages import Kind
@@ -326,7 +327,8 @@ class ObjectView:
             if condition is not None and selected and isinstance(selected[0], VersionEntry):
                 condition(selected[0])
             if version is not None:
-                return Edit(tuple(selected))
+                is_null = any(isinstance(one, VersionEntry) and is_replaceable(one) for one in selected)
+                return Edit((*selected, *(overtaken_versions(view, is_folder) if is_null else ())))
             is_there = bool(selected) and selected[0] == view.current
             if not is_there and (rules.versioning is Versioning.UNSET or view.current is not None):
                 return Edit()
@@ -356,12 +358,14 @@ def _all_endings(view: PathView) -> Iterable[str]:
 def _layers(view: PathView, of_folder: bool) -> list[HistoryItem]:
     """Return the versions and delete markers that a path has as a file, or as a folder.
 
-    The result is empty if the path's current version is of another type.
+    The result is empty if the path's current version is of another type. Replaceable versions that were written
+    concurrently count as one.
     """
     wanted = SEPARATOR if of_folder else ""
     if view.current is not None and _ending(view.current) != wanted:
         return []
-    layers = [one for one in history_of(view) if _ending(one) == wanted]
+    overtaken = overtaken_versions(view, of_folder)
+    layers = [one for one in history_of(view) if _ending(one) == wanted and one not in overtaken]
     return layers if view.current is not None or (layers and isinstance(layers[0], Marker)) else []
 
 
