@@ -48,8 +48,8 @@ assert [one.path for one in s3.get_file_info(pyarrow.fs.FileSelector("work", rec
 class Shell:
     """A shell into which the lines of a new key for the folder `work` were pasted."""
 
-    def __init__(self, folder, *options):
-        add = [sys.executable, "-m", "capsa", "--home", "ann", "access", "add", "key", "--folder", "work", *options]
+    def __init__(self, folder, *options, reach=("--folder", "work")):
+        add = [sys.executable, "-m", "capsa", "--home", "ann", "access", "add", "key", *reach, *options]
         shown = subprocess.run(add, cwd=folder, capture_output=True, text=True, check=True).stdout
         (folder / "rclone.conf").write_text(shown[shown.index("[capsa-key]") :])
         self._exports, self._folder = re.findall(r"^export .*", shown, re.MULTILINE), folder
@@ -129,12 +129,27 @@ def test_the_aws_command(folder):
     assert not shell(f"{aws} sync tree s3://work/tree")
     shell(f"{aws} mv s3://work/tree/sub.txt s3://work/tree/moved; mv tree/sub.txt tree/moved")
     shell(f"{aws} cp --recursive s3://work/tree back; diff -r tree back")
-    shell(f"{aws} cp --metadata-directive COPY s3://work/tree/large s3://work/copy")
+    shell(f"{aws} cp s3://work/tree/large s3://work/copy")
     shell(
         f'curl -fsS ${{AWS_CA_BUNDLE:+--cacert "$AWS_CA_BUNDLE"}} "$({aws} presign s3://work/copy)" | cmp - tree/large'
     )
     shell(f"{aws} rm --recursive s3://work/tree")
     assert shell(f"{aws} ls --recursive s3://work").split()[3:] == ["copy"]
+
+
+@pytest.mark.parametrize("value_length", [1, 250], ids=["tags in a header", "tags in a further request"])
+def test_the_aws_command_copies_between_buckets_with_tags(folder, value_length):
+    shell, aws = Shell(folder, "--can", "read,add", reach=("--all-folders",)), 'aws --endpoint-url "$AWS_ENDPOINT_URL"'
+    tags = {"TagSet": [{"Key": f"key {number}", "Value": "v" * value_length} for number in range(10)]}
+    (folder / "tags.json").write_text(json.dumps(tags))
+    shell(f"{aws} s3 mb s3://from; {aws} s3 mb s3://into")
+    for name in ("large", "sub.txt"):
+        shell(f"{aws} s3 cp tree/{name} s3://from/{name}")
+        shell(f"{aws} s3api put-object-tagging --bucket from --key {name} --tagging file://tags.json")
+        shell(f"{aws} s3 cp s3://from/{name} s3://into/{name}; {aws} s3 cp s3://into/{name} - | cmp - tree/{name}")
+        # Version 1 of the command does not try to copy the tags of an object that it copies in parts.
+        if name != "large" or not shell("aws --version").startswith("aws-cli/1."):
+            assert json.loads(shell(f"{aws} s3api get-object-tagging --bucket into --key {name}")) == tags
 
 
 @pytest.mark.parametrize("script", [BOTO3, PYARROW], ids=["boto3", "pyarrow"])

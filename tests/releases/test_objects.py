@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 
-from tests.frontends.s3.conftest import ALL, MIB, Program, far_from_aws, up
+from tests.frontends.s3.conftest import ALL, MIB, Bucket, Program, far_from_aws, up
 from tests.frontends.s3.uploads import FIRST, Upload
 from tests.homes import stop_all
 from tests.releases.capsas import BEFORE_PACKS, COMMITS, TODAY, released, until
@@ -29,7 +29,7 @@ def test_a_released_computer_holds_and_reads_objects_and_keeps_their_labels(tmp_
             bucket = Program(tmp_path / "laptop", network.nodes["laptop"].s3, "--all-folders", *ALL).bucket()
             bucket.put_bucket_versioning(VersioningConfiguration={"Status": "Enabled"})
             for number in range(20):
-                bucket.put("small", b"%d" % number, Metadata={"a": "b"})
+                bucket.put("small", b"%d" % number, Metadata={"a": "b"}, Tagging="c=d")
             bucket.put("hidden", b"kept")
             bucket.delete_object(Key="hidden")
             upload = Upload(bucket, "parts")
@@ -45,5 +45,38 @@ def test_a_released_computer_holds_and_reads_objects_and_keeps_their_labels(tmp_
             network.ask("ann", "put", tmp_path / "phrase", "--as", f"{bucket.name}/theirs")
             until(lambda: bucket.names() == ["parts", "small", "theirs"], "the released computer's file")
             assert bucket.head_object(Key="small")["Metadata"] == {"a": "b"}
+            assert bucket.get_object_tagging(Key="small")["TagSet"] == [{"Key": "c", "Value": "d"}]
+        finally:
+            stop_all(list(network.nodes.values()))
+
+
+@pytest.mark.big
+def test_the_s3_server_of_0_5_0_serves_objects_with_tags_in_a_bucket_with_cors(tmp_path):
+    network, tags = Network(tmp_path), [{"Key": "c", "Value": "d"}]
+    with far_from_aws():
+        try:
+            network.capsas |= {"ann": released("0.5.0"), "laptop": TODAY}
+            (tmp_path / "phrase").write_text(network.ask("ann", "init", "--name", "Ann", "--copies", "1")["phrase"])
+            key = network.ask("ann", "access", "add", "old", "--all-folders", *ALL)
+            network.nodes["ann"] = network.capsas["ann"].up(tmp_path / "ann", "--s3", "127.0.0.1:0")
+            network.ask("laptop", "recover", network.ask("ann", "card")["card"], "--phrase-file", tmp_path / "phrase")
+            network.nodes["laptop"] = up(tmp_path / "laptop")
+            network.meet()
+            new = Program(tmp_path / "laptop", network.nodes["laptop"].s3, "--all-folders", *ALL).bucket()
+            old = Bucket(Program(tmp_path / "ann", network.nodes["ann"].s3, key=key).s3, new.name)
+            new.put_bucket_versioning(VersioningConfiguration={"Status": "Enabled"})
+            new.put_bucket_cors(CORSConfiguration={"CORSRules": [{"AllowedOrigins": ["*"], "AllowedMethods": ["GET"]}]})
+            stored = new.put("k", b"data", Metadata={"a": "b"})
+            new.put_object_tagging(Key="k", Tagging={"TagSet": tags})
+            new.put("last", Tagging="e=f")
+
+            until(partial(network.has, "ann", f"{new.name}/last"), "the laptop's objects")
+            found = old.get_object(Key="k")
+            assert (found["Body"].read(), found["Metadata"]) == (b"data", {"a": "b"})
+            assert (found["ETag"], found["VersionId"]) == (stored["ETag"], stored["VersionId"])
+            assert old.get_bucket_versioning()["Status"] == "Enabled"
+            network.ask("ann", "mv", f"{new.name}/k", f"{new.name}/moved")
+            until(lambda: new.names() == ["last", "moved"], "the released computer's move")
+            assert new.get_object_tagging(Key="moved")["TagSet"] == tags
         finally:
             stop_all(list(network.nodes.values()))

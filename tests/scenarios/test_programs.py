@@ -11,11 +11,13 @@ from unittest import mock
 import pytest
 
 from capsa.api.view.objects import ObjectView
+from capsa.api.view.top_folders import change_rules, cors_rules_of
 from capsa.api.view.uploads import LIFETIME_SECONDS, NoUploadError
 from capsa.client.commit.holders import NoHolderError
 from capsa.client.commit.recorder import CatalogTransaction
 from capsa.client.encode.intake import PLAIN_BUFFERS
-from capsa.core.catalog.labels import Labels
+from capsa.core.access import Right
+from capsa.core.catalog.labels import CorsRule, FolderRules, Labels, labels_of
 from capsa.errors import CapsaError
 from capsa.testing.world.inspection import holdings, lose_disk
 from tests.node.network import noise
@@ -198,5 +200,30 @@ def test_concurrent_versions_are_listed_and_deleted_as_one_only_if_they_are_repl
         await street.run("ann", delete_null)
         await asyncio.sleep(60)
         assert await street.run("laptop", lambda program: program.history("b/k")) == left
+
+    in_street(tmp_path, main)
+
+
+def test_tags_and_cors_rules_are_seen_and_changed_on_every_computer(tmp_path):
+    rule = CorsRule(("https://example.net",), ("GET",))
+
+    def setting(tags, cors):
+        async def work(program):
+            view = await program.view()
+            await view.set_tags((await view.layers("b/k"))[0], tags, Right.ADD)
+            await change_rules(view, "b", lambda rules: FolderRules(cors=cors))
+
+        return work
+
+    async def seen(program):
+        view = await program.view()
+        return [labels_of(one).tags for one in await view.layers("b/k")], await cors_rules_of(view.sight, "b")
+
+    async def main(street):
+        await street.add_computer("laptop")
+        await street.run("ann", lambda program: program.put("b/k", b"data"))
+        for writer, reader, tags, cors in [("laptop", "ann", (("a", "b"),), (rule,)), ("ann", "laptop", (), ())]:
+            await street.run(writer, setting(tags, cors))
+            assert await street.run(reader, seen) == ([tags], cors)
 
     in_street(tmp_path, main)

@@ -8,6 +8,7 @@ from capsa.api.files import put
 from capsa.api.view.drive import DriveView
 from capsa.api.view.top_folders import change_rules
 from capsa.client.scan.jobs import PutOptions, ignore_progress
+from capsa.core.access import Right
 from capsa.core.catalog.labels import FolderRules, Labels, Versioning, labels_of
 from capsa.core.files.pages import Kind
 from capsa.core.files.safe_saves import SafeSaves
@@ -41,6 +42,7 @@ async def state_of(program):
             (await (await view.open(version)).read() if version.kind is Kind.FILE else labels_of(version).rules)
             for version in one.versions
         ] + [bool(one.current.retain_until), labels_of(one.current).filing and labels_of(one.current).filing.properties]
+        state[one.path] += labels_of(one.current).tags
     return state
 
 
@@ -69,6 +71,11 @@ async def retain(program):
     view = await program.view()
     view.guard.key = replace(DESTROYER, longest_lock=86400)
     await view.retain((await view.layers("b/k"))[0], int(view.now) + 3600)
+
+
+async def set_tags(program):
+    view = await program.view()
+    await view.set_tags((await view.layers("b/k"))[0], (("a", "b"),), Right.ADD)
 
 
 async def set_versioning(program):
@@ -104,6 +111,7 @@ REQUESTS = {
     "object in parts": in_parts,
     "copied object": copy_object,
     "retention": retain,
+    "tags": set_tags,
     "settings": set_versioning,
     "saved file": save,
     "property": set_property,

@@ -11,14 +11,24 @@ from msgspec.structs import replace
 
 from capsa.core.catalog.entries import Dot, RemovalEntry, read_entry
 from capsa.core.catalog.histories import Edit, VersionPolicy, delete, history_of, overwrite
-from capsa.core.catalog.labels import NO_LABELS, Labels, Versioning, labels_of, stable_version_id, with_labels
+from capsa.core.catalog.labels import (
+    NO_LABELS,
+    Checksum,
+    Labels,
+    Versioning,
+    check_size,
+    labels_of,
+    stable_version_id,
+    with_labels,
+    with_tags,
+)
 from capsa.core.catalog.notes import as_entries, attributes_of, describe
 from capsa.core.catalog.removals import Marker, Note, Tombstone, decode_removal
 from capsa.core.catalog.view import PathView
 from capsa.core.encoding import encode
 from capsa.core.files.uploads import PartRecord, UploadRecord, open_record, seal_record
 from capsa.core.keys import OwnerKeys
-from capsa.errors import IntegrityError, UsageError
+from capsa.errors import IntegrityError, RefusedError, UsageError
 from tests.core.catalog.samples import DESKTOP, LAPTOP, removal, version
 
 VECTORS = json.loads((Path(__file__).parents[2] / "vectors" / "objects.json").read_text())
@@ -60,6 +70,22 @@ def test_labels_that_no_note_holds_are_refused():
         with_labels(version("k"), Labels(headers=(("a", "x" * 8000),)))
 
 
+def test_the_largest_tags_that_are_accepted_fit_beside_the_largest_other_labels():
+    tags = (("a", "x" * 6891),)
+    check_size((), tags)
+    with pytest.raises(UsageError, match="tags"):
+        check_size((), (("a", "x" * 6892),))
+    sizes, renewal = ((5 * 2**30, 10_000),) * 64, (bytes(16), bytes(16))
+    labels = Labels(bytes(16), False, Checksum("crc64nvme", bytes(64)), (), 10_000, sizes, bytes(8), False, renewal)
+    assert labels_of(with_tags(with_labels(version("k"), labels), tags)).tags == tags
+
+
+def test_tags_never_take_the_place_of_attributes_and_leave_no_labels_behind():
+    with pytest.raises(RefusedError, match="owner and permissions"):
+        with_tags(describe(version("k"), bytes.fromhex(VECTORS["no_labels"][0])), (("a", "b"),))
+    assert with_tags(with_tags(version("k"), (("a", "b"),)), ()) == version("k")
+
+
 def test_a_marker_is_frozen_and_neither_a_removal_nor_a_note_is_one():
     assert encode(marker(3).as_entry()).hex() == VECTORS["marker"]
     assert decode_removal(read_entry(bytes.fromhex(VECTORS["marker"]))) == marker(3)
@@ -67,7 +93,9 @@ def test_a_marker_is_frozen_and_neither_a_removal_nor_a_note_is_one():
     assert isinstance(decode_removal(as_entries(stored(1))[1]), Note)
 
 
-@pytest.mark.parametrize(("name", "kind"), [("upload", UploadRecord), ("part", PartRecord)])
+@pytest.mark.parametrize(
+    ("name", "kind"), [("upload", UploadRecord), ("upload_with_tags", UploadRecord), ("part", PartRecord)]
+)
 def test_the_records_of_uploads_are_frozen_and_open_only_in_their_place(name, kind):
     vector = VECTORS[name]
     sealed, record = bytes.fromhex(vector["sealed"]), msgspec.convert(vector["fields"], kind)

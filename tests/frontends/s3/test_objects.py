@@ -305,7 +305,6 @@ def test_what_capsa_does_not_do_is_never_a_success(program):
     for options in (
         {"ObjectLockMode": "GOVERNANCE", "ObjectLockRetainUntilDate": in_days(1)},
         {"ObjectLockLegalHoldStatus": "ON"},
-        {"Tagging": "a=b"},
         {"ACL": "public-read"},
         {"ServerSideEncryption": "AES256"},
         {"StorageClass": "GLACIER"},
@@ -313,7 +312,7 @@ def test_what_capsa_does_not_do_is_never_a_success(program):
         with refused("NotImplemented"):
             bucket.put("k", **options)
     bucket.put("k", b"kept")
-    for subject in ("?lifecycle", "?cors", "?policy", "?acl", "/k?tagging", "/k?legal-hold", "/k?acl", "/k?anything"):
+    for subject in ("?lifecycle", "?tagging", "?policy", "?acl", "/k?legal-hold", "/k?acl", "/k?anything"):
         for method in ("PUT", "DELETE", "GET"):
             assert code_of(program.ask(method, f"/{bucket.name}{subject}")) == (501, "NotImplemented")
     assert bucket.versions("k") == [b"kept"]

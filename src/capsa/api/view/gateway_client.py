@@ -19,11 +19,13 @@ from capsa.api.view.drive import DriveView
 from capsa.api.view.files import FileView
 from capsa.api.view.guard import BackedUpFolders, CatalogContext, Guard
 from capsa.api.view.objects import ObjectView
+from capsa.api.view.top_folders import cors_rules_of
 from capsa.api.view.uploads import Uploads
 from capsa.client.batches import SharedAnswer
 from capsa.client.encode.intake import IntakeBuffers
 from capsa.client.publications.reader import SIGN
 from capsa.core.access import AccessKey
+from capsa.core.catalog.labels import CorsRule
 from capsa.core.files.pages import DEFAULT_SHAPE
 from capsa.core.files.safe_saves import SafeSaves
 
@@ -63,6 +65,10 @@ class GatewayClient(AsyncClient):
     async def drive(self, key: AccessKey) -> DriveView:
         """Return the WebDAV view for an access key. Raises `LockedError` if the owner's keys are locked."""
         return DriveView(await self.objects(key), self._saves)
+
+    async def cors_rules(self, bucket: str) -> tuple[CorsRule, ...]:
+        """Return a bucket's CORS rules. No access key is needed, because browsers send none in a preflight request."""
+        return await cors_rules_of(await self._look(), bucket)
 
     def _guard(self, key: AccessKey) -> Guard:
         key.check_valid(self.clock.now())

@@ -29,10 +29,12 @@ from capsa.core.catalog.labels import (
     NO_LABELS,
     FolderRules,
     Labels,
+    Tags,
     Versioning,
     labels_of,
     stable_version_id,
     with_labels,
+    with_tags,
 )
 from capsa.core.catalog.moves import former_roots
 from capsa.core.catalog.name_order import NameCursor
@@ -283,6 +285,26 @@ class ObjectView:
 
         await self.submit(Change(version.key, decide, arrival, needs_holder=True))
         await mover.require_separate_copies(f"{version.key} is retained", {arrival.claim.id})
+
+    async def set_tags(self, version: VersionEntry, tags: Tags, right: Right) -> None:
+        """Replace a version's tags, even while it is retained.
+
+        The access key needs the given right, and also the right `delete` if an existing tag is changed or removed.
+        """
+        await self.guard.check_change(self.sight, version.key, right, as_folder=version.kind is Kind.FOLDER)
+        wanted = stable_version_id(version, labels_of(version))
+
+        def decide(view: PathView) -> Edit:
+            present = next((one for one in view.versions if stable_version_id(one, labels_of(one)) == wanted), None)
+            if present is None:
+                raise ChangedError(f"{version.key} was changed meanwhile.", "Try again.")
+            if not set(labels_of(present).tags) <= set(tags):
+                self.guard.key.need(Right.DELETE)
+            tagged = with_tags(present, tags)
+            return Edit(relabelled=None if tagged == present else tagged)
+
+        # The other labels are written again too, so they must come from a catalog without gaps.
+        await self.submit(Change(version.key, decide, has_condition=True, needs_holder=True))
 
     async def submit(self, change: Change) -> Changed:
         """Commit a change to the catalog. The caller has already checked the permissions."""

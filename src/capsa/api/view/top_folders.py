@@ -8,13 +8,14 @@ from contextlib import asynccontextmanager
 from msgspec import Struct
 
 from capsa.advice import at_terminal
+from capsa.api.view.guard import CatalogContext
 from capsa.api.view.objects import NoFolderError, ObjectView
 from capsa.client.commit.changes import Change
 from capsa.client.scan.jobs import PutOptions
 from capsa.core.access import Right, is_reserved
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.histories import Edit, history_of
-from capsa.core.catalog.labels import FolderRules, Labels, labels_of, with_labels
+from capsa.core.catalog.labels import CorsRule, FolderRules, Labels, labels_of, with_labels
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView
 from capsa.core.files.exact_names import name_of_path, path_of_name, stored_form
@@ -66,6 +67,14 @@ async def is_unused(view: ObjectView, name: str) -> bool:
     path, contents = path_of_name(name), view.sight.contents
     is_own = path == view.guard.key.folder
     return is_own and (await contents.look_up(path)).current is None and not await contents.is_folder(path)
+
+
+async def cors_rules_of(sight: CatalogContext, name: str) -> tuple[CorsRule, ...]:
+    """Return a bucket's CORS rules; none if there is no such bucket. This checks no permissions."""
+    path = stored_form(name)
+    if (rules := sight.rules.get(path)) is None and (rules := await sight.rules_of(path)) is not None:
+        sight.rules[path] = rules
+    return () if rules is None else rules.cors
 
 
 async def make_top_folder(view: ObjectView, name: str, rules: FolderRules) -> None:

@@ -26,7 +26,7 @@ from capsa.client.files.media import HEAD_SIZE
 from capsa.core.access import DeniedError, Right
 from capsa.core.batches import BATCH_MAX, batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.labels import Checksum, Labels
+from capsa.core.catalog.labels import Checksum, Labels, Tags
 from capsa.core.encryption import padme
 from capsa.core.files.chunks import open_chunk
 from capsa.core.files.exact_names import path_of_name, stored_form
@@ -101,6 +101,7 @@ class Uploads:
         headers: tuple[tuple[str, str], ...],
         retain_until: int,
         sums: Checksum | None,
+        tags: Tags = (),
     ) -> Upload:
         """Begin a multipart upload. `sums` selects the algorithm and type of the object's checksum."""
         to, connection = await view.destination(name, retain_until), view.sight.connection
@@ -111,7 +112,7 @@ class Uploads:
         self._count += 1
         algorithm, composite = (sums.algorithm, sums.composite) if sums else ("", False)
         record = UploadRecord(
-            name, view.guard.key.id, to.copies, to.secret, retain_until, headers, algorithm, composite
+            name, view.guard.key.id, to.copies, to.secret, retain_until, headers, algorithm, composite, tags
         )
         upload = Upload((int(view.now).to_bytes(_TIME_SIZE, "big") + to.claim[_TIME_SIZE:]).hex(), record)
         await view.sight.files.journal.note_open([upload.claim])

@@ -59,8 +59,8 @@ class Change(Struct, frozen=True):
 
     @property
     def is_promised(self) -> bool:
-        """Whether the new version must stay invisible until it has a copy outside this computer."""
-        return self.needs_holder and self.arrival is not None and self.arrival.entry.copies > 0
+        """Whether the change must stay invisible until it has a copy outside this computer."""
+        return self.needs_holder and (self.arrival is None or self.arrival.entry.copies > 0)
 
     @property
     def needs_target(self) -> bool:
@@ -232,6 +232,8 @@ def _add(transaction: CatalogTransaction, change: Change, edit: Edit, status: Pa
             # The new entry has the same root page as the old entry. Its attributes are therefore recorded in a separate
             # note, which is newer than any note on the old entry.
             transaction.entries[-1:] = describe(version, b""), note_on(version, version.dot, transaction.lamport)
+    if edit.relabelled:
+        transaction.entries.append(note_on(edit.relabelled, transaction.next_dot, transaction.lamport))
     if edit.marker:
         marker = replace(edit.marker, dot=transaction.next_dot, lamport=transaction.lamport)
         transaction.entries.append(marker.as_entry())
@@ -243,6 +245,8 @@ def _is_committed(changed: Changed, view: PathView) -> bool:
     """Whether a path's catalog entries show that a change was committed."""
     if changed.version is not None:
         return any(one.claim == changed.version.claim for one in (*view.versions, *view.removed, *view.metadata))
+    if changed.edit.relabelled is not None:
+        return changed.edit.relabelled in view.versions
     if changed.edit.marker is not None:
         return changed.edit.marker in view.markers
     return not {*changed.edit.ended} & {*view.versions, *view.markers}

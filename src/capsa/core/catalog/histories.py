@@ -70,6 +70,8 @@ class Edit(Struct, frozen=True):
     """An existing version with the same content, whose claim is released once the new version has its copies."""
     has_already: VersionEntry | None = None
     """An existing version that makes the write unnecessary. If this is set, nothing changes."""
+    relabelled: VersionEntry | None = None
+    """An existing version with new labels, such as other tags. Its id, its time and its claim stay the same."""
 
 
 def history_of(view: PathView) -> list[HistoryItem]:

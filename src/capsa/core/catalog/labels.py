@@ -1,4 +1,4 @@
-"""Labels: the S3 and WebDAV metadata of a file version, such as its headers, checksums and properties.
+"""Labels: the S3 and WebDAV metadata of a file version, such as its headers, checksums, tags and properties.
 
 They are stored in the version's catalog note, in place of file attributes (`capsa.core.catalog.notes`), and so are
 copied and moved with the version.
@@ -7,7 +7,7 @@ copied and moved with the version.
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import Final
+from typing import Final, TypeAlias
 
 import msgspec
 from msgspec import Struct
@@ -19,9 +19,14 @@ from capsa.core.encoding import without_added
 from capsa.core.files.attributes import ATTRIBUTES_SIZE_MAX
 from capsa.core.files.filenames import escape_filename, unescape_path
 from capsa.core.files.names import last_part
-from capsa.errors import UsageError
+from capsa.errors import RefusedError, UsageError
 
 _TAG: Final = -1
+_CHOSEN_SIZE_MAX: Final = 6900
+"""The maximum encoded size of an object's headers and tags. Its other labels fit into the rest of a note."""
+
+Tags: TypeAlias = tuple[tuple[str, str], ...]
+"""The keys and values of an S3 object's tags, sorted by key."""
 
 
 class Versioning(IntEnum):
@@ -32,13 +37,29 @@ class Versioning(IntEnum):
     SUSPENDED = 2
 
 
+class CorsRule(Struct, frozen=True, array_like=True, gc=False):
+    """One rule of a bucket's CORS configuration. Later releases may append fields."""
+
+    origins: tuple[str, ...]
+    """The origins of the web sites that may send requests. One `*` in each may stand for any characters."""
+    methods: tuple[str, ...]
+    headers: tuple[str, ...] = ()
+    """The names of the headers that these requests may have, with wildcards as in `origins`."""
+    exposed: tuple[str, ...] = ()
+    """The names of the response headers that the web sites may read."""
+    max_age: int | None = None
+    """The seconds for which a browser may cache the answer to a preflight request; None leaves that to the browser."""
+    id: str = ""
+
+
 class FolderRules(Struct, frozen=True, array_like=True, gc=False):
-    """The S3 bucket settings of a top-level folder: versioning, object lock and the default retention period."""
+    """The S3 bucket settings of a top-level folder: versioning, object lock, the default retention period and CORS."""
 
     versioning: Versioning = Versioning.UNSET
     lockable: bool = False
     days: int = 0
     years: int = 0
+    cors: tuple[CorsRule, ...] = ()
 
     @property
     def retention(self) -> int:
@@ -98,6 +119,7 @@ class Labels(Struct, frozen=True, array_like=True, gc=False, tag=_TAG):
     """The S3 bucket settings, if this entry is a top-level folder."""
     filing: DavMetadata | None = None
     """The WebDAV metadata; None unless the version was stored through WebDAV."""
+    tags: Tags = ()
 
 
 NO_LABELS: Final = Labels(may_be_private=True)
@@ -116,15 +138,40 @@ def labels_of(version: VersionEntry) -> Labels:
 
 def with_labels(version: VersionEntry, labels: Labels) -> VersionEntry:
     """Return the version with S3 or WebDAV metadata in place of its attributes. Raises `UsageError` if too large."""
-    fields = [_TAG, *astuple(labels)]
-    # The unused last field is omitted, so that S3 labels keep the encoding that their test vectors have frozen.
-    if labels.filing is None:
-        fields.pop()
-    else:
-        fields[-1] = without_added(labels.filing, 1)
+    *first, rules, filing, tags = astuple(labels)
+    # Unused last fields are omitted, so that labels keep the encoding that their test vectors have frozen.
+    fields = [_TAG, *first, rules and without_added(rules, 1)]
+    if filing or tags:
+        fields.append(filing and without_added(filing, 1))
+    if tags:
+        fields.append(tags)
     if len(encoded := msgspec.msgpack.encode(fields)) > ATTRIBUTES_SIZE_MAX:
         raise UsageError(f"The metadata of {version.key} has more than {ATTRIBUTES_SIZE_MAX:,} bytes.")
     return describe(version, encoded)
+
+
+def check_size(headers: tuple[tuple[str, str], ...], tags: Tags) -> None:
+    """Raise `UsageError` unless an object's headers and tags fit into its labels, however it is uploaded."""
+    if tags and len(msgspec.msgpack.encode((headers, tags))) > _CHOSEN_SIZE_MAX:
+        raise UsageError(f"The tags and the metadata of an object can have {_CHOSEN_SIZE_MAX:,} bytes together.")
+
+
+def with_tags(version: VersionEntry, tags: Tags) -> VersionEntry:
+    """Return the version with other tags.
+
+    Raises `UsageError` if they are too large, and `RefusedError` if they would take the place of file attributes.
+    """
+    labels = labels_of(version)
+    if tags == labels.tags:
+        return version
+    if labels is NO_LABELS and attributes_of(version):
+        raise RefusedError(
+            f"{version.key} is stored with its owner and permissions, and cannot also have tags: tag a copy of it."
+        )
+    check_size(labels.headers, tags)
+    tagged = replace(labels, tags=tags)
+    # A file that a capsa command has stored is as before once its tags are deleted.
+    return describe(version, b"") if tagged == NO_LABELS else with_labels(version, tagged)
 
 
 def listed_name(version: VersionEntry) -> bytes:

@@ -9,6 +9,7 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from msgspec import Struct
 
+from capsa.core.encoding import without_added
 from capsa.core.files.pages import BlockRef
 from capsa.core.keys import Label, OwnerKeys, derive
 from capsa.errors import IntegrityError
@@ -30,6 +31,7 @@ class UploadRecord(Struct, frozen=True, array_like=True):
     """The checksum algorithm for the upload's parts; empty if there is none."""
     composite: bool
     """Whether the file's checksum is computed over its parts' checksums, rather than over all its bytes."""
+    tags: tuple[tuple[str, str], ...] = ()
 
     def __repr__(self) -> str:
         return f"UploadRecord(name={self.name!r})"
@@ -59,7 +61,8 @@ def seal_record(keys: OwnerKeys, place: str, record: UploadRecord | PartRecord, 
 
     The nonce must be random.
     """
-    return nonce + _cipher(keys).encrypt(nonce, msgspec.msgpack.encode(record), _aad(place))
+    fields = without_added(record, 1) if isinstance(record, UploadRecord) else record
+    return nonce + _cipher(keys).encrypt(nonce, msgspec.msgpack.encode(fields), _aad(place))
 
 
 def open_record(keys: OwnerKeys, place: str, kind: type[R], sealed: bytes) -> R:

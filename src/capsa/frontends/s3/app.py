@@ -17,18 +17,23 @@ from starlette.types import Receive, Scope, Send
 
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.view.gateway_client import GatewayClient
+from capsa.api.view.top_folders import cors_rules_of
+from capsa.core.access import DeniedError
+from capsa.core.catalog.labels import CorsRule
 from capsa.core.ids import Buffer
 from capsa.errors import CapsaError
 from capsa.frontends.http.serving import answer
-from capsa.frontends.s3 import buckets, listings, locks, multipart, objects
+from capsa.frontends.s3 import buckets, cors, listings, locks, multipart, objects, tags
 from capsa.frontends.s3.documents import DECLARATION, error_document
 from capsa.frontends.s3.errors import S3Error, as_s3_error
 from capsa.frontends.s3.messages import Request, Response
 from capsa.frontends.s3.operations import Call, Table
 from capsa.frontends.s3.signatures import Signatures
+from capsa.suppression import suppress_and_log
 
 _log = logging.getLogger(__name__)
-_TABLE: Final = Table(one for subject in (objects, multipart, listings, buckets, locks) for one in subject.operations)
+_SUBJECTS: Final = (objects, multipart, listings, buckets, locks, tags, cors)
+_TABLE: Final = Table(one for subject in _SUBJECTS for one in subject.operations)
 
 
 async def serve(root: Path, listener: socket.socket, tls: ssl.SSLContext | None, end_seconds: int) -> None:
@@ -52,8 +57,9 @@ class S3App:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         now, number, request = self._gateway.clock.now(), f"{next(self._numbers):016X}", None
+        further: dict[str, str] = {}
         try:
-            response = await self._answer(request := Request(scope, receive, self._hosts), now)
+            response = await self._answer(request := Request(scope, receive, self._hosts), now, further)
         except CapsaError as error:
             response = _refusal(error, number)
         except Exception as error:  # noqa: BLE001 - a failed request must not stop the node
@@ -61,7 +67,7 @@ class S3App:
             response = _refusal(
                 S3Error("InternalError", "Something went wrong in the node. Its log says what."), number
             )
-        headers = response.headers
+        headers = response.headers | further
         headers["date"], headers["x-amz-request-id"] = self._date_at(now), number
         if response.pieces is None and response.status not in (204, 304):
             headers.setdefault("content-length", str(len(response.body)))
@@ -74,12 +80,30 @@ class S3App:
         if response.pieces is not None:
             await _send_pieces(response.pieces, receive, send)
 
-    async def _answer(self, request: Request, now: float) -> Response:
-        key, signer = self._signatures.check(request, now)
-        handler = _TABLE.find(request)
-        response = await handler(Call(request, await self._gateway.objects(key), self._gateway.uploads, signer))
+    async def _answer(self, request: Request, now: float, further: dict[str, str]) -> Response:
+        """Carry out a request. Headers that belong on an error response too are added to `further`."""
+        if request.method == "OPTIONS":
+            return cors.answer_preflight(request, await self._cors_rules(request))
+        try:
+            key, signer = self._signatures.check(request, now)
+            operation = _TABLE.find(request)
+            view = await self._gateway.objects(key)
+        except (S3Error, DeniedError):
+            # Without these headers, a web page could not tell an expired link from a broken connection.
+            further |= cors.refusal_headers(request, await self._cors_rules(request))
+            raise
+        if "origin" in request.headers or request.method in ("GET", "HEAD"):
+            further |= cors.response_headers(request, await cors_rules_of(view.sight, request.bucket))
+        response = await operation.handler(Call(request, view, self._gateway.uploads, signer))
         self._signatures.note_done(request, now)
         return response
+
+    async def _cors_rules(self, request: Request) -> tuple[CorsRule, ...]:
+        """Return the CORS rules for a request that is not authenticated; none if they cannot be read now."""
+        if request.headers.get("origin"):
+            with suppress_and_log(CapsaError, reason="Only a request with a signature is told what is wrong."):
+                return await self._gateway.cors_rules(request.bucket)
+        return ()
 
     def _date_at(self, now: float) -> str:
         if self._date[0] != int(now):

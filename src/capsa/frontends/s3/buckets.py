@@ -22,7 +22,7 @@ _BUCKETS_MAX: Final = 10_000
 operations = Operations()
 
 
-@operations.add("GET", Level.SERVICE, "", "prefix", "max-buckets", "continuation-token", "bucket-region")
+@operations.add("ListBuckets", "GET", Level.SERVICE, "", "prefix", "max-buckets", "continuation-token", "bucket-region")
 async def list_buckets(call: Call) -> Response:
     query, limit = call.request.query, max(1, min(call.request.number("max-buckets", _BUCKETS_MAX), _BUCKETS_MAX))
     prefix, after = query.get("prefix", ""), query.get("continuation-token", "")
@@ -36,13 +36,13 @@ async def list_buckets(call: Call) -> Response:
     )
 
 
-@operations.add("PUT", Level.BUCKET)
+@operations.add("CreateBucket", "PUT", Level.BUCKET)
 async def create_bucket(call: Call) -> Response:
     """Create a bucket. As in AWS's region us-east-1, an existing bucket is no error: clients do this before uploads."""
     request, view = call.request, call.view
     # Apart from tags, the body only names a region, which is ignored.
     if b"<Tag" in await Body(request, call.signer).read():
-        raise not_implemented("tags")
+        raise not_implemented("tags of buckets")
     lockable = request.headers.get("x-amz-bucket-object-lock-enabled", "").lower() == "true"
     if await is_unused(view, request.bucket):
         if not view.guard.key.folder and not is_bucket_name(request.bucket):
@@ -54,32 +54,32 @@ async def create_bucket(call: Call) -> Response:
     return Response(headers={"location": request.raw_path.decode("latin-1")})
 
 
-@operations.add("HEAD", Level.BUCKET)
+@operations.add("HeadBucket", "HEAD", Level.BUCKET)
 async def head_bucket(call: Call) -> Response:
     await call.view.rules(call.request.bucket)
     return Response(headers={"x-amz-bucket-region": REGION})
 
 
-@operations.add("DELETE", Level.BUCKET)
+@operations.add("DeleteBucket", "DELETE", Level.BUCKET)
 async def delete_bucket(call: Call) -> Response:
     await remove_top_folder(call.view, call.request.bucket)
     return Response(204)
 
 
-@operations.add("GET", Level.BUCKET, "location")
+@operations.add("GetBucketLocation", "GET", Level.BUCKET, "location")
 async def get_location(call: Call) -> Response:
     await call.view.rules(call.request.bucket)
     return xml_response("LocationConstraint")
 
 
-@operations.add("GET", Level.BUCKET, "versioning")
+@operations.add("GetBucketVersioning", "GET", Level.BUCKET, "versioning")
 async def get_versioning(call: Call) -> Response:
     versioning = (await call.view.rules(call.request.bucket)).versioning
     status = next((word for word, value in _STATUSES.items() if value is versioning), None)
     return xml_response("VersioningConfiguration", fields(Status=status))
 
 
-@operations.add("PUT", Level.BUCKET, "versioning")
+@operations.add("PutBucketVersioning", "PUT", Level.BUCKET, "versioning")
 async def put_versioning(call: Call) -> Response:
     document = await call.document("VersioningConfiguration")
     if document.get("MfaDelete") == "Enabled":

@@ -16,9 +16,9 @@ from capsa.errors import CapsaError
 _STATUSES: Final = {
     code: status
     for status, codes in {
-        403: "AccessDenied InvalidAccessKeyId RequestTimeTooSkewed SignatureDoesNotMatch",
+        403: "AccessDenied AccessForbidden InvalidAccessKeyId RequestTimeTooSkewed SignatureDoesNotMatch",
         404: "NoSuchBucket NoSuchKey NoSuchUpload NoSuchVersion NoSuchObjectLockConfiguration "
-        "ObjectLockConfigurationNotFoundError",
+        "NoSuchCORSConfiguration ObjectLockConfigurationNotFoundError",
         405: "MethodNotAllowed",
         409: "BucketAlreadyExists BucketAlreadyOwnedByYou BucketNotEmpty InvalidBucketState",
         411: "MissingContentLength",

@@ -67,7 +67,7 @@ class Page:
         return "".join([f"<CommonPrefixes><Prefix>{self.named(name)}</Prefix></CommonPrefixes>" for name in names])
 
 
-@operations.add("GET", Level.BUCKET, "", *COMMON, "max-keys", "marker")
+@operations.add("ListObjects", "GET", Level.BUCKET, "", *COMMON, "max-keys", "marker")
 async def list_objects(call: Call) -> Response:
     page, marker = Page(call.request), call.request.query.get("marker", "")
     found = await page.find(call, marker)
@@ -78,7 +78,15 @@ async def list_objects(call: Call) -> Response:
 
 
 @operations.add(
-    "GET", Level.BUCKET, "list-type", *COMMON, "max-keys", "continuation-token", "start-after", "fetch-owner"
+    "ListObjectsV2",
+    "GET",
+    Level.BUCKET,
+    "list-type",
+    *COMMON,
+    "max-keys",
+    "continuation-token",
+    "start-after",
+    "fetch-owner",
 )
 async def list_objects_v2(call: Call) -> Response:
     page, query = Page(call.request), call.request.query
@@ -95,7 +103,9 @@ async def list_objects_v2(call: Call) -> Response:
     return _objects(call, page, found, asked, _OWNER if query.get("fetch-owner") == "true" else "")
 
 
-@operations.add("GET", Level.BUCKET, "versions", *COMMON, "max-keys", "key-marker", "version-id-marker")
+@operations.add(
+    "ListObjectVersions", "GET", Level.BUCKET, "versions", *COMMON, "max-keys", "key-marker", "version-id-marker"
+)
 async def list_versions(call: Call) -> Response:
     page, query = Page(call.request), call.request.query
     key, version = read_name(query.get("key-marker", "")), query.get("version-id-marker", "")

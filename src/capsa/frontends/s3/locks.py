@@ -31,7 +31,7 @@ async def retention_of(call: Call) -> int:
     return _end_of(mode, until, call.view.now)
 
 
-@operations.add("GET", Level.BUCKET, "object-lock")
+@operations.add("GetObjectLockConfiguration", "GET", Level.BUCKET, "object-lock")
 async def get_configuration(call: Call) -> Response:
     if not (rules := await call.view.rules(call.request.bucket)).lockable:
         raise S3Error("ObjectLockConfigurationNotFoundError", "This bucket has no Object Lock.")
@@ -40,7 +40,7 @@ async def get_configuration(call: Call) -> Response:
     return xml_response("ObjectLockConfiguration", fields(ObjectLockEnabled="Enabled"), rule)
 
 
-@operations.add("PUT", Level.BUCKET, "object-lock")
+@operations.add("PutObjectLockConfiguration", "PUT", Level.BUCKET, "object-lock")
 async def put_configuration(call: Call) -> Response:
     document, days, years = await call.document("ObjectLockConfiguration"), 0, 0
     if document.get("ObjectLockEnabled") != "Enabled":
@@ -61,7 +61,7 @@ async def put_configuration(call: Call) -> Response:
     return Response()
 
 
-@operations.add("GET", Level.OBJECT, "retention", "versionId")
+@operations.add("GetObjectRetention", "GET", Level.OBJECT, "retention", "versionId")
 async def get_retention(call: Call) -> Response:
     version = await find_version(call, call.request.name, call.request.query.get("versionId"))
     # An existing retention is reported even without Object Lock, because `capsa put --retain` works in any folder.
@@ -71,7 +71,7 @@ async def get_retention(call: Call) -> Response:
     return xml_response("Retention", fields(Mode=MODE, RetainUntilDate=show_time(version.retain_until)))
 
 
-@operations.add("PUT", Level.OBJECT, "retention", "versionId")
+@operations.add("PutObjectRetention", "PUT", Level.OBJECT, "retention", "versionId")
 async def put_retention(call: Call) -> Response:
     document = await call.document("Retention")
     await _check_lockable(call)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from urllib.parse import parse_qs, unquote
 
 from capsa.api.view.objects import id_of
+from capsa.core.access import Right
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.removals import Marker
 from capsa.frontends.s3.conditions import check_source
@@ -14,9 +15,9 @@ from capsa.frontends.s3.metadata import version_headers
 from capsa.frontends.s3.operations import Call
 
 
-async def find_version(call: Call, name: str, wanted: str | None) -> VersionEntry:
+async def find_version(call: Call, name: str, wanted: str | None, right: Right = Right.READ) -> VersionEntry:
     """Return an object's version with the id `wanted`, or its current version for None; raise `S3Error` if missing."""
-    layers = await call.view.layers(name)
+    layers = await call.view.layers(name, right)
     found = next((one for one in layers if wanted is None or id_of(one) == wanted), None)
     if found is not None and not isinstance(found, Marker):
         return found

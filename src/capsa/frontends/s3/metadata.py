@@ -118,6 +118,8 @@ def object_headers(version: VersionEntry, labels: Labels) -> dict[str, str]:
         "etag": etag_of(version, labels),
         "last-modified": formatdate(modified_at(version), usegmt=True),
     }
+    if labels.tags:
+        headers["x-amz-tagging-count"] = str(len(labels.tags))
     if version.retain_until:
         headers["x-amz-object-lock-mode"] = MODE
         headers["x-amz-object-lock-retain-until-date"] = show_time(version.retain_until)

@@ -13,7 +13,7 @@ from msgspec import Struct
 from capsa.api.view.uploads import NoUploadError, Upload
 from capsa.core.access import Right
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.labels import Checksum, Labels, labels_of
+from capsa.core.catalog.labels import Checksum, Labels, check_size, labels_of
 from capsa.core.catalog.removals import Marker
 from capsa.core.files.uploads import PartRecord
 from capsa.core.xml_reader import Element
@@ -29,6 +29,7 @@ from capsa.frontends.s3.lookup import find_source
 from capsa.frontends.s3.messages import Request, Response, parse_number, xml_response
 from capsa.frontends.s3.objects import PIECE_SIZE
 from capsa.frontends.s3.operations import Call, Level, Operations
+from capsa.frontends.s3.tags import tags_to_keep
 
 PARTS_MAX: Final = 10_000
 PART_SIZE_MIN: Final = 5 * 1024 * 1024
@@ -49,13 +50,12 @@ class _ListedPart(Struct, frozen=True):
     element: Element
 
 
-@operations.add("POST", Level.OBJECT, "uploads")
+@operations.add("CreateMultipartUpload", "POST", Level.OBJECT, "uploads")
 async def create_upload(call: Call) -> Response:
     request = call.request
-    sums = _checksum_kind(request)
-    upload = await call.uploads.begin(
-        call.view, request.name, metadata.headers_to_keep(request), await retention_of(call), sums
-    )
+    sums, kept, tags = _checksum_kind(request), metadata.headers_to_keep(request), tags_to_keep(request)
+    check_size(kept, tags)
+    upload = await call.uploads.begin(call.view, request.name, kept, await retention_of(call), sums, tags)
     headers = {}
     if sums is not None:
         kind = checksums.show_type(composite=sums.composite)
@@ -73,7 +73,7 @@ def _checksum_kind(request: Request) -> Checksum | None:
     return Checksum(algorithm, b"", kind == "COMPOSITE")
 
 
-@operations.add("PUT", Level.OBJECT, "uploadId", "partNumber")
+@operations.add("UploadPart", "PUT", Level.OBJECT, "uploadId", "partNumber")
 async def upload_part(call: Call) -> Response:
     if not 1 <= (number := call.request.number("partNumber", 0)) <= PARTS_MAX:
         raise S3Error("InvalidArgument", f"The number of a part is 1 to {PARTS_MAX:,}.")
@@ -104,7 +104,7 @@ async def _copy_part(call: Call, upload: Upload, number: int) -> Response:
     return xml_response("CopyPartResult", _facts(part), headers=headers)
 
 
-@operations.add("POST", Level.OBJECT, "uploadId")
+@operations.add("CompleteMultipartUpload", "POST", Level.OBJECT, "uploadId")
 async def complete_upload(call: Call) -> Response:
     """Handle `CompleteMultipartUpload`: assemble the uploaded parts into an object.
 
@@ -188,16 +188,17 @@ def _labels_of(request: Request, upload: Upload, parts: Sequence[PartRecord]) ->
         parts=len(parts),
         sizes=runs if len(runs) <= _RUNS_MAX else (),
         upload=upload.id[_UPLOAD_MARK].encode(),
+        tags=record.tags,
     )
 
 
-@operations.add("DELETE", Level.OBJECT, "uploadId")
+@operations.add("AbortMultipartUpload", "DELETE", Level.OBJECT, "uploadId")
 async def abort_upload(call: Call) -> Response:
     await call.uploads.abort(call.view, await _find(call))
     return Response(204)
 
 
-@operations.add("GET", Level.OBJECT, "uploadId", "max-parts", "part-number-marker", "encoding-type")
+@operations.add("ListParts", "GET", Level.OBJECT, "uploadId", "max-parts", "part-number-marker", "encoding-type")
 async def list_parts(call: Call) -> Response:
     request, upload = call.request, await _find(call)
     after, limit = request.number("part-number-marker", 0), min(request.number("max-parts", LINES_MAX), LINES_MAX)
@@ -213,7 +214,9 @@ async def list_parts(call: Call) -> Response:
     )
 
 
-@operations.add("GET", Level.BUCKET, "uploads", *COMMON, "max-uploads", "key-marker", "upload-id-marker")
+@operations.add(
+    "ListMultipartUploads", "GET", Level.BUCKET, "uploads", *COMMON, "max-uploads", "key-marker", "upload-id-marker"
+)
 async def list_uploads(call: Call) -> Response:
     request, page = call.request, Page(call.request, "max-uploads")
     await call.view.rules(request.bucket)

@@ -12,7 +12,7 @@ from capsa.api.view.objects import Condition, id_of
 from capsa.api.view.top_folders import keeping_top_folder
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.histories import Edit, HistoryItem
-from capsa.core.catalog.labels import Checksum, Labels, labels_of
+from capsa.core.catalog.labels import Checksum, Labels, check_size, labels_of
 from capsa.core.catalog.removals import Marker
 from capsa.core.files.exact_names import stored_form
 from capsa.core.ids import Buffer
@@ -27,6 +27,7 @@ from capsa.frontends.s3.locks import retention_of
 from capsa.frontends.s3.lookup import find_source, find_version
 from capsa.frontends.s3.messages import Request, Response, xml_response
 from capsa.frontends.s3.operations import Call, Level, Operations
+from capsa.frontends.s3.tags import tags_to_keep
 from capsa.runtime import concurrently
 
 PIECE_SIZE: Final = 256 * 1024
@@ -36,8 +37,8 @@ _READING: Final = ("versionId", "partNumber", *(f"response-{name}" for name in m
 operations = Operations()
 
 
-@operations.add("HEAD", Level.OBJECT, "", *_READING)
-@operations.add("GET", Level.OBJECT, "", *_READING)
+@operations.add("HeadObject", "HEAD", Level.OBJECT, "", *_READING)
+@operations.add("GetObject", "GET", Level.OBJECT, "", *_READING)
 async def get_object(call: Call) -> Response:
     request = call.request
     version = await find_version(call, request.name, request.query.get("versionId"))
@@ -91,7 +92,7 @@ def _requested_range(request: Request, version: VersionEntry, labels: Labels, he
     return wanted
 
 
-@operations.add("PUT", Level.OBJECT)
+@operations.add("PutObject", "PUT", Level.OBJECT)
 async def put_object(call: Call) -> Response:
     request, view = call.request, call.view
     if "x-amz-copy-source" in request.headers:
@@ -99,12 +100,13 @@ async def put_object(call: Call) -> Response:
     # If the header were ignored, the part would be stored as the whole object.
     if "content-range" in request.headers:
         raise not_implemented("Content-Range in a PUT")
-    body, kept = call.body(), metadata.headers_to_keep(request)
+    body, kept, tags = call.body(), metadata.headers_to_keep(request), tags_to_keep(request)
+    check_size(kept, tags)
     version = await view.write(
         request.name,
         body.pieces(),
         body.observe,
-        lambda: replace(body.finish(), headers=kept),
+        lambda: replace(body.finish(), headers=kept, tags=tags),
         retain_until=await retention_of(call),
         condition=write_condition(request.headers),
     )
@@ -116,16 +118,19 @@ async def put_object(call: Call) -> Response:
 async def _copy_object(call: Call) -> Response:
     request, view = call.request, call.view
     source, headers = await find_source(call)
-    labels, directive = labels_of(source), request.headers.get("x-amz-metadata-directive", "COPY").upper()
-    if directive not in ("COPY", "REPLACE"):
-        raise S3Error("InvalidArgument", "x-amz-metadata-directive is neither COPY nor REPLACE.")
+    labels = labels_of(source)
+    replaces_metadata = _is_replace(request, "x-amz-metadata-directive")
+    replaces_tags = _is_replace(request, "x-amz-tagging-directive")
     is_itself = source.key == stored_form(request.name.removesuffix("/"))
     algorithm = request.headers.get(f"{checksums.HEADER}algorithm", "").lower()
-    changes_nothing = directive == "COPY" and not algorithm
+    changes_nothing = not (replaces_metadata or replaces_tags or algorithm)
     if changes_nothing and is_itself and "?versionId=" not in request.headers["x-amz-copy-source"]:
         raise S3Error("InvalidRequest", "An object can be copied onto itself only to replace its metadata.")
-    if directive == "REPLACE":
+    if replaces_metadata:
         labels = replace(labels, headers=metadata.headers_to_keep(request))
+    if replaces_tags:
+        labels = replace(labels, tags=tags_to_keep(request))
+    check_size(labels.headers, labels.tags)
     if algorithm:
         labels = replace(labels, checksum=await _checksum_of(call, source, algorithm))
     version = await view.copy(
@@ -140,6 +145,13 @@ async def _copy_object(call: Call) -> Response:
     return xml_response("CopyObjectResult", result, metadata.checksum_fields(labels), headers=headers)
 
 
+def _is_replace(request: Request, header: str) -> bool:
+    """Whether a directive of `CopyObject` says to take something from the request instead of from the source."""
+    if (directive := request.headers.get(header, "COPY").upper()) not in ("COPY", "REPLACE"):
+        raise S3Error("InvalidArgument", f"{header} is neither COPY nor REPLACE.")
+    return directive == "REPLACE"
+
+
 async def _checksum_of(call: Call, version: VersionEntry, algorithm: str) -> Checksum:
     """Return the checksum of a whole object; its content is read unless that checksum is stored with it."""
     known, hasher = labels_of(version).checksum, checksums.new_hasher(algorithm)
@@ -152,7 +164,7 @@ async def _checksum_of(call: Call, version: VersionEntry, algorithm: str) -> Che
     return Checksum(algorithm, hasher.digest())
 
 
-@operations.add("DELETE", Level.OBJECT, "", "versionId")
+@operations.add("DeleteObject", "DELETE", Level.OBJECT, "", "versionId")
 async def delete_object(call: Call) -> Response:
     request, headers = call.request, call.request.headers
     modified = headers.get("x-amz-if-match-last-modified-time")
@@ -164,7 +176,7 @@ async def delete_object(call: Call) -> Response:
         )
 
 
-@operations.add("POST", Level.BUCKET, "delete")
+@operations.add("DeleteObjects", "POST", Level.BUCKET, "delete")
 async def delete_objects(call: Call) -> Response:
     """Delete many objects with one commit; one that fails does not stop the rest."""
     await call.view.rules(call.request.bucket)

@@ -34,9 +34,9 @@ _USUAL_VALUES: Final = {
     "x-amz-object-lock-legal-hold": ("OFF",),
     "x-amz-object-ownership": ("BucketOwnerEnforced",),
     "x-amz-storage-class": ("", "STANDARD"),
-    "x-amz-tagging": ("",),
 }
 """Headers of unsupported features, each with the values that are accepted because they match capsa's behaviour."""
+_COPYING: Final = {"PutObject": "CopyObject", "UploadPart": "UploadPartCopy"}
 
 
 class Level(Enum):
@@ -79,6 +79,8 @@ Handler: TypeAlias = Callable[[Call], Awaitable[Response]]
 class Operation(Struct, frozen=True):
     """A routing rule that maps matching S3 requests to a handler."""
 
+    name: str
+    """The operation's name in Amazon's API reference, such as `GetObject`."""
     method: str
     level: Level
     selects: str
@@ -87,20 +89,25 @@ class Operation(Struct, frozen=True):
     """All query parameters that a matching request may have."""
     handler: Handler
 
+    def name_for(self, request: Request) -> str:
+        """Return the name of the operation that a matching request asks for. A header turns an upload into a copy."""
+        return _COPYING.get(self.name, self.name) if "x-amz-copy-source" in request.headers else self.name
+
 
 class Operations(list[Operation]):
     """The list of S3 operations that one module registers."""
 
-    def add(self, method: str, level: Level, selects: str = "", *parameters: str) -> Callable[[Handler], Handler]:
+    def add(
+        self, name: str, method: str, level: Level, selects: str = "", *parameters: str
+    ) -> Callable[[Handler], Handler]:
         """Return a decorator that registers the handler for an HTTP method on the S3 service, a bucket or an object.
 
         `selects` is a query parameter that a request must have, and `parameters` are the others that it may have.
         """
 
         def register(handler: Handler) -> Handler:
-            self.append(
-                Operation(method, level, selects, frozenset((selects, _OPERATION_NAME_PARAMETER, *parameters)), handler)
-            )
+            allowed = frozenset((selects, _OPERATION_NAME_PARAMETER, *parameters))
+            self.append(Operation(name, method, level, selects, allowed, handler))
             return handler
 
         return register
@@ -114,8 +121,8 @@ class Table:
         for one in operations:
             self._operations.setdefault((one.method, one.level), []).append(one)
 
-    def find(self, request: Request) -> Handler:
-        """Return a request's handler; raise `NotImplemented` for an unsupported header or parameter."""
+    def find(self, request: Request) -> Operation:
+        """Return a request's operation; raise `NotImplemented` for an unsupported header or parameter."""
         for name, value in request.headers.items():
             if name.startswith(_UNSUPPORTED_HEADERS) or value not in _USUAL_VALUES.get(name, (value,)):
                 raise not_implemented(f"this use of the header {name}")
@@ -124,6 +131,6 @@ class Table:
         level = Level.OBJECT if request.key else Level.BUCKET if request.bucket else Level.SERVICE
         for one in self._operations.get((request.method, level), ()):
             if one.parameters.issuperset(request.query) and (not one.selects or one.selects in request.query):
-                return one.handler
+                return one
         asked = f" with {', '.join(name[:40] for name in list(request.query)[:5])}" if request.query else ""
         raise not_implemented(f"{request.method} of {'an' if request.key else 'a'} {level.name.lower()}{asked}")

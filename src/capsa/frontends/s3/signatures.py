@@ -39,7 +39,17 @@ _TIME: Final = re.compile(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z", re.ASCII)
 _BLANKS: Final = re.compile(r"[ \t]{2,}|\t")
 _OF_VERSION_4: Final = ("Algorithm", "Credential", "Date", "Expires", "SignedHeaders", "Signature")
 _OF_VERSION_2: Final = ("AWSAccessKeyId", "Expires", "Signature")
-_SIGNED_BY_VERSION_2: Final = ("location", "partNumber", "uploadId", "uploads", "versionId", "versioning", "versions")
+_SIGNED_BY_VERSION_2: Final = (
+    "cors",
+    "location",
+    "partNumber",
+    "tagging",
+    "uploadId",
+    "uploads",
+    "versionId",
+    "versioning",
+    "versions",
+)
 _CHECKSUM_OF_NOTHING: Final = ("x-amz-checksum-crc32", "AAAAAA==")
 """The CRC32 of empty content, which is ignored because the JavaScript SDK adds it to every presigned upload URL."""
 
