@@ -76,9 +76,7 @@ def assemble_program(conda: Path, program: Path) -> None:
     with tempfile.TemporaryDirectory() as folder:
         run_python(locked_pip.__file__, "wheel", "--quiet", "--no-deps", "--wheel-dir", folder, str(ROOT))
         [capsa] = Path(folder).iterdir()
-        install_for_windows(
-            packages, str(capsa), *resolve([*PROJECT["dependencies"], *requirements_of(*EXTRAS), "psutil"])
-        )
+        install_for_windows(packages, str(capsa), *resolve([*PROJECT["dependencies"], *requirements_of(*EXTRAS)]))
     for path in [path for pattern in _UNUSED_OF_WHEELS for path in packages.glob(pattern)]:
         shutil.rmtree(path) if path.is_dir() else path.unlink()
     [metadata] = packages.glob("capsa-*.dist-info")

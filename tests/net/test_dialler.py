@@ -8,10 +8,11 @@ import pytest
 
 from capsa.errors import LostConnectionError, UnreachableError
 from capsa.net.base import Connection, Receiver
-from capsa.net.dialler import AT_ONCE_MAX, RELAY_SECONDS, STAGGER_SECONDS, order_addresses
+from capsa.net.dialler import AT_ONCE_MAX, RELAY_SECONDS, SAME_COST_SECONDS, STAGGER_SECONDS, order_addresses
 from capsa.net.identity import SharedSecret
 from capsa.net.pool import HANDSHAKE_TIMEOUT_SECONDS, Pool
 from capsa.net.session import Session
+from capsa.platform.machine.interfaces import HOSTS_MAX
 from capsa.testing.sessions import MESSAGES, echo
 from capsa.testing.world.loop import run
 from tests.net.cast import NETWORK, SECRET, CountedEntropy, device, make_pool, ping, running
@@ -144,6 +145,46 @@ def test_silent_addresses_are_tried_a_few_at_once() -> None:
     assert len(network.dialled) == 16
 
 
+def test_the_last_address_of_a_computer_does_not_wait_for_the_silent_ones() -> None:
+    silent = [f"tcp://10.{number}.0.1:4747" for number in range(HOSTS_MAX - 1)]
+    network = SlowNetwork({TCP: 0.1})
+    assert run(reach(network, *silent, TCP)) == [TCP]
+    assert network.dialled[TCP] < 0.6
+    network = SlowNetwork({TCP: 0.1})
+    assert run(reach(network, *silent, TCP, times=2)) == [TCP, TCP]
+    assert all(network.dialled[address] < 0.6 for address in silent), "the second time, it is dialled alone"
+
+
+def test_a_member_that_answers_in_place_of_another_is_found_there_later() -> None:
+    async def main() -> None:
+        network = SlowNetwork({TCP: 0.1})
+        a, b = make_racer(network, "tcp"), make_pool("b", network)
+        async with running(a, b):
+            await b.listen(f"memory:{TCP}")
+            with pytest.raises(UnreachableError):
+                await a.session(device("c").node, [TCP])
+            assert not a.sessions and not b.sessions
+            assert (await a.session(B, ["tcp://gone:1"])).remote == TCP
+
+    run(main())
+
+
+def test_a_slower_address_of_a_node_does_not_replace_the_faster_one() -> None:
+    async def main() -> None:
+        vpn = "tcp://vpn:4747"
+        network = SlowNetwork({TCP: 0.01, vpn: 0.2})
+        a, b = make_racer(network, "tcp"), make_pool("b", network)
+        async with running(a, b):
+            for address in network.seconds:
+                await b.listen(f"memory:{address}")
+            await asyncio.gather(a.meet(vpn), a.meet(TCP))
+            assert a.sessions[B].remote == TCP
+            await asyncio.sleep(1)
+            assert (await a.meet(vpn)).remote == vpn, "a later dial replaces a session, which may be dead"
+
+    run(main())
+
+
 def test_a_relay_is_asked_once_no_other_address_answers_and_alone() -> None:
     network = SlowNetwork({RELAY: 1.0, "relay://d/b": 1.0})
     assert run(reach(network, RELAY, "relay://d/b", TCP, WS, times=2)) == [RELAY, RELAY]
@@ -155,7 +196,9 @@ def test_a_relay_does_not_wait_for_many_silent_addresses() -> None:
     silent = [f"tcp://[2001:db8::{number}]:4747" for number in range(15)]
     network = SlowNetwork({RELAY: 1.0})
     assert run(reach(network, *silent, RELAY)) == [RELAY]
-    assert network.dialled[RELAY] == (AT_ONCE_MAX - 1) * STAGGER_SECONDS + RELAY_SECONDS
+    assert network.dialled[RELAY] == pytest.approx(
+        STAGGER_SECONDS + (AT_ONCE_MAX - 2) * SAME_COST_SECONDS + RELAY_SECONDS
+    )
 
 
 def test_no_relay_is_asked_while_an_address_may_still_answer() -> None:

@@ -18,6 +18,9 @@ class OwnAddressError(RefusedError):
 class OtherNodeError(NotMemberError):
     """The node that answers at an address is not the expected one."""
 
+    member: NodeId | None = None
+    """The node that has answered instead, if it is a member's."""
+
 
 def _no_time() -> float:
     return 0.0
@@ -54,13 +57,16 @@ class AddressMemory:
     def trying(self, node: NodeId, address: str, *, online: bool) -> Iterator[None]:
         """Record in the address book how the dial in the body has failed.
 
-        An address at which another node answers is forgotten. An unreachable address is marked as failed, unless
-        `online` is False, which means that this computer reaches nobody at all.
+        An address at which another node answers is forgotten. If that node is a member's, the address is remembered
+        for it instead, so that hosts which have got each other's addresses still find each other. An unreachable
+        address is marked as failed, unless `online` is False, which means that this computer reaches nobody at all.
         """
         try:
             yield
-        except (OtherNodeError, OwnAddressError):
+        except (OtherNodeError, OwnAddressError) as error:
             self._note(changed=self.book.forget(node, address))
+            if isinstance(error, OtherNodeError) and error.member is not None:
+                self.worked(error.member, address)
             raise
         except UnreachableError:
             self._note(changed=online and self.book.failed(node, address, self._now()))

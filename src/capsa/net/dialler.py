@@ -17,9 +17,14 @@ T = TypeVar("T")
 _log = logging.getLogger(__name__)
 
 STAGGER_SECONDS: Final = 0.25
-"""How long an address is tried alone, before the next one is tried beside it."""
-AT_ONCE_MAX: Final = 4
-"""The maximum number of a node's addresses that are dialled at once. It may advertise 16, even of other hosts."""
+"""The head start of the first address, and that of a cheaper transport over a costlier one."""
+SAME_COST_SECONDS: Final = 0.05
+"""The delay between the further addresses of equal cost, most of which are usually out of reach."""
+AT_ONCE_MAX: Final = 8
+"""The maximum number of a node's addresses that are dialled at once. It may advertise 16, even of other hosts.
+
+A listener has up to eight addresses, so none of them has to wait until a silent one has timed out.
+"""
 RELAY_SECONDS: Final = 2.0
 """The delay after the start of the last attempt before a relay is tried, too. A silent address takes 10 s to fail."""
 
@@ -90,7 +95,10 @@ async def race(addresses: Sequence[str], attempt: Attempt[T]) -> T:
                     address = waiting.popleft()
                     running[group.create_task(outcome(address))] = address
                     waiting = _next(direct, relays, running.values())
-                    next_at = loop.time() + (STAGGER_SECONDS if waiting is direct else RELAY_SECONDS)
+                    next_at = loop.time() + RELAY_SECONDS
+                    if waiting is direct:
+                        is_ahead = address == addresses[0] or cost_of(address) < cost_of(direct[0])
+                        next_at = loop.time() + (STAGGER_SECONDS if is_ahead else SAME_COST_SECONDS)
                 done, _ = await asyncio.wait(
                     running, timeout=next_at - loop.time() if waiting else None, return_when=asyncio.FIRST_COMPLETED
                 )

@@ -83,7 +83,7 @@ class Pool(Server):
       old session, at once or after probing it.
     - `keep` returns whether a node's idle session must stay open even when there are too many sessions.
     - `worked` records the addresses at which nodes have answered.
-    - `greet` builds our hello. By default, that has the protocol version and a random boot id.
+    - `greet` builds our hello. By default, that has the protocol version, a random boot id and `features`.
     - `make_session` creates the session for each dialled or accepted connection.
     """
 
@@ -96,6 +96,7 @@ class Pool(Server):
         entropy: Entropy,
         messages: Sequence[type[Message]] = PEER_MESSAGES,
         greet: Callable[[Session], Hello] | None = None,
+        features: tuple[str, ...] = (),
         on_open: Callable[[Session], None] = _nothing,
         on_close: Callable[[Session], None] = _nothing,
         on_rival: Callable[[Session, Session], None] = _end_old,
@@ -111,7 +112,7 @@ class Pool(Server):
         self._codec = Codec((Hello, *messages))
         self._static_private = entropy.take(32)
         boot = entropy.take(16)
-        self._greet = greet or (lambda session: Hello(VERSION, 0.0, boot, observed=session.remote))
+        self._greet = greet or (lambda session: Hello(VERSION, 0.0, boot, features, observed=session.remote))
         self._on_open = on_open
         self._on_close = on_close
         self._on_rival = on_rival
@@ -181,19 +182,27 @@ class Pool(Server):
     async def meet(self, address: str, *, may_replace: bool = True) -> Session:
         """Dial an address without knowing which node is there, and return a session with that node.
 
-        An existing session is kept if it uses a cheaper transport. If `may_replace` is False, any usable session is
-        kept, so that its long calls continue. A node that is not a member yet gets a session too, in which it may ask
-        for admission.
+        An existing session is kept if it uses a cheaper transport, or if a concurrent dial has reached another address
+        of the node sooner. If `may_replace` is False, any usable session is kept, so that its long calls continue. A
+        node that is not a member yet gets a session too, in which it may ask for admission.
         """
+        started = loop_time()
         async with (
             self._authenticated_session(address, None, joiners=True) as session,
             self._greeting(session.peer.node),
         ):
             current = self._sessions.get(session.peer.node) if may_replace else self.current(session.peer.node)
-            if current is None or (may_replace and cost_of(current.remote) >= cost_of(address)):
+            if current is None or (may_replace and not self._is_better(current, address, started)):
                 return await self._say_hello(session, address)
             session.abort()
             return current
+
+    def _is_better(self, current: Session, address: str, dialled_at: float) -> bool:
+        """Whether the current session with a node takes a cheaper or a faster route than a new dial of `address`."""
+        if cost_of(current.remote) != cost_of(address):
+            return cost_of(current.remote) < cost_of(address)
+        is_usable = current is self.current(current.peer.node)
+        return is_usable and current.dialled and current.remote != address and self._opened_at[current] >= dialled_at
 
     def _greeting(self, node: NodeId) -> asyncio.Lock:
         return self._greeting_locks.setdefault(node, asyncio.Lock())
@@ -238,7 +247,9 @@ class Pool(Server):
                 if peer.node == self._authenticator.node:
                     raise OwnAddressError(f"The node at {address} is this node, or has its device key.")
                 if expect is not None and peer.node != expect:
-                    raise OtherNodeError(f"The node at {address} is not the expected one.")
+                    mismatch = OtherNodeError(f"The node at {address} is not the expected one.")
+                    mismatch.member = peer.node if peer.admitted else None
+                    raise mismatch
                 if not (peer.admitted or joiners):
                     raise NotMemberError(f"The node at {address} is not a member of the network yet.")
                 yield session

@@ -22,8 +22,6 @@ When descriptors have run out, it logs each of these tries and schedules another
 """
 _RETRY_SECONDS: Final = 1.0
 _POLL_SECONDS: Final = 5.0
-_OUTSIDE: Final = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1"}
-"""Addresses that stand for any on the internet (RFC 5737, RFC 3849)."""
 _TCP_OPTION_NUMBERS: Final = {("linux", "TCP_NOTSENT_LOWAT"): 25, ("darwin", "TCP_NOTSENT_LOWAT"): 0x201}
 """Options that Python lacks if it was built with old headers, as conda-forge's is. See each system's netinet/tcp.h."""
 
@@ -212,16 +210,3 @@ async def stop_serving(server: Server) -> None:
             await asyncio.sleep(0)
         finally:
             server.close()
-
-
-def own_hosts() -> tuple[str, ...]:
-    """Return this machine's IPv4 and IPv6 addresses towards the outside, or loopback if it has none. Sends nothing."""
-    found = []
-    for family, target in _OUTSIDE.items():
-        try:
-            with socket.socket(family, socket.SOCK_DGRAM) as probe:
-                probe.connect((target, 9))  # Connecting a datagram socket only picks a route.
-                found.append(str(probe.getsockname()[0]))
-        except OSError:
-            continue
-    return tuple(found) or ("127.0.0.1",)

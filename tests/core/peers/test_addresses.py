@@ -6,7 +6,7 @@ import pytest
 
 from capsa.core.ids import NodeId
 from capsa.core.peers import addresses
-from capsa.core.peers.addresses import ADDRESSES_A_NODE_MAX, FAILED_DAYS_MAX, AddressBook
+from capsa.core.peers.addresses import ADDRESSES_A_NODE_MAX, FAILED_DAYS_MAX, AddressBook, share_limit
 
 ANN, BEN = NodeId(b"a" * 32), NodeId(b"b" * 32)
 DAY = 86400.0
@@ -67,3 +67,11 @@ def test_at_the_cap_the_oldest_go(monkeypatch: pytest.MonkeyPatch) -> None:
         book.worked(BEN, f"{number}", 0)  # newer than all, by a clock that went back
     assert book.of(BEN)[0] == "2"
     assert len(book) == ADDRESSES_A_NODE_MAX + 1
+
+
+@pytest.mark.parametrize(
+    ("groups", "count_max", "expected"),
+    [("abc d ef", 9, "abc d ef"), ("abc d ef", 5, "ab d ef"), ("abc d ef", 4, "ab d e"), ("abc d ef", 2, "a d ")],
+)
+def test_a_limit_on_addresses_is_shared_evenly(groups: str, count_max: int, expected: str) -> None:
+    assert " ".join(map("".join, share_limit(groups.split(), count_max))) == expected

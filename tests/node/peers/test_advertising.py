@@ -7,6 +7,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 import pytest
+from msgspec.structs import replace
 
 from capsa.core.control import status as q
 from tests.node.network import live, until
@@ -79,3 +80,30 @@ async def test_a_computer_that_changes_networks_tells_its_new_address(tmp_path: 
             await until(lambda: told(f"tcp://127.0.0.1:{four}", f"tcp://127.0.0.1:{both}", f"tcp://[::1]:{both}"))
             hosts[:] = ["127.0.0.2"]
             await until(lambda: told(f"tcp://127.0.0.2:{four}", f"tcp://127.0.0.2:{both}"))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("names", ["ann ben", "ann ben cat"])
+async def test_nodes_that_restart_with_each_others_addresses_find_each_other(tmp_path: Path, names: str) -> None:
+    async with live(tmp_path, names) as network:
+        nodes = names.split()
+        addresses = [network.address(name) for name in nodes]
+        await network.acquainted(*nodes)
+        for name in nodes:
+            await network.down(name)
+        for name, address in zip(nodes, [*addresses[1:], addresses[0]], strict=True):
+            await network.up(name, listen=(address,), bootstrap=())
+        await network.acquainted(*nodes)
+
+
+@pytest.mark.full
+async def test_a_card_has_the_addresses_of_the_moment(tmp_path: Path) -> None:
+    hosts = ["127.0.0.1"]
+    async with live(tmp_path, "ann") as network:
+        timing = replace(network.config("ann").timing, announce=3600)
+        await network.down("ann")
+        await network.up("ann", listen=("tcp://0.0.0.0:0",), hosts=lambda: tuple(hosts), timing=timing)
+        async with network.client("ann") as ann:
+            hosts.append("127.0.0.2")
+            [line] = (await ann.link.ask(q.Contacts(), q.ContactsReply)).contacts
+            assert [urlsplit(address).hostname for address in line.addresses] == hosts

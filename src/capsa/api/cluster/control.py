@@ -213,7 +213,7 @@ def _configure(home: Path, peers: Sequence[str]) -> None:
     """Write the addresses to connect to, and the cluster's default for each setting that the user has not chosen."""
     chosen = {name: value for name, value in asdict(read_settings(home)).items() if value is not None}
     # Peers may have wildcard addresses, if the user has configured a node to listen on all interfaces.
-    chosen["peers"] = expand_wildcards(peers, lambda: ["127.0.0.1"])
+    chosen["peers"] = expand_wildcards(peers, lambda: ["127.0.0.1"], len(peers))
     write_settings(home, replace(_DEFAULT_SETTINGS, **chosen))
 
 

@@ -34,7 +34,8 @@ from capsa.net.transports.urls import WILDCARDS
 from capsa.node.app import Node
 from capsa.node.blocks.pause import MachineProbe
 from capsa.node.settings import RELAY, REPAIR_AFTER_SECONDS, REPAIR_PERCENT, NodeConfig, Timing
-from capsa.platform.sockets import listen_tcp, own_hosts
+from capsa.platform.machine.interfaces import own_hosts, routed_hosts
+from capsa.platform.sockets import listen_tcp
 from capsa.stores.bucket.base import FOLDER, Bucket
 from capsa.stores.compaction import COMPACTION_RATE
 from capsa.stores.disk import BorrowingDisk, SystemDisk
@@ -166,8 +167,9 @@ def _bucket(home: DataDirectory, settings: HomeSettings, *, serving: bool) -> Bu
 
 
 def default_listen() -> str:
-    """Return where a node listens unless told otherwise: on all interfaces, by IPv6 only where there is no IPv4."""
-    return DEFAULT_LISTEN if any(":" not in host for host in own_hosts()) else f"tcp://[{WILDCARDS[1]}]:{PORT}"
+    """Return where a node listens unless told otherwise: on all interfaces, with IPv6 only if it depends on that."""
+    hosts = routed_hosts() or own_hosts()
+    return DEFAULT_LISTEN if any(":" not in host for host in hosts) else f"tcp://[{WILDCARDS[1]}]:{PORT}"
 
 
 def free_listen() -> str:

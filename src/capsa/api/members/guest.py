@@ -20,7 +20,7 @@ from capsa.net.transports.table import make_transports
 from capsa.node.members.identity import GuestIdentity
 from capsa.suppression import log_suppressed
 
-_TRIED_MAX: Final = 12
+_TRIED_MAX: Final = 48
 
 
 def direct_addresses(card: ContactCard) -> list[str]:

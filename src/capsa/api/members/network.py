@@ -23,13 +23,24 @@ from capsa.core.control.status import BalanceReply, ContactLine, Contacts, Conta
 from capsa.core.ids import format_id
 from capsa.core.keys import Ed25519Key
 from capsa.core.members import statements
-from capsa.core.members.cards import Contact, ContactCard, Invite, format_invite, make_card, parse_card_or_invite
+from capsa.core.members.cards import (
+    CONTACTS_MAX,
+    Contact,
+    ContactCard,
+    Invite,
+    format_invite,
+    make_card,
+    parse_card_or_invite,
+)
 from capsa.core.peers.absences import Absent, AbsentReply, check_absence
+from capsa.core.peers.addresses import share_limit
 from capsa.core.signatures import decode_signed
 from capsa.core.snapshots.moments import parse_retention
 from capsa.core.text.times import moment
 from capsa.errors import RefusedError, UsageError
 
+_CARD_ADDRESSES_MAX = 48
+"""The maximum number of addresses on a new contact card. So many of the greatest length fit into `CARD_SIZE_MAX`."""
 _SEED_SIZE = 32
 
 
@@ -59,9 +70,9 @@ async def make_contact_card(connection: CommandContext) -> ContactCard:
     """Return the network's contact card, with the addresses that the local node currently knows."""
     reply = await connection.link.ask(Contacts(), ContactsReply)
     # Public addresses come first, because a card that is shortened for printing keeps the first addresses.
-    contacts = tuple(
-        Contact(line.node, line.owner, tuple(sorted(line.addresses, key=is_private))) for line in reply.contacts
-    )
+    lines = reply.contacts[:CONTACTS_MAX]
+    addresses = share_limit([sorted(line.addresses, key=is_private) for line in lines], _CARD_ADDRESSES_MAX)
+    contacts = tuple(Contact(line.node, line.owner, some) for line, some in zip(lines, addresses, strict=True))
     return make_card(decode_signed(reply.founding), await newest_secret(connection), contacts)
 
 

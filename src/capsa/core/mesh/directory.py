@@ -55,11 +55,14 @@ class Directory:
         """Stop dialling a peer."""
         self._entries.pop(node, None)
 
-    def postpone(self, record: PeerRecord, now: float) -> None:
-        """Note that a peer did not answer at the addresses of a record."""
-        if (entry := self._entries.get(record.node)) is not None and entry.record == record:
-            entry.pause = next_pause(entry.pause)
-            entry.due = now + entry.pause
+    def postpone(self, record: PeerRecord, now: float) -> float:
+        """Note that a peer did not answer at the addresses of a record. Return the pause, or 0 if it is not listed."""
+        entry = self._entries.get(record.node)
+        if entry is None or entry.record != record:
+            return 0.0
+        entry.pause = next_pause(entry.pause)
+        entry.due = now + entry.pause
+        return entry.pause
 
     def by_signed(self) -> dict[bytes, PeerRecord]:
         """Return the records by their signed bytes, which need not be verified again."""

@@ -5,7 +5,8 @@ Only an address at which a node has proven its identity to this one gets here: w
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections import Counter
+from collections.abc import Iterable, Sequence
 from typing import Annotated, Final
 
 from msgspec import Meta, Struct
@@ -24,6 +25,16 @@ FAILED_DAYS_MAX: Final = 90
 Days are counted one by one, since the clock may jump, and this computer may have been off.
 """
 _DAY_SECONDS: Final = 86400
+
+
+def share_limit(groups: Sequence[Sequence[str]], count_max: int) -> list[tuple[str, ...]]:
+    """Shorten groups of addresses to `count_max` in all, so that none gets a second address while another has none.
+
+    Each group keeps its first addresses. If the groups cannot get equally many, the earlier ones get one more.
+    """
+    places = sorted((rank, index) for index, group in enumerate(groups) for rank in range(len(group)))
+    counts = Counter(index for _, index in places[:count_max])
+    return [tuple(group[: counts[index]]) for index, group in enumerate(groups)]
 
 
 class KnownAddress(Struct, frozen=True, array_like=True):

@@ -12,7 +12,16 @@ from msgspec import Struct
 
 from capsa.core.ids import NodeId, format_id
 from capsa.core.mesh.directory import Directory, next_pause
-from capsa.core.mesh.messages import MESH_MESSAGES, PEERS_MAX, Accepted, GetPeers, Goodbye, Introduce, PeerList
+from capsa.core.mesh.messages import (
+    MESH_MESSAGES,
+    NEW_ADDRESSES,
+    PEERS_MAX,
+    Accepted,
+    GetPeers,
+    Goodbye,
+    Introduce,
+    PeerList,
+)
 from capsa.core.mesh.records import PeerRecord, parse_record
 from capsa.core.messages import Ping, Pong
 from capsa.core.peers.failure_detector import FailureDetector, NodeState
@@ -37,7 +46,7 @@ _STALL_SECONDS: Final = 5.0
 _ANSWER_SECONDS: Final = 10.0
 _GOODBYE_SECONDS: Final = 2.0
 _REPORT_SECONDS: Final = 0.8
-"""The backoff from which a failed bootstrap is logged. Early failures are normal, as a busy peer drops handshakes."""
+"""The backoff from which a failed dial is logged. Early failures are normal, as a busy peer drops handshakes."""
 _DIALS_MAX: Final = 32
 
 _log = logging.getLogger(__name__)
@@ -51,6 +60,7 @@ class RemotePeer(Struct, frozen=True):
     name: str
     """The name that the peer has chosen. Several peers may choose the same name."""
     addresses: tuple[str, ...]
+    """The addresses that the peer advertised when it joined."""
 
 
 class Member(Struct, eq=False):
@@ -62,6 +72,8 @@ class Member(Struct, eq=False):
     """The event loop's time at which the member last had an open session."""
     received: int = 0
     """The number of bytes that the member's session had received at the last liveness check."""
+    told: PeerRecord | None = None
+    """The record of this peer that was last sent to the member."""
 
 
 class _NoAddressMemory(AddressMemory):
@@ -91,6 +103,7 @@ class Membership(TaskOwner):
             handler,
             entropy=entropy,
             messages=MESH_MESSAGES,
+            features=(NEW_ADDRESSES,),
             on_open=lambda session: self.changed.fire(),
             keep=self.members.__contains__,
             worked=_NoAddressMemory(),
@@ -132,6 +145,10 @@ class Membership(TaskOwner):
         self._record = record
         for address in bootstrap:
             self.spawn(self._bootstrap(address))
+
+    def change_record(self, record: PeerRecord) -> None:
+        """Replace this peer's record after its addresses have changed. The members are told at the next tick."""
+        self._record = record
 
     async def say_goodbye(self) -> None:
         """Tell all members that this peer stops, and give its last replies some seconds to reach them."""
@@ -217,41 +234,50 @@ class Membership(TaskOwner):
         try:
             await self._introduce(await self.pool.session(record.node, record.facts.addresses))
         except CapsaError as error:
-            _log.debug("cannot connect to %s: %s", format_id(record.node), error.message)
-            self._directory.postpone(record, loop_time())
+            pause = self._directory.postpone(record, loop_time())
+            level = logging.INFO if _REPORT_SECONDS <= pause < next_pause(_REPORT_SECONDS) else logging.DEBUG
+            _log.log(level, "cannot connect to %s: %s", format_id(record.node), error.message)
         finally:
             self._dialling.discard(record.node)
 
     async def _introduce(self, session: Session) -> None:
         try:
-            reply = (await session.call(self._introduction(), timeout=_ANSWER_SECONDS)).body
+            own = self._own_record()
+            reply = (await session.call(Introduce(own.signed), timeout=_ANSWER_SECONDS)).body
             if not isinstance(reply, Introduce):
                 raise ProtocolError("The other side did not introduce itself.")
-            self._admit(session, reply)
+            self._admit(session, reply).told = own
         except CapsaError:
             session.retire()
             raise
 
     async def _answer_introduction(self, session: Session, message: Introduce, payload: memoryview) -> Answer:
-        reply = self._introduction()
-        self._admit(session, message)
-        return reply, ()
+        own = self._own_record()
+        self._admit(session, message).told = own
+        return Introduce(own.signed), ()
 
-    def _introduction(self) -> Introduce:
+    async def _tell_addresses(self, member: Member, session: Session, own: PeerRecord) -> None:
+        try:
+            await session.call(Introduce(own.signed), timeout=_ANSWER_SECONDS)
+        except CapsaError as error:
+            log_suppressed(error, reason="The record is sent again at the next tick.")
+            member.told = None
+
+    def _own_record(self) -> PeerRecord:
         if self._record is None:
             raise BusyError("The peer is starting.")
-        return Introduce(self._record.signed)
+        return self._record
 
-    def _admit(self, session: Session, introduction: Introduce) -> None:
+    def _admit(self, session: Session, introduction: Introduce) -> Member:
         node, record = session.peer.node, parse_record(introduction.record, self._identity.network)
         if record.node != node:
             raise ProtocolError("A peer has introduced itself with the record of another one.")
         if self.is_stopped:
             raise UnreachableError("The peer has stopped.")
-        # A different record means that the peer has restarted.
-        if (member := self.members.get(node)) is not None and member.record != record:
-            self._remove(member)
+        if (member := self.members.get(node)) is not None and member.record.facts.boot != record.facts.boot:
+            self._remove(member)  # The peer has restarted.
         if node in self.members:
+            self.members[node].record = record
             self.on_reconnect(self.members[node])
         elif len(self.members) >= PEERS_MAX:
             raise BusyError(f"A peer can be connected to at most {PEERS_MAX} others.")
@@ -261,6 +287,7 @@ class Membership(TaskOwner):
         self._directory.remove(node)
         self._detector.heard(node, loop_time())
         self.changed.fire()
+        return self.members[node]
 
     # --- gossip
 
@@ -309,7 +336,7 @@ class Membership(TaskOwner):
             self._dial_due()
 
     def _watch(self, member: Member, now: float, *, has_stalled: bool) -> None:
-        """Update a member's liveness, and redial or drop the member if its connection is lost.
+        """Update a member's liveness, redial or drop it if its connection is lost, and tell it of new addresses.
 
         Any received byte counts as a sign of life, because a pong may wait behind a large message on a slow connection.
         """
@@ -323,9 +350,12 @@ class Membership(TaskOwner):
             member.connected_at = now
         if now - member.connected_at > RECONNECT_SECONDS:
             self._give_up(member)
-        elif self.pool.current(node) is None:
+        elif (current := self.pool.current(node)) is None:
             # A member is redialled directly, so that it waits neither for a backoff nor for the dials of dead peers.
             self._start_dial(member.record)
+        elif member.told != self._record and current.hello is not None and NEW_ADDRESSES in current.hello.features:
+            member.told = self._own_record()
+            self.spawn(self._tell_addresses(member, current, member.told))
 
     async def _ping(self, session: Session) -> None:
         with suppress_and_log(CapsaError, reason="The failure detector notices a peer that stays silent."):

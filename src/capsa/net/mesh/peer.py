@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import asynccontextmanager
+from functools import cache
 from types import TracebackType
 from typing import Any, Final, Self
 
@@ -28,14 +29,18 @@ from capsa.net.rpc import Answer
 from capsa.net.session import Session
 from capsa.net.tls import TlsFiles
 from capsa.net.transports.table import TransportTable, parse_url
-from capsa.net.transports.urls import expand_wildcards
+from capsa.net.transports.urls import expand_wildcards, has_wildcard
 from capsa.platform.entropy import SystemEntropy
-from capsa.platform.sockets import own_hosts
+from capsa.platform.machine.interfaces import own_hosts
 from capsa.runtime import Entropy, concurrently, wait_uncancelled
-from capsa.suppression import log_suppressed
+from capsa.suppression import log_suppressed, suppress_and_log
 
 SECRET_SIZE_MIN: Final = 16
 TIMEOUT_SECONDS: Final = 30.0
+HOSTS_SECONDS: Final = 2.0
+"""The interval between checks whether this computer's IP addresses have changed."""
+_ADDRESS_CHARACTERS_MAX: Final = 2500
+"""The total length of addresses that always fits into a peer's record."""
 _NONCE_SIZE: Final = 16
 _ID_SHOWN: Final = 8
 
@@ -94,7 +99,7 @@ class Peer:
         self.id: str = format_id(self._key.node)
         self.name: str = check_name(name) or self.id[:_ID_SHOWN]
         self.addresses: tuple[str, ...] = ()
-        """Where others reach this peer, once it has started."""
+        """Where others reach this peer, once it has started. This follows the computer's network interfaces."""
 
         table = TransportTable(tls, self._key.derive(Label.QUIC), transports)
         self._listen = _addresses("listen", listen, table)
@@ -124,8 +129,11 @@ class Peer:
         self._running.add_done_callback(lambda _: self._inbox.close())
         try:
             listening = [(await self._membership.pool.listen(address)).address for address in self._listen]
-            self.addresses = expand_wildcards(listening, own_hosts) if self._advertise is None else self._advertise
-            await self._membership.begin(self._sign_record(), self._bootstrap)
+            boot = self._entropy.take(_NONCE_SIZE)
+            self.addresses = _own_addresses(listening) if self._advertise is None else self._advertise
+            await self._membership.begin(self._sign_record(boot, self.addresses), self._bootstrap)
+            if self._advertise is None and has_wildcard(listening):
+                self._membership.spawn(self._follow_hosts(boot, listening))
         except BaseException as error:
             await self._stop()
             if isinstance(error, CapsaError) and error.hint:
@@ -151,14 +159,26 @@ class Peer:
         if not self._running.cancelled():
             self._running.result()
 
-    def _sign_record(self) -> PeerRecord:
-        facts = PeerFacts(self._entropy.take(_NONCE_SIZE), self.name, self.addresses)
+    async def _follow_hosts(self, boot: bytes, listening: Sequence[str]) -> None:
+        """Advertise this computer's addresses whenever they have changed, until cancelled."""
+        while True:
+            await asyncio.sleep(HOSTS_SECONDS)
+            # Listing the interfaces can take long on Windows, and on a host with hundreds of containers.
+            addresses = await asyncio.to_thread(_own_addresses, listening)
+            if addresses != self.addresses:
+                with suppress_and_log(UsageError, reason="The peer keeps advertising its former addresses."):
+                    self._membership.change_record(self._sign_record(boot, addresses))
+                    self.addresses = addresses
+
+    def _sign_record(self, boot: bytes, addresses: tuple[str, ...]) -> PeerRecord:
+        facts = PeerFacts(boot, self.name, addresses)
         try:
             return sign_record(self._key, self._identity.network, facts)
         except FormatError:
             raise UsageError(
                 "This peer has too many addresses, or one that is too long.",
-                f"Advertise at most {ADDRESSES_MAX}, of {ADDRESS_LENGTH_MAX} characters each and 2,500 in all.",
+                f"Advertise at most {ADDRESSES_MAX}, of {ADDRESS_LENGTH_MAX} characters each and "
+                f"{_ADDRESS_CHARACTERS_MAX:,} in all.",
             ) from None
 
     # --- the other peers
@@ -298,6 +318,16 @@ class Peer:
         if (handler := self._handlers.get(type(message))) is None:
             raise ProtocolError("A reply was sent as a request.")
         return await handler(session, message, payload)
+
+
+def _own_addresses(listening: Sequence[str]) -> tuple[str, ...]:
+    """Return the addresses of all listeners, each with as many of this computer's addresses as fit into a record."""
+    hosts = cache(own_hosts)
+    for count_max in range(ADDRESSES_MAX, len(listening), -1):
+        addresses = expand_wildcards(listening, hosts, count_max)
+        if sum(map(len, addresses)) <= _ADDRESS_CHARACTERS_MAX:
+            return addresses
+    return expand_wildcards(listening, hosts, len(listening))
 
 
 def _device_key(seed: object) -> DeviceKey:

@@ -6,6 +6,8 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
+from capsa.core.members.statements import ADDRESSES_MAX
+from capsa.core.peers.addresses import share_limit
 from capsa.errors import UsageError
 
 WILDCARDS: Final = ("0.0.0.0", "::")
@@ -62,14 +64,26 @@ def parse_plugin_address(address: str) -> Url:
         ) from None
 
 
-def expand_wildcards(addresses: Iterable[str], own_hosts: Callable[[], Sequence[str]]) -> tuple[str, ...]:
-    """Replace each wildcard listening address with this computer's own addresses. `0.0.0.0` yields only IPv4 ones."""
-    expanded: list[str] = []
-    for address in addresses:
-        url = urlsplit(address)
-        if url.hostname in WILDCARDS:
-            hosts = [host for host in own_hosts() if ":" in url.hostname or ":" not in host]
-            expanded += [url._replace(netloc=Url("", host, url.port or 0).authority).geturl() for host in hosts]
-        else:
-            expanded.append(address)
-    return tuple(expanded)
+def has_wildcard(addresses: Iterable[str]) -> bool:
+    """Whether any of these listening addresses stands for all interfaces."""
+    return any(urlsplit(address).hostname in WILDCARDS for address in addresses)
+
+
+def expand_wildcards(
+    addresses: Sequence[str], own_hosts: Callable[[], Sequence[str]], count_max: int = ADDRESSES_MAX
+) -> tuple[str, ...]:
+    """Replace each wildcard listening address with this computer's own addresses. `0.0.0.0` yields only IPv4 ones.
+
+    If that makes more than `count_max`, the last of this computer's addresses are left out for all listeners alike.
+    """
+    hosts = own_hosts() if has_wildcard(addresses) else ()
+    groups = share_limit([_expand(address, hosts) for address in addresses], count_max)
+    return tuple(dict.fromkeys(address for group in groups for address in group))
+
+
+def _expand(address: str, hosts: Sequence[str]) -> list[str]:
+    url = urlsplit(address)
+    if url.hostname not in WILDCARDS:
+        return [address]
+    served = [host for host in hosts if ":" in url.hostname or ":" not in host]
+    return [url._replace(netloc=Url("", host, url.port or 0).authority).geturl() for host in served]

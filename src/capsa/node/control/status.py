@@ -215,6 +215,7 @@ class StatusHandlers(Component):
         # Wait for the router's port mapping, because an invite made right after the start needs the external address.
         if self._peers.mapper is not None:
             await self._peers.mapper.settle()
+        await self._peers.listeners.follow_hosts()
         members = self._peers.members
         lines = contacts(members, self._config.node)
         # A node that is still joining lists its own address, so that a member can connect to it.

@@ -15,14 +15,16 @@ from capsa.core.peers.absences import check_absence, is_back
 from capsa.errors import CapsaError, RefusedError
 from capsa.net.base import Listener, NoTransportError
 from capsa.net.pool import Pool
-from capsa.net.transports.urls import expand_wildcards
+from capsa.net.transports.urls import expand_wildcards, has_wildcard
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
-from capsa.runtime import Clock, loop_time
+from capsa.runtime import Clock, Lane, loop_time
 
 _log = logging.getLogger(__name__)
 _FREE_STEPS: Final = 64
 """The announced free space is rounded down to a multiple of the capacity divided by this number."""
+_HOSTS_SECONDS: Final = 5.0
+"""The interval between checks whether this computer's IP addresses have changed."""
 
 
 class OwnAbsence:
@@ -67,6 +69,8 @@ class Listeners(Component):
         self._announce = announce
         self._tell_features = tell_features
         self._listeners: list[Listener] = []
+        self._hosts: tuple[str, ...] = ()
+        """This computer's IP addresses at the last look."""
         self.outer: tuple[str, ...] = ()
         """The public addresses at which this node can be reached through its router."""
         self._owes_features = True
@@ -99,6 +103,7 @@ class Listeners(Component):
             if not self._listeners:
                 raise failure
             _log.warning("this node does not listen on %s: %s %s", address, failure.message, failure.hint)
+        await self._look_up_hosts()
         for address in (*(self._config.advertise or ()), *self._config.named):
             if not self._pool.can_dial(address):
                 _log.warning("the settings name %s, but this node has no transport for that scheme", address)
@@ -119,21 +124,45 @@ class Listeners(Component):
 
         Public addresses come last, because nodes on the same LAN need no router.
         """
-        inner = self._inner()[: ADDRESSES_MAX - len(self.outer)]
-        return tuple(dict.fromkeys((*inner, *self.outer)))
-
-    def _inner(self) -> tuple[str, ...]:
-        """Return the configured addresses, else the listeners', with wildcards resolved."""
-        if self._config.advertise is not None:
-            return self._config.advertise
-        return expand_wildcards(self.addresses(), self._config.hosts)
+        count_max = ADDRESSES_MAX - len(self.outer)
+        inner = self._config.advertise
+        if inner is None:
+            inner = expand_wildcards(self.addresses(), lambda: self._hosts, count_max)
+        return tuple(dict.fromkeys((*inner[:count_max], *self.outer)))
 
     async def announce(self) -> None:
         """Announce this node's addresses and free space now and whenever they change, until cancelled."""
+        async with asyncio.TaskGroup() as group:
+            if self._follows_hosts():
+                group.create_task(self._watch_hosts())
+            while True:
+                await self.update()
+                self.announced.set()
+                await asyncio.sleep(self._timing.announce)
+
+    def _follows_hosts(self) -> bool:
+        """Whether the addresses to announce depend on this computer's network interfaces."""
+        return self._config.advertise is None and has_wildcard(self.addresses())
+
+    async def _watch_hosts(self) -> None:
         while True:
+            await asyncio.sleep(min(_HOSTS_SECONDS, self._timing.announce))
+            await self.follow_hosts()
+
+    async def follow_hosts(self) -> None:
+        """Look up this computer's addresses, and announce them if they have changed."""
+        if await self._look_up_hosts():
+            _log.info("the addresses of this node are now: %s", ", ".join(self.advertised()) or "none")
             await self.update()
-            self.announced.set()
-            await asyncio.sleep(self._timing.announce)
+
+    async def _look_up_hosts(self) -> bool:
+        """Refresh this computer's addresses if they are needed, and return whether they have changed."""
+        if not self._follows_hosts():
+            return False
+        # Listing the interfaces can take long on Windows, and on a host with hundreds of containers.
+        hosts = await self._workers.run(Lane.PARALLEL, self._config.hosts)
+        has_changed, self._hosts = hosts != self._hosts, hosts
+        return has_changed
 
     async def update(self) -> None:
         """Announce any change of this node's addresses or free space to the others, once the network has admitted it.
@@ -160,6 +189,18 @@ class Listeners(Component):
             facts = (self.advertised(), free, full or free * 20 < capacity or self.is_leaving(), self.absence.until())
             if (said := (*facts, capacity, self._members.own_name)) == self._said:
                 return None
+            await self._look_for_swapped_node(facts[0])
             news = await self._announce(*facts)
             self._said = said
         return news
+
+    async def _look_for_swapped_node(self, addresses: Sequence[str]) -> None:
+        """If this node has newly got another node's address, look for that node at the addresses that this one had.
+
+        Two nodes that have exchanged their addresses would otherwise only dial themselves.
+        """
+        members = self._members
+        former = members.addresses(self._config.node)
+        gained, lost = set(addresses).difference(former), [one for one in former if one not in addresses]
+        if lost and any(not gained.isdisjoint(members.addresses(node)) for node in members.others()):
+            await members.add_bootstrap_addresses(lost)

@@ -16,7 +16,7 @@ export const otherWays = (hasFailed) => h("details", { class: "unreachable", ope
   h("ul", {},
     h("li", {}, h("strong", {}, "A third computer. "), "Invite a household whose router lets connections in, and enter its contact card under Network, “Reconnect a member”. Its computer passes on the traffic between the two of you, and cannot read it."),
     h("li", {}, h("strong", {}, "A relay. "), "Run capsa on a small rented server with a public address, and invite it in the same way. It only passes on the encrypted traffic, and need not store anything."),
-    h("li", {}, h("strong", {}, "A VPN. "), "Connect both computers with a VPN such as Tailscale or WireGuard, and have capsa advertise the VPN address. No router needs to be changed.")),
+    h("li", {}, h("strong", {}, "A VPN. "), "Connect both computers with a VPN such as Tailscale or WireGuard, and then make a new invite. No router needs to be changed.")),
   h("p", { class: "note" }, "The Networking guide in the manual has the steps."));
 
 // Return the button that asks the router, and the one that stops that; each only where it makes sense.
