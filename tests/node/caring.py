@@ -48,6 +48,13 @@ class Stage:
         self.database = apsw.Connection(":memory:")
         self.state = State(self.database)
         self.workers = Direct()
-        self.config: Any = SimpleNamespace(node=NodeId(bytes(32)), timing=Timing(**timing), page_size=0)
+        self.config: Any = SimpleNamespace(
+            node=NodeId(bytes(32)),
+            timing=Timing(**timing),
+            page_size=0,
+            owner=bytes(32),
+            serving=True,
+            offload_when_full=False,
+        )
         self.members: Any = SimpleNamespace(others=list, views=list)
         self.duplicates: Any = SimpleNamespace(found=False)

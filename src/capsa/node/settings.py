@@ -136,6 +136,8 @@ class NodeConfig:
     """
     repair_share: float = REPAIR_PERCENT / 100
     """The fraction of the time during which background repairs may use the network."""
+    offload_when_full: bool = False
+    """Whether the node hands data to the owner's emptier hosts when its disk runs full."""
     packs: bool | None = None
     """Whether commands write packs. None enables packs once all nodes that must read them support them."""
     needs_quorum: bool = False

@@ -15,7 +15,7 @@ from capsa.core.signatures import decode_signed
 from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError
 from capsa.node.settings import NodeConfig
 from capsa.node.state.pieces import PieceTable
-from capsa.node.state.tables import EMPTIED, REFILLING, STATE_NAME, State
+from capsa.node.state.tables import EMPTIED, REFILLING, SHARE_DUE, STATE_NAME, State
 from capsa.runtime import Clock, Entropy, Lane, Workers
 from capsa.stores.bucket.base import Bucket
 from capsa.stores.disk import Disk
@@ -150,7 +150,7 @@ class Storage:
         self.state.close()
 
     async def _note_loss(self, workers: Workers) -> None:
-        """Detect at startup that the block store has lost all its blocks, and record that they must be fetched again.
+        """Detect at startup that the block store is new or has lost all its blocks, and record what it must fetch.
 
         The record is saved, because the store no longer looks empty once a command has written to it.
         """
@@ -159,6 +159,8 @@ class Storage:
             known = await workers.run(Lane.DISK, self.state.copies.known_parts)
             if known:
                 await workers.run(Lane.DISK, self.state.set_value, REFILLING, EMPTIED)
+            elif not self._config.serving and not await workers.run(Lane.DISK, self.state.value, SHARE_DUE):
+                await workers.run(Lane.DISK, self.state.set_value, SHARE_DUE, b"yes")
 
     @property
     def own_rule(self) -> CopyRule:

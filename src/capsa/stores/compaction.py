@@ -13,6 +13,7 @@ import asyncio
 import logging
 from array import array
 from collections.abc import Iterator, Mapping, Sequence
+from fractions import Fraction
 from itertools import islice
 from operator import gt
 from typing import Final
@@ -101,8 +102,8 @@ class Compaction:
         self._lock = asyncio.Lock()
         self._passed_over: dict[int, float] = {}
 
-    async def step(self) -> int:
-        """Compact the most worthwhile segment, and return the number of bytes freed.
+    async def step(self, live_share: Fraction = WORTH_SHARE) -> int:
+        """Compact the emptiest segment of which at most `live_share` is live, and return the number of bytes freed.
 
         Returns 0 if no segment is worth it, or if the disk has no space for the copy. Raises `DiskError` if the store
         is read-only. After a cancellation, the next call continues with the records that were not copied yet.
@@ -111,11 +112,13 @@ class Compaction:
             loads, room = await self._workers.run(Lane.CARE, self._loads)
             now = asyncio.get_running_loop().time()
             self._passed_over = {number: again for number, again in self._passed_over.items() if again > now}
-            load = choose(loads, segment_size=self._segment_size, room=room, passed_over=self._passed_over)
+            load = choose(
+                loads, segment_size=self._segment_size, room=room, passed_over=self._passed_over, live_share=live_share
+            )
             if load is None:
                 return 0
             try:
-                return await self._compact(load)
+                return await self._compact(load, live_share)
             except NoSpaceError as error:
                 _log.debug("segment %d is not compacted: %s", load.number, error)
             except OSError as error:
@@ -136,13 +139,13 @@ class Compaction:
     def _loads(self) -> tuple[list[SegmentUsage], int]:
         return self._reader.index.loads(), self._mover.room()
 
-    async def _compact(self, load: SegmentUsage) -> int:
+    async def _compact(self, load: SegmentUsage, live_share: Fraction) -> int:
         state = await self._workers.run(Lane.DISK, self._mover.state, load.number)
         if state is None:
             return 0
         survey = SegmentSurvey()
         await self._survey(survey, state)
-        if load.live + survey.weight > WORTH_SHARE * state.frontier:
+        if load.live + survey.weight > live_share * state.frontier:
             self._pass_over(load.number)
             return 0
         if not state.sealed:

@@ -19,6 +19,7 @@ import apsw
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.ids import BlockId, Buffer, ClaimId, OwnerId
+from capsa.core.store.compaction import TIGHT_SHARE
 from capsa.core.store.segments import RecordKind
 from capsa.errors import CapsaError, DiskError, NoSpaceError
 from capsa.runtime import Clock, Entropy, Lane, Workers, shielded, wait_uncancelled
@@ -344,6 +345,13 @@ class SegmentStore:
         with translating_store_errors():
             return await self._compaction.step()
 
+    async def compact_tightly(self) -> int:
+        """Compact one segment as `compact` does, but even if that copies many bytes for each one that it frees."""
+        if self._compaction is None:
+            raise closed_error()
+        with translating_store_errors():
+            return await self._compaction.step(TIGHT_SHARE)
+
     async def seal_above(self, size: int) -> None:
         """Begin a new segment file if the current one has more than `size` bytes of live data.
 
@@ -504,6 +512,10 @@ class SegmentStore:
 
     async def parts(self, owner: OwnerId | None = None) -> list[bytes]:
         return await self._read(self._reading.index.parts, owner)
+
+    async def parts_by_arrival(self, owner: OwnerId) -> list[bytes]:
+        """Return the digests of an owner's claim parts, the oldest first, which is roughly their blocks' order too."""
+        return await self._read(self._reading.index.parts_by_arrival, owner)
 
     async def released_in(self, part: bytes) -> list[ClaimId]:
         """Return the released claims of the claim part with the given digest."""

@@ -113,6 +113,7 @@ ABOUT: Final = {
     "scrub": ("period in which all data stored here is read once (scrubbed), to find damage", '"30d"'),
     "repair_after": ("how long a node may be offline before its copies are replaced on other nodes", '"12h"'),
     "repair_share": ("largest share of the time during which repairs may use the network", '"20%"'),
+    "offload_when_full": ("whether a nearly full disk hands your data to your computers that have more space", "true"),
     "owner_limit": (
         'most space for files of one other owner: a size, or a share of the capacity such as "25%"; "fair" means that\n'
         "# heavy users get no more once space is scarce",
@@ -261,6 +262,12 @@ class HomeSettings(Struct, frozen=True):
     of the data, or to run a drill: a percentage, or a number from 1 to 100.
 
     A block that has only one copy left is repaired without waiting. Default: `"20%"`.
+    """
+    offload_when_full: bool | None = None
+    """Whether this computer [hands your data to your emptier computers](cluster.md#capacity) when its disk runs full.
+
+    The number of copies stays the same, but files can then no longer be read here without the other computers. This is
+    meant for the hosts of a storage cluster. Default: `false`.
     """
     owner_limit: int | str | None = None
     """The quota for each owner: a size, or a share of `capacity` such as `"25%"`.
@@ -690,6 +697,7 @@ class _Setting(Struct, frozen=True):
             "scrub": lambda: self._duration(*_SCRUB_SECONDS),
             "repair_after": lambda: self._duration(*_REPAIR_SECONDS),
             "repair_share": lambda: self._within(self._number(parse_percent, "a percentage"), 1, 100, "1 to 100 %"),
+            "offload_when_full": self._switch,
             "owner_limit": self._owner_limit,
             "bin_days": lambda: self._count(*_BIN_DAYS),
             "target_days": lambda: self._count(*_BIN_DAYS),

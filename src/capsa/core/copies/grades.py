@@ -365,6 +365,8 @@ class GradeSummary(Message, frozen=True, array_like=True):
     """Whether missing copies wait for the offline computer that stored the data."""
     watched_away: Away = ()
     """The offline nodes that hold data of the owner's other computers, and whose copies do not count as lost yet."""
+    lacks_zones: bool = False
+    """Whether some blocks have all their copies, but in fewer zones than placement gives them."""
 
     @property
     def targets(self) -> TargetCoverage:

@@ -112,7 +112,7 @@ def judge(facts: HealthFacts, now: datetime) -> HealthStatus:
     of_node = check_node(replace(status, damaged=damaged_here), refusal=facts.refusal, now=now.timestamp())
     if on_targets:
         of_node = [one for one in of_node if one.name != "blocks" or one.level is not Level.OK]
-    findings = (copies, *of_node, *on_targets, *facts.findings)
+    findings = (copies, *of_node, *on_targets, *_check_zones(facts.files.summary.lacks_zones), *facts.findings)
     words = _check_words(facts.can_recover)
     # Without files there is nothing to lose yet, and an upgrade must not change what scripts and monitors see.
     reminders = words if facts.can_recover is None or files.safety is Safety.EMPTY else ()
@@ -174,6 +174,13 @@ def _check_conflicts(count: int) -> tuple[Finding, ...]:
     """Return a note with the number of files that have conflicting versions, if there are any."""
     message = f"{count_of(count, 'file has', 'files have')} conflicting versions."
     return (Finding("conflicts", Level.NOTE, message, advise("Run `capsa ls` to see which.")),) if count else ()
+
+
+def _check_zones(lacks_zones: bool) -> tuple[Finding, ...]:
+    """Return a note if the copies of some files are in too few zones."""
+    message = "The copies of some files are not in separate zones yet."
+    remedy = "They are copied as soon as a computer in the missing zone is online and has space."
+    return (Finding("zones", Level.NOTE, message, remedy),) if lacks_zones else ()
 
 
 def _check_words(can_recover: bool | None) -> tuple[Finding, ...]:

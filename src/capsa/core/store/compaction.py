@@ -10,6 +10,8 @@ from capsa.core.batches import batched
 
 WORTH_SHARE: Final = Fraction(1, 2)
 """Segments are compacted when at most this share of them is live, which frees at least a byte for each copied."""
+TIGHT_SHARE: Final = Fraction(9, 10)
+"""The share that replaces `WORTH_SHARE` on a host that runs full, where space is worth more than the copying."""
 CURRENT_SHARE: Final = Fraction(1, 64)
 """The dead data, as a fraction of a full segment, that justifies closing the open segment early to compact it."""
 _STEP_OBJECTS: Final = 256
@@ -37,17 +39,24 @@ class SegmentUsage(Protocol):
 L = TypeVar("L", bound=SegmentUsage)
 
 
-def choose(segments: Sequence[L], *, segment_size: int, room: int, passed_over: Collection[int] = ()) -> L | None:
+def choose(
+    segments: Sequence[L],
+    *,
+    segment_size: int,
+    room: int,
+    passed_over: Collection[int] = (),
+    live_share: Fraction = WORTH_SHARE,
+) -> L | None:
     """Return the segment to compact next; None if none is both worth compacting and fits the free space.
 
     `room` is the free space in bytes, which must hold the segment's live data. `passed_over` are numbers of segments to
-    ignore.
+    ignore. A segment is worth compacting if at most `live_share` of it is live.
 
     The emptiest closed segment comes first, since it needs the least space. If no closed segment is worth compacting,
     the open segment is chosen, and must be closed first, because a small disk may never fill a whole segment.
     """
     possible = [segment for segment in segments if segment.number not in passed_over and segment.live <= room]
-    worth = [segment for segment in possible if _share(segment) <= WORTH_SHARE]
+    worth = [segment for segment in possible if _share(segment) <= live_share]
     sealed = [segment for segment in worth if segment.sealed]
     others = [
         segment

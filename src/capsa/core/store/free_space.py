@@ -13,6 +13,10 @@ _FLOOR_SIZE: Final = 64 * 1024 * 1024
 class Margin(IntEnum):
     """An amount of free space at which a node changes its behaviour, in percent of a disk of up to 100 GB."""
 
+    ROOMY = 30
+    """The percentage of free disk space at which a host stops handing data to emptier hosts."""
+    CROWDED = 20
+    """The percentage of free disk space below which a host with `offload_when_full` hands data to emptier hosts."""
     TIGHT = 10
     """The percentage of free disk space below which `capsa doctor` warns, and the node fetches no optional data.
 

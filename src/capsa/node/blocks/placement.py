@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Mapping
 from typing import Protocol
 
-from capsa.core.copies.placement import picks
+from capsa.core.copies.holder_status import HolderStatus
+from capsa.core.copies.placement import Candidate, picks
+from capsa.core.copies.zones import ZoneRule
 from capsa.core.ids import BlockId, NodeId, OwnerId
 from capsa.core.members.statements import NodeRecord
 from capsa.core.store.owner_limits import is_scarce
@@ -48,6 +50,17 @@ class Placement:
 
         return preferences
 
+    def zone_rule(self, home: NodeId, statuses: Mapping[NodeId, HolderStatus]) -> ZoneRule:
+        """Return the zones for the blocks that the node `home` stored. `statuses` tell which other nodes are lost."""
+        nodes = {
+            node: Candidate(node, OwnerId(record.owner), record.zone, record.capacity)
+            for node in self._members.records_by_node()
+            if (record := self._members.record(node)) is not None
+        }
+        counting = (one for node, one in nodes.items() if statuses.get(node) is not HolderStatus.LOST)
+        unannounced = Candidate(home, self._members.roster.owner_of(home) or OwnerId(b""), "", 0)
+        return ZoneRule.for_home(nodes.get(home, unannounced), counting)
+
     def takers(self) -> set[NodeId]:
         """Return the reachable nodes that take new blocks now."""
         return self._reachable(lambda record: record.capacity > 0 and not record.full)
@@ -66,8 +79,14 @@ class Placement:
         return {node for node in self._links.reachable() if (record := self._members.record(node)) and test(record)}
 
     def should_hold(self, node: NodeId, block: BlockId, copies: int, home: NodeId) -> bool:
-        """Whether placement would assign a block to `node`, if all nodes were online and that node had space."""
-        return node in self.preferring(home)(block, (node,))[:copies]
+        """Whether placement would assign a block to `node`, if all nodes were online and that node had space.
+
+        The full computers of the same owner keep their places, or the first host that is added to a full cluster would
+        take all its data.
+        """
+        owner_of = self._members.roster.owner_of
+        holds = {node, *self._members.other_computers()} if owner_of(home) == owner_of(node) else {node}
+        return node in self.preferring(home)(block, holds)[:copies]
 
     def readers(self, block: BlockId) -> list[NodeId]:
         """Return the reachable nodes in the order in which to ask them for a block.

@@ -62,6 +62,7 @@ class GradeHandlers(Component):
         self._census = replication.census
         self._placement = replication.placement
         self._auditor = replication.auditor
+        self._zones = replication.zones
         self._damage = replication.damage
         self._search = replication.inheritance_search
         self._active = maintenance.active_puts
@@ -90,6 +91,7 @@ class GradeHandlers(Component):
         count = self._provisional_count or (await self._last_count.recall()).count
         recent = await self._census.catch_up(doubtful=count is not None and count.worst >= Grade.UNKNOWN)
         recent &= await self._auditor.catch_up()
+        recent &= await self._zones.catch_up()
         # A computer that has answered has all claim parts that its catalog needs, so its head counts as checked. This
         # is skipped for a catalog without files, which must not be reported as a healthy backup.
         if _hash([head.digest for head in self._members.own_heads()]) not in self._census.empty_catalogs.values():
@@ -186,6 +188,7 @@ class GradeHandlers(Component):
             acknowledged=kept.acknowledged,
             coverage=coverage,
             awaits_writer=bool(lacking) and await self._awaits_writer(lacking),
+            lacks_zones=bool(self._zones.parts or self._census.in_too_few_zones()),
         )
 
     async def _awaits_writer(self, lacking: Sequence[Fault]) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import partial
 
 from capsa.advice import advise
 from capsa.core.batches import BATCH_MAX, MEASURED_SECONDS, BlockBatch, batch_size_for_rate, unpack
@@ -50,6 +51,7 @@ class PutHandlers(Component):
         self._arrivals = replication.arrivals
         self._replicator = replication.replicator
         self._offloader = replication.offloader
+        self._overflow = replication.overflow
         self._releases = replication.releases
         self._damage = replication.damage
         self._collector = maintenance.collector
@@ -101,7 +103,8 @@ class PutHandlers(Component):
             blocks, fresh = [one for one in blocks if one[0] not in bypassing], []
         if blocks:
             try:
-                await self._arrivals.keep(claim, copies, blocks, fresh, record=message.record)
+                keep = partial(self._arrivals.keep, claim, copies, blocks, fresh, record=message.record)
+                await self._overflow.making_room(keep)
             except NoSpaceError:
                 if message.route is not c.Route.TARGETS or not (self._targets and self._targets.replace_holders):
                     raise
@@ -193,7 +196,8 @@ class PutHandlers(Component):
             await self._targets.borrowed.keep_local_copies(part.ids)
         await self._store.claim(part)
         # Check again, because nothing protected the blocks from garbage collection until the claim was stored.
-        if await self._store.missing(list(part.sizes)):
+        missing = await self._store.missing(list(part.sizes))
+        if missing and not (self._overflow.is_on and await self._offloader.complete(part, missing)):
             raise ChangedError("Blocks of this claim were deleted while it was signed.", "Put the file again.")
         claims = [item.claim for item in part.items]
         await self._on_disk(self._claims.touch, claims, self._clock.now())

@@ -13,6 +13,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final
+from weakref import WeakValueDictionary
 
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
@@ -101,6 +102,8 @@ class Auditor(Component):
         self._audits = 0
         """How many audits are under way, including the comparisons that follow them."""
         self._audit_ended = Signal()
+        self._giving_up = WeakValueDictionary[bytes, asyncio.Lock]()
+        """A lock for each claim part of which a holder is deleting blocks."""
         self._group = asyncio.TaskGroup()
         self._ticks = peers.members.ticks
 
@@ -277,6 +280,11 @@ class Auditor(Component):
         they joined later, so they are looked for first to avoid needless uploads. If `at_once` is false, the repair is
         slightly delayed, because the holder still has the blocks and may have to keep them.
         """
+        # One holder at a time is heard, or a search could record a copy whose holder has given it up meanwhile.
+        async with self._giving_up.setdefault(part, asyncio.Lock()):
+            await self._record_given_up(node, part, indexes, at_once=at_once)
+
+    async def _record_given_up(self, node: NodeId, part: bytes, indexes: Sequence[int], *, at_once: bool) -> None:
         collecting = self._replicator.retract_receipts(node, part, indexes)
         held = await self._on_disk(self._copies.held, part)
         if given_up := held.get(node, 0) & bits_of(indexes):
@@ -295,13 +303,16 @@ class Auditor(Component):
         """Find other copies of the blocks that the node `giver` is deleting; return the proven blocks by node.
 
         `digest` identifies a claim part (signed block list), and `indexes` the blocks in it. Only likely holders are
-        asked.
+        asked, and the owner's other computers if `giver` is one of them, because those hand copies to each other.
         """
         part = await self._storage.load_part(digest)
         present = set(self._liveness.present()) - {giver}
         preferring = self._placement.preferring(part.home, avoid={giver})
+        computers = self._peers.members.other_computers()
+        hosts = sorted(computers) if giver in computers else []
         likely = {
-            index: preferring(part.ids[index], present)[: part.blocks[index][2].copies + SPARE] for index in indexes
+            index: preferring(part.ids[index], present)[: part.blocks[index][2].copies + SPARE] + hosts
+            for index in indexes
         }
         found = await self._survey.prove(part.ids, {index: present.intersection(likely[index]) for index in indexes})
         proven = {node: bits_of(index for index in indexes if node in found.holders[index]) for node in present}

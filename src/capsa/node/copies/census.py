@@ -44,6 +44,7 @@ from capsa.core.members.features import GROWTH, SUMS
 from capsa.core.messages import HOLDERS_MAX, SUMMED_MAX, Find, Found, GetPartHolders, GetPartSums, PartHolders, PartSums
 from capsa.errors import CapsaError, ProtocolError, RefusedError
 from capsa.net.session import Session
+from capsa.node.blocks.placement import Placement
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.inventories import fetch_parts, list_parts
 from capsa.node.copies.releases import PendingReleases
@@ -101,9 +102,10 @@ class Census(Component):
     It covers all claim parts of the owner for which `state.db` has no copy records.
     """
 
-    def __init__(self, context: NodeContext, peers: PeerStack, releases: PendingReleases) -> None:
+    def __init__(self, context: NodeContext, peers: PeerStack, placement: Placement, releases: PendingReleases) -> None:
         super().__init__(context)
         self._peers = peers
+        self._placement = placement
         self._releases = releases
         self._worker = PeriodicWorker(self._poll_holders, pause=None, log=_log, failure="could not look for copies")
         self._ranges: Database | None = None
@@ -205,7 +207,11 @@ class Census(Component):
         """
         if loop_time() >= self._fault_summary_until:
             faults = self.faults()
-            self._fault_summary = bool(faults), any(one.grade in _LACKING and one.home in self.heard for one in faults)
+            is_being_copied = any(one.grade in _LACKING and one.home in self.heard for one in faults)
+            lack_zones = self.in_too_few_zones()
+            # Copies for a missing zone are made as soon as all nodes are online.
+            is_being_copied |= bool(lack_zones) and not self._absent()
+            self._fault_summary = bool(faults or lack_zones), is_being_copied
             self._fault_summary_until = loop_time() + self._timing.hedge
         return self._fault_summary
 
@@ -255,6 +261,27 @@ class Census(Component):
                     holders = (f"{node.hex()} {statuses.get(node)} {bits:x}" for node, bits in sorted(held.items()))
                     faults.append(Fault(digest, grade, together.copies, " ".join(holders), part.home))
         return faults
+
+    def in_too_few_zones(self) -> set[bytes]:
+        """Return the digests of the monitored claim parts with blocks that have all copies, but in too few zones."""
+        statuses, found, rule = (
+            self._peers.liveness.holders(),
+            set[bytes](),
+            self._storage.copy_rule(self._config.owner),
+        )
+        if self._placement.zone_rule(self._config.node, statuses).has_one_zone:
+            return found
+        zone_rules = {home: self._placement.zone_rule(home, statuses) for home in self._peers.members.other_computers()}
+        for digest, part in self._parts.items():
+            if (zone_rule := zone_rules.get(part.home)) is None:
+                continue
+            groups = (
+                group for copies, bits in part.claimed.items() for group in part.groups(bits, rule.wanted(copies))
+            )
+            held = part.holders(statuses)
+            if any(bits & zone_rule.in_too_few_zones(held, together.redundancy) for bits, together in groups):
+                found.add(digest)
+        return found
 
     async def count_short(self) -> tuple[ShortLine, ...]:
         """Return how many claims of the owner's other computers lack copies. Only changed parts are counted again."""
@@ -424,7 +451,7 @@ class Census(Component):
                 async with _tolerating_failure(node):
                     lists[node] = await self._list(node)
             here = await self._watch_parts()
-            faulty = {fault.part for fault in self.faults()}
+            faulty = {fault.part for fault in self.faults()} | self.in_too_few_zones()
             changed = await self._ask(self._config.node, here, here if everything or has_changed else faulty)
             heard = set[NodeId]()
             for node, listed in lists.items():

@@ -19,10 +19,11 @@ from contextlib import suppress
 from typing import Final, Protocol
 
 from capsa.core.batches import batched
-from capsa.core.claims import ClaimPart
+from capsa.core.claims import ClaimPart, is_page_claim
 from capsa.core.copies import offload
 from capsa.core.copies.holder_status import SILENT
 from capsa.core.copies.offload import Offload, OffloadReply, OffloadStep, freed_blocks, strictest
+from capsa.core.copies.overflow import plan_replacement
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
@@ -222,6 +223,45 @@ class Offloader(Component):
                         await self._fetch_back(await self._storage.load_part(digest), claims)
                         _log.info("offloaded blocks are kept locally again: too few other nodes have them")
 
+    # --- for a disk that runs full
+
+    async def hand_over(self, part: ClaimPart, receivers: Set[NodeId]) -> int:
+        """Offload the files of one of this node's claim parts to `receivers`, and return the bytes freed."""
+        if not receivers or self._replicator.is_replicating(part.digest):
+            return 0
+        async with self._lock:
+            if not (claims := await self._find_movable(part, receivers)):
+                return 0
+            await self._replicator.replicate_further(part, claims, receivers)
+            # An upload may have failed, and left a block with enough copies but without its zone.
+            claims &= await self._find_movable(part, receivers=set())
+            await self._mark_offloaded(part, claims - await self._on_disk(self._offloaded.of_part, part.digest))
+            return (await self._free(part))[0]
+
+    async def _find_movable(self, part: ClaimPart, receivers: Set[NodeId]) -> set[ClaimId]:
+        """Return the claims whose offloading would free space, and whose local copy `receivers` can replace.
+
+        This goes by the receipts, and only selects what to try. Catalog pages, unfinished puts, and files that want no
+        remote copies stay. So do files that drop their local copy anyway.
+        """
+        claims = {one.claim for one in await self._on_disk(self._copies.claims_of, part.digest) if one.copies}
+        claims -= {*filter(is_page_claim, claims), *await self._on_disk(self._state.claims.unfinished)}
+        claims -= (await self._dropping(sorted(claims))).keys()
+        large = freed_blocks(part, claims, self._config.page_size).keys()
+        here = large - set(await self._store.missing(list(large)))
+        movable = {item.claim for item in part.items if item.claim in claims and not here.isdisjoint(item.ids)}
+        held, present = await self._on_disk(self._copies.held, part.digest), set(self._liveness.present())
+        rule, ranked = self._placement.zone_rule(self._config.node, self._liveness.holders()), sorted(receivers)
+        for index, (_, _, item) in enumerate(part.blocks):
+            if item.claim in movable:
+                holders = {node for node, bits in held.items() if node in present and bits >> index & 1}
+                if (
+                    plan_replacement(_offloaded(part, index), holders, ranked, rule, leaving_zone=rule.home_zone)
+                    is None
+                ):
+                    movable.discard(item.claim)
+        return movable
+
     # --- for commands
 
     async def _tell_room(self, session: Session, message: offload.TellRoom, payload: memoryview) -> Answer:
@@ -322,6 +362,10 @@ class Offloader(Component):
         if not wanted:
             return {}
         await self._replicator.replicate_further(part, wanted)
+        return await self._mark_offloaded(part, wanted)
+
+    async def _mark_offloaded(self, part: ClaimPart, wanted: set[ClaimId]) -> dict[int, int]:
+        """Mark those of the given claims as offloaded whose copies other nodes prove. The result is as in `_spread`."""
         indexes = [index for index, (_, _, item) in enumerate(part.blocks) if item.claim in wanted]
         self._relied_on = part.digest
         try:
@@ -459,9 +503,14 @@ class Offloader(Component):
 
         Nothing is downloaded if any block in `missing` is absent for another reason.
         """
-        if not (without_local_copy := await self.blocks_without_local_copy(missing)).issuperset(missing):
+        if self._config.offload_when_full:
+            # Any block that a claim of the owner covers may just have been handed to another host.
+            dropped = await self._segments.covered(missing, self._config.owner)
+        else:
+            dropped = await self.blocks_without_local_copy(missing)
+        if not dropped.issuperset(missing):
             return False
-        blocks = [(block, item.claim) for block, _, item in part.blocks if block in without_local_copy]
+        blocks = [(block, item.claim) for block, _, item in part.blocks if block in dropped]
         return not await self._fetcher.fetch_into(self._store, blocks, at_once=_FETCHED_AT_ONCE, skipping=_NOT_GIVEN)
 
     async def take_back(self, part: ClaimPart, claims: set[ClaimId]) -> None:

@@ -1,7 +1,8 @@
 """Move other owners' blocks off this node.
 
 Surplus copies are deleted when space is short, all blocks of an owner are moved when the operator evicts that owner,
-and everything is moved before this node leaves the network.
+and everything is moved before this node leaves the network. With `offload_when_full`, the copies for the owner's other
+hosts are moved too (`capsa.node.copies.overflow`).
 
 A block is deleted only after other nodes have just proven that they hold all wanted copies. While they are asked, this
 node denies holding the block, so that two nodes never rely on each other and both delete it. An index that is rebuilt
@@ -10,12 +11,13 @@ from the segments may find deleted blocks again, which is harmless.
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Container, Iterable, Iterator, Mapping, Sequence, Set
 from contextlib import asynccontextmanager, contextmanager
 from functools import partial
-from typing import Final
+from typing import Final, TypeAlias
 
 from msgspec import Struct, field
 from msgspec.structs import replace
@@ -24,15 +26,18 @@ from capsa.advice import at_terminal
 from capsa.core.claims import ClaimPart
 from capsa.core.control.copies import Evict, Evicted, OwnerSize
 from capsa.core.copies.holder_status import HolderStatus
+from capsa.core.copies.overflow import plan_replacement
 from capsa.core.copies.plan import Need
 from capsa.core.copies.redundancy import Redundancy
+from capsa.core.copies.watched import WatchedPart
 from capsa.core.ids import ID_SIZE, BlockId, ClaimId, NodeId, OwnerId
 from capsa.core.members.features import REPAIR
-from capsa.core.messages import LIST_MAX, GivenUp
-from capsa.errors import CapsaError, RefusedError
+from capsa.core.messages import LIST_MAX, GetPartHolders, GivenUp, PartHolders
+from capsa.errors import CapsaError, ProtocolError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.blocks.pause import Pause
+from capsa.node.blocks.placement import Placement
 from capsa.node.blocks.sender import BackoffList
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.copy_sender import CopySender, Delivery
@@ -86,15 +91,26 @@ class _RemoteCopies(Struct, frozen=True):
         return replace(self, ready=ready, needed=sorted({*self.needed, *self.ready} - {*ready}))
 
 
+_Finder: TypeAlias = Callable[[ClaimPart, Container[BlockId]], Awaitable[_RemoteCopies]]
+"""Checks which of the given blocks of a claim part may be deleted here."""
+
+
 class Rebalancer(Component):
     """Frees disk space by deleting other owners' blocks, after making sure that other nodes hold enough copies."""
 
     def __init__(
-        self, context: NodeContext, peers: PeerStack, survey: Survey, sender: CopySender, pause: Pause
+        self,
+        context: NodeContext,
+        peers: PeerStack,
+        placement: Placement,
+        survey: Survey,
+        sender: CopySender,
+        pause: Pause,
     ) -> None:
         super().__init__(context)
         self._store = context.storage.store
         self._peers = peers
+        self._placement = placement
         self._survey = survey
         self._sender = sender
         self._pause = pause
@@ -107,6 +123,8 @@ class Rebalancer(Component):
         """Nodes that refused an owner's blocks in the current pass, for example because they evicted that owner too."""
         self._pending_deletion = frozenset[BlockId]()
         """Blocks that may be about to be deleted here."""
+        self._handing_over = asyncio.Lock()
+        """Is held while `_pending_deletion` is in use, because two jobs move blocks."""
         self.evicted: set[OwnerId] = set()
         self._stuck = set[OwnerId]()
         """Evicted owners whose remaining blocks could not be moved in the last attempt."""
@@ -261,6 +279,49 @@ class Rebalancer(Component):
             wanted = {i: one for i, one in wanted.items() if self._config.node not in order(i)[: one.before_drop]}
         return await self._prove(part, layout, here, wanted)
 
+    async def _find_on_other_hosts(
+        self, part: ClaimPart, among: Container[BlockId], *, receivers: Container[NodeId] = ()
+    ) -> _RemoteCopies:
+        """Check which local blocks of another of the owner's hosts may be deleted, wherever placement wants them.
+
+        Only blocks in `among` are checked, and only `receivers` are offered the missing copies. That host may be giving
+        up its own copy at the same time, so it has to prove that copy like any holder. Nothing moves without it.
+        """
+        me, members = self._config.node, self._peers.members
+        here = [index for index in await self._survey.claimed_here(part) if part.ids[index] in among]
+        layout = self._survey.layout(part, without_me=True)
+        can_ask = bool(here) and not members.is_own(part) and layout.home is HolderStatus.PRESENT
+        if not can_ask or (kept := await self._ask_how_kept(part)) is None:
+            return _RemoteCopies((), here, {}, counts_home=False, holders={})
+        # Any host may have a copy, because copies move to the emptier hosts.
+        hosts = layout.present & members.other_computers()
+        asked = {index: hosts.union(layout.likely_holders(index, layout.wanted(index) + 1)) for index in here}
+        holders = (await self._survey.prove(part.ids, asked, for_deletion=True)).holders
+        rule, ready, needs = self._placement.zone_rule(part.home, layout.statuses), list[int](), dict[int, Need]()
+        for index in here:
+            item = part.blocks[index][2]
+            wanted = kept.range_of(item.claim, index, 1, item.copies).redundancy
+            wanted = replace(wanted, at_home=wanted.at_home and part.home in holders[index])
+            holders[index].discard(part.home)
+            ranked = [node for node in layout.order(index) if node in receivers]
+            need = plan_replacement(wanted, holders[index], ranked, rule, leaving_zone=rule.zone_of.get(me, ""))
+            if need is not None and need.missing:
+                needs[index] = need
+            elif need is not None and wanted.may_drop(len(holders[index])):
+                ready.append(index)
+        return _RemoteCopies(ready, sorted({*here} - {*ready}), needs, counts_home=True, holders=holders)
+
+    async def _ask_how_kept(self, part: ClaimPart) -> WatchedPart | None:
+        """Ask the host that stored a claim part which blocks it has offloaded; None if it does not track the part."""
+        reply = await self._peers.links.ask(part.home, GetPartHolders((part.digest,), ()))
+        if not isinstance(reply, PartHolders) or len(reply.reports) != 1:
+            raise ProtocolError("A node sent an unexpected answer when asked for the holders of claims.")
+        if (report := reply.reports[0]) is None:
+            return None
+        kept = WatchedPart(part.home)
+        kept.learn(report, (), sender=part.home, silent=())
+        return kept
+
     async def _find_left_behind(self, part: ClaimPart) -> _RemoteCopies:
         """Check the remote copies of the blocks that a departing node keeps on disk until it has left.
 
@@ -298,44 +359,65 @@ class Rebalancer(Component):
 
     @asynccontextmanager
     async def _handed_over(
-        self, part: ClaimPart, find: Callable[[], Awaitable[_RemoteCopies]], *, send: bool = True
+        self,
+        part: ClaimPart,
+        find: Callable[[], Awaitable[_RemoteCopies]],
+        *,
+        send: bool = True,
+        is_urgent: bool = False,
     ) -> AsyncIterator[_RemoteCopies]:
         """Upload a claim part's missing copies to other nodes, and yield which local blocks can then be deleted.
 
         Blocks that seem deletable are proven a second time. During that check and within the context, this node denies
         holding them. If two nodes move the same blocks at once, at least one therefore sends a copy to a third node, or
         sees that the other keeps its copy. Other blocks are never denied, or their owner would count them as lost.
+
+        Urgent uploads are not throttled, and also go to nodes that have refused blocks earlier in this pass.
         """
-        failed = set[NodeId]()
+        failed, refusals = set[NodeId](), BackoffList() if is_urgent else self._refusals
         while True:
             found = await find()
-            self._pending_deletion = frozenset(_blocks_at(part, found.ready))
-            try:
-                if found.ready:
-                    found = (await find()).only_ready(set(found.ready))
-                if not send or not (planned := self._sender.choose(part, found.needs, self._refusals, failed)):
-                    yield found
-                    return
-            finally:
-                self._pending_deletion = frozenset()
-            delivery = Delivery(part, share=self._config.repair_share)
-            await self._sender.send(delivery, planned, self._refusals)
+            async with self._handing_over:
+                self._pending_deletion = frozenset(_blocks_at(part, found.ready))
+                try:
+                    if found.ready:
+                        found = (await find()).only_ready(set(found.ready))
+                    if not send or not (planned := self._sender.choose(part, found.needs, refusals, failed)):
+                        yield found
+                        return
+                finally:
+                    self._pending_deletion = frozenset()
+            delivery = Delivery(part, share=1.0 if is_urgent else self._config.repair_share)
+            await self._sender.send(delivery, planned, refusals)
             failed |= delivery.failed
             # If a receiver has failed, the next round sends its copies to other nodes.
             send = bool(delivery.failed)
 
     # --- deleting blocks
 
+    async def hand_over(self, part: ClaimPart, receivers: Container[NodeId]) -> int:
+        """Move the copies that this host holds for another of the owner's hosts to `receivers`; return the bytes freed.
+
+        Surplus copies are deleted even without a receiver. Raises if that host objects, or does not answer.
+        """
+        return await self._move_found(part, partial(self._find_on_other_hosts, receivers=receivers), is_urgent=True)
+
     async def _move(self, part: ClaimPart, *, surplus: bool) -> int:
+        """Move another owner's blocks off this node. With `surplus`, only excess copies are deleted."""
+        return await self._move_found(part, partial(self._find_elsewhere, surplus=surplus), surplus=surplus)
+
+    async def _move_found(
+        self, part: ClaimPart, find: _Finder, *, surplus: bool = False, is_urgent: bool = False
+    ) -> int:
         """Move a claim part's blocks off this node, and return the number of bytes freed.
 
-        A block is deleted once other nodes have enough copies, unless another claim needs it here. With `surplus`, only
-        excess copies are deleted, and nothing is uploaded.
+        A block is deleted once `find` says that other nodes have enough copies, unless another claim needs it here.
+        With `surplus`, nothing is uploaded.
         """
         if surplus and not self._can_notify(part.home):
             return 0
-        find = partial(self._find_elsewhere, part, part.sizes, surplus=surplus)
-        async with self._handed_over(part, find, send=not surplus) as found:
+        find_all = partial(find, part, part.sizes)
+        async with self._handed_over(part, find_all, send=not surplus, is_urgent=is_urgent) as found:
             free = _blocks_at(part, found.ready) - _blocks_at(part, found.needed)
             parts = [(part, found)]
             # Other claims of the owner may want more copies of the same blocks.
@@ -343,7 +425,7 @@ class Rebalancer(Component):
                 other = await self._storage.load_part(digest)
                 if surplus and not self._can_notify(other.home):
                     return 0
-                sharing = await self._find_elsewhere(other, free, surplus=surplus)
+                sharing = await find(other, free)
                 free -= _blocks_at(other, sharing.needed)
                 parts.append((other, sharing))
             if free:
@@ -363,18 +445,21 @@ class Rebalancer(Component):
         Returns the blocks that those computers do not need on this node, and those computers' claims (pins) on them.
 
         This node stores all claims of those computers in order to count their copies. Such a claim keeps any block that
-        this computer stores with the same content, even if this node was never meant to hold it.
+        this computer stores with the same content, even if this node was never meant to hold it. A block that
+        placement assigns to this node stays, except with `offload_when_full`.
 
         With `hand_over`, those computers also agree to count without this node. Until it has deleted the blocks, the
         caller must then deny that it holds them. After any failure, the result is empty.
         """
+        is_anywhere = self._config.offload_when_full
+        find: _Finder = self._find_on_other_hosts if is_anywhere else partial(self._find_elsewhere, surplus=True)
         try:
             free, surveyed = set(await self._store.claimed(sorted(blocks))), list[tuple[ClaimPart, _RemoteCopies]]()
             sharing = await self._storage.segments.parts_sharing(part.digest, sorted(blocks))
             for digest in await self._on_disk(self._state.copies.unknown, sharing):
                 other = await self._storage.load_part(digest)
                 if not self._peers.members.is_own(other) and self._can_notify(other.home):
-                    found = await self._find_elsewhere(other, free, surplus=True)
+                    found = await find(other, free)
                     free -= _blocks_at(other, found.needed)
                     surveyed.append((other, found))
                 else:

@@ -1,7 +1,8 @@
 """Replicate this node's own blocks: when a claim part is signed, and whenever it becomes under-replicated.
 
 Most blocks reach their holders before the claim part does (`capsa.node.blocks.arrivals`). `replicate` collects the
-receipts, and uploads any blocks that a holder lacks. `run` retries the under-replicated claim parts in `state.db`.
+receipts, and uploads any blocks that a holder lacks. `run` retries the under-replicated claim parts in `state.db`,
+and those whose copies are in too few zones (`capsa.node.copies.zones`).
 """
 
 from __future__ import annotations
@@ -31,6 +32,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.copies.copy_sender import CopyProgress, CopySender, Delivery
 from capsa.node.copies.inheritance import Inheritance
 from capsa.node.copies.survey import Survey
+from capsa.node.copies.zones import ZoneWatch
 from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 from capsa.runtime import wait_at_most
@@ -54,6 +56,7 @@ class Replicator(Component):
         survey: Survey,
         sender: CopySender,
         inheritance: Inheritance,
+        zones: ZoneWatch,
     ) -> None:
         super().__init__(context)
         self._copies = self._state.copies
@@ -66,6 +69,8 @@ class Replicator(Component):
         self._survey = survey
         self._sender = sender
         self._inheritance = inheritance
+        self._zones = zones
+        zones.on_found = self.wake
         self._worker = PeriodicWorker(
             self._complete, pause=self._timing.replicate, log=_log, failure="copying to other nodes postponed"
         )
@@ -158,7 +163,8 @@ class Replicator(Component):
         """Make all missing copies urgently, and wait for the result. Does nothing while transfers are paused."""
         if self._blocks.is_background_paused:
             return
-        self.repair_urgently(await self._on_disk(self._copies.under_replicated_parts))
+        await self._zones.catch_up()
+        self.repair_urgently([*await self._on_disk(self._copies.under_replicated_parts), *sorted(self._zones.parts)])
         while self._urgent:
             self._urgent_repair_finished.clear()
             if not await wait_at_most(_STALL_SECONDS, self._urgent_repair_finished):
@@ -168,6 +174,10 @@ class Replicator(Component):
     def has_urgent_repairs(self) -> bool:
         """Whether any urgent repair is still pending."""
         return bool(self._urgent)
+
+    def is_replicating(self, part: bytes) -> bool:
+        """Whether copies of a claim part, given by its digest, are being made now."""
+        return part in self._replicating or part in self._deliveries
 
     def is_repair_stuck(self, part: bytes) -> bool:
         """Whether the last repair of a list of blocks left copies missing, and no new node is available to take
@@ -220,15 +230,20 @@ class Replicator(Component):
         self.wake()
         return [int(item.claim not in elsewhere) for item in part.items]
 
-    async def replicate_further(self, part: ClaimPart, claims: Collection[ClaimId]) -> None:
-        """Make one extra remote copy of the given claims, so that their local copy can be deleted."""
+    async def replicate_further(
+        self, part: ClaimPart, claims: Collection[ClaimId], receivers: Container[NodeId] | None = None
+    ) -> None:
+        """Make one extra remote copy of the given claims, so that their local copy can be deleted.
+
+        If `receivers` is given, blocks are uploaded only to these nodes.
+        """
         self._replicating.add(part.digest)
         try:
             self._asked[part.digest] = set()
             if self._members.is_inherited(part):
                 await self._inheritance.recount(part)
             held = await self._on_disk(self._copies.held, part.digest)
-            await self._replicate(part, claims, held, offloaded=claims)
+            await self._replicate(part, claims, held, offloaded=claims, receivers=receivers)
         finally:
             self._replicating.discard(part.digest)
 
@@ -240,6 +255,7 @@ class Replicator(Component):
         offloaded: Collection[ClaimId] = (),
         *,
         is_for_write: bool = False,
+        receivers: Container[NodeId] | None = None,
     ) -> dict[ClaimId, CopyStatus]:
         """Upload the blocks that `part` lists for these claims to other nodes, and record their receipts.
 
@@ -261,7 +277,7 @@ class Replicator(Component):
             is_for_write=is_for_write,
         )
         try:
-            asked = await self._collect_receipts(delivery, claims, counting, offloaded)
+            asked = await self._collect_receipts(delivery, claims, counting, offloaded, receivers)
         finally:
             self._deliveries.pop(digest, None)
         copies = await self._survey.record(digest, delivery.answers())
@@ -308,7 +324,12 @@ class Replicator(Component):
         return bool(without_local_copy)
 
     async def _collect_receipts(
-        self, delivery: Delivery, claims: Container[ClaimId], held: Mapping[NodeId, int], offloaded: Collection[ClaimId]
+        self,
+        delivery: Delivery,
+        claims: Container[ClaimId],
+        held: Mapping[NodeId, int],
+        offloaded: Collection[ClaimId],
+        receivers: Container[NodeId] | None,
     ) -> set[NodeId]:
         """Upload blocks and request receipts until every block has enough holders, or no candidate is left.
 
@@ -339,11 +360,13 @@ class Replicator(Component):
         returns = self.returning and not set(self.returning).isdisjoint(item.claim for item in part.items)
         with_bins = self._placement.full() if returns else set()
 
-        def needs() -> Iterator[tuple[int, Need]]:
+        zone_rule = self._placement.zone_rule(self._config.node, statuses)
+
+        def needs(takers: Container[NodeId]) -> Iterator[tuple[int, Need]]:
             preferring, pages = self._placement.preferring(part.home), part.is_of_pages
             full, refusing = (self._placement.full(), self._blocks.refusing()) if pages else (set(), set())
             for index, redundancy in wanted.items():
-                block, there = part.ids[index], holders[index]
+                block, there, last = part.ids[index], holders[index], list[NodeId]()
                 if index in having:
                     preferred = holders_first(preferring(block, having[index] | there | gave), having[index] | there)
                     last = [node for node in preferred if node in remaining_computers and node not in having[index]]
@@ -358,7 +381,14 @@ class Replicator(Component):
                     )
                 if with_bins:
                     preferred = full_nodes_last(preferred, preferring(block, with_bins), ())
-                yield index, Need(redundancy.elsewhere, there, preferred)
+                if receivers is not None:
+                    preferred = [node for node in preferred if node in receivers or node in having.get(index, ())]
+                need = Need(redundancy.elsewhere, there, preferred)
+                # The first copies follow placement, which separates the zones that are online.
+                if not (zone_rule.has_one_zone or delivery.is_for_write):
+                    able = [node for node in (preferred if by_command else preferred + last) if node in takers]
+                    need = zone_rule.widen(need, redundancy, zone_rule.goal(redundancy), able)
+                yield index, need
 
         def find_takers() -> set[NodeId]:
             willing = self._blocks.willing(is_for_write=delivery.is_for_write)
@@ -371,7 +401,7 @@ class Replicator(Component):
             len(holders[index]) < redundancy.elsewhere for index, redundancy in wanted.items()
         ):
             asked = takers
-            if not (planned := await self._sender.send_own(delivery, dict(needs()), takers, alike)):
+            if not (planned := await self._sender.send_own(delivery, dict(needs(takers)), takers, alike)):
                 break
             for node, indexes in planned.items():
                 for index in indexes:
@@ -397,6 +427,8 @@ class Replicator(Component):
         hurried = self._urgent.copy()
         parts = await self._on_disk(self._copies.under_replicated_parts)
         self._of_pages = await self._on_disk(self._copies.under_replicated_pages) if parts else set()
+        self._zones.refresh()
+        parts = list(dict.fromkeys([*parts, *sorted(self._zones.parts)]))
         # If many nodes have vanished together, this node may be the one that is cut off, and their copies still exist.
         # Repairs that can wait are postponed then.
         if self._liveness.vanished():
@@ -475,6 +507,10 @@ class Replicator(Component):
             return
         # The entry is set before the repair, so that `check` can remove it if more copies are lost meanwhile.
         self._asked[digest] = set()
+        if in_too_few_zones := await self._zones.claims(digest):
+            await self._send_missing(part, in_too_few_zones)
+            if not await self._on_disk(self._copies.under_replicated_claims, digest):
+                return
         if self._members.is_inherited(part):
             await self._complete_inherited(part)
             return

@@ -25,10 +25,12 @@ from capsa.node.copies.last_copies import LastCopies
 from capsa.node.copies.last_count import LastFileCount
 from capsa.node.copies.offload import Offloader
 from capsa.node.copies.orphans import OrphanRepair
+from capsa.node.copies.overflow import Overflow
 from capsa.node.copies.rebalancer import Rebalancer
 from capsa.node.copies.releases import PendingReleases
 from capsa.node.copies.replicator import Replicator
 from capsa.node.copies.survey import Survey
+from capsa.node.copies.zones import ZoneWatch
 from capsa.node.peer_stack import PeerStack
 
 
@@ -49,22 +51,26 @@ class ReplicationStack:
         copy_sender = CopySender(context, peers.links, placement, fetcher, sender, transfers)
         self.releases = PendingReleases(context, peers, sender)
         self.inheritance = inheritance = Inheritance(context, peers, survey, fetcher, copy_sender, self.releases)
-        self.replicator = Replicator(context, peers, placement, sender, self.arrivals, survey, copy_sender, inheritance)
+        self.zones = ZoneWatch(context, peers, placement)
+        self.replicator = Replicator(
+            context, peers, placement, sender, self.arrivals, survey, copy_sender, inheritance, self.zones
+        )
         self.inheritance_search = InheritanceSearch(context, peers, inheritance, self.replicator)
         self.replicator.awaits_offline_nodes = self.inheritance_search.awaits_offline_nodes
         peers.members.on_change = self.inheritance_search.wake
         self.sums = InventorySums(context)
-        self.census = Census(context, peers, self.releases)
+        self.census = Census(context, peers, placement, self.releases)
         self.last_count = LastFileCount(context, peers, self.census, self.inheritance_search)
         self.damage = KnownDamage(context, peers, self.replicator, self.census)
         fetcher.on_lacking = self.damage.record_missing
         self.auditor = Auditor(
             context, peers, placement, survey, self.replicator, inheritance, self.damage, self.releases
         )
-        self.rebalancer = Rebalancer(context, peers, survey, copy_sender, self.pause)
+        self.rebalancer = Rebalancer(context, peers, placement, survey, copy_sender, self.pause)
         self.offloader = Offloader(
             context, peers, placement, survey, fetcher, self.replicator, self.auditor, self.rebalancer
         )
+        self.overflow = Overflow(context, peers, sender, self.pause, self.offloader, self.rebalancer)
         self.orphans = OrphanRepair(context, peers, survey, copy_sender, self.releases)
         self.last_copies = LastCopies(context, peers, placement, survey, copy_sender)
         self.claim_recovery = ClaimRecovery(context, peers, survey, self.releases)
@@ -114,6 +120,9 @@ class ReplicationStack:
             group.create_task(self.releases.run())
             group.create_task(self.inheritance_search.run())
             group.create_task(self.census.run())
+            group.create_task(self.zones.run())
+            if self.overflow.is_on:
+                group.create_task(self.overflow.run())
             if self._serving:
                 group.create_task(self.sums.run())
                 group.create_task(self.orphans.run())

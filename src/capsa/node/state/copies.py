@@ -10,7 +10,7 @@ that repair maintains.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
 from itertools import accumulate, groupby
@@ -135,6 +135,8 @@ class CopyRecords:
         self.database = database
         self._asking: set[PendingQuery] = set()
         self._rule = CopyRule()
+        self.on_changed: Callable[[bytes], None] = lambda digest: None
+        """Is called in the database's thread with the digest of a claim part whose claims or holders have changed."""
 
     # --- which claim parts are tracked
 
@@ -205,6 +207,7 @@ class CopyRecords:
                 self.database.rows(f"DELETE FROM {table} WHERE part=?", number)
             self.database.rows("DELETE FROM parts WHERE number=?", number)
             self.database.rows("DELETE FROM short WHERE part=?", digest)
+            self.on_changed(digest)
 
     @durably
     def end(self, claims: Sequence[bytes]) -> None:
@@ -213,6 +216,8 @@ class CopyRecords:
         The records of a claim part (list of blocks) are deleted with its last claim.
         """
         ended = self.database.among("SELECT DISTINCT part FROM claims WHERE claim IN carray(?1)", claims)
+        for digest in self.parts_with(claims):
+            self.on_changed(digest)
         for table in ("claims", "short", "offloaded"):
             self.database.among(f"DELETE FROM {table} WHERE claim IN carray(?1)", claims)
         for (number,) in ended:
@@ -519,6 +524,7 @@ class CopyRecords:
     ) -> dict[ClaimId, CopyStatus]:
         ranges = [_range(line) for line in self.database.rows(_CLAIMS_OF, number)]
         found = count_copies(ranges, self._held(number), statuses)
+        self.on_changed(digest)
         self.database.rows("DELETE FROM short WHERE part=?", digest)
         for status, some in groupby(found, found.__getitem__):
             if status.under_replicated:

@@ -34,6 +34,8 @@ REFILLING = "refilling"
 """The `state.db` key whose value is not empty while the block store is being refilled from other nodes."""
 EMPTIED = b"emptied"
 """The value of the `REFILLING` key if the node started with an empty block store, although it had stored files."""
+SHARE_DUE = "share due"
+"""The `state.db` key whose value is not empty from a new store's first command until the node has fetched its share."""
 _OPENING_SPACE = 256 * 1024
 _SCHEMA = """
 CREATE TABLE IF NOT EXISTS meta(key TEXT PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID;

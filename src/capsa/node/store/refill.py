@@ -18,13 +18,14 @@ from contextlib import suppress
 
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import BlockId, ClaimId, NodeId
+from capsa.core.store.free_space import Margin
 from capsa.errors import CapsaError, NoSpaceError, NotFoundError, UnreachableError
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.inventories import fetch_parts
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
-from capsa.node.state.tables import REFILLING
+from capsa.node.state.tables import REFILLING, SHARE_DUE
 from capsa.node.store.owner_limits import OwnerLimits
 from capsa.stores.base import BlockStore, StoreStats
 from capsa.suppression import log_suppressed
@@ -129,9 +130,16 @@ class Refiller(Component):
             if (part := await self._storage.readable_part(digest)) is None:
                 # This claim part was lost meanwhile. A refill fetches it again from other nodes.
                 continue
+            if self._may_hand_over(part):
+                # Placement does not tell which of these blocks were here. Their host's audit finds any that are lost.
+                continue
             if missing := await self._store.missing([block for block, _ in await self.wanted(part)]):
                 await self._store.quarantine(missing)
         await self._on_disk(self._state.set_value, _LOOKED_OVER, recovered)
+
+    def _may_hand_over(self, part: ClaimPart) -> bool:
+        """Whether this host holds the blocks of a claim part only for as long as it has space to spare."""
+        return self._config.offload_when_full and part.owner == self._config.owner and not self._members.is_own(part)
 
     async def wanted(self, part: ClaimPart) -> list[tuple[BlockId, ClaimId]]:
         """Return the blocks of a claim part that should be stored on this node, each with its claim.
@@ -163,6 +171,8 @@ class Refiller(Component):
             return True
         if not self._members.others():
             return False
+        if self._config.serving and await self._is_share_due():
+            return True
         if stats.recovered and await self._on_disk(self._state.value, _RECOVERED) != _recovery_marker(stats):
             return True
         if await self._new_foreign_heads():
@@ -178,6 +188,10 @@ class Refiller(Component):
             else self._reachable_nodes() - self._asked
         )
         return any(map(left_out.count, due))
+
+    async def _is_share_due(self) -> bool:
+        """Whether this node is new, although its store is not empty, because a command such as `recover` ran first."""
+        return bool(await self._on_disk(self._state.value, SHARE_DUE))
 
     async def _refill(self) -> None:
         if not await self._on_disk(self._state.value, REFILLING):
@@ -202,6 +216,9 @@ class Refiller(Component):
                     left_out.add(node)
             await asyncio.sleep(pause)
         await self._take_uncounted()
+        if not self._opened or await self._is_share_due():
+            await self._take_watched()
+            await self._on_disk(self._state.change_values, {}, [SHARE_DUE])
         if self._full_stores:
             _log.warning("some blocks that belong here were not fetched: there is too little space")
             left_out |= asked
@@ -231,6 +248,19 @@ class Refiller(Component):
                     if digest in await self._claim_recovery.uncounted():
                         raise
                     log_suppressed(error, reason="The part's copies are tracked, although its download has failed.")
+
+    async def _take_watched(self) -> None:
+        """Fetch this node's share of the claim parts that it already had, because it counts the owner's copies."""
+        parts = await self._on_disk(self._state.copies.unknown, await self._store.parts(self._config.owner))
+        for digest in parts:
+            await self._pause.wait_until_resumed()
+            if (part := await self._storage.readable_part(digest)) is not None and not self._members.is_own(part):
+                ended = set(await self._storage.segments.released_in(digest))
+                try:
+                    await self._keep(part, self._storage.guests, ended, lost=False)
+                except NoSpaceError:
+                    # These copies are surplus, so the rest of the share is simply left with its present holders.
+                    return
 
     async def _forget_lost(self) -> None:
         """Stop tracking the copies for this node's lost block lists (claim parts) that no other node could supply.
@@ -317,6 +347,8 @@ class Refiller(Component):
             claims = [item.claim for item in part.items if not item.retain_until]
             released = await self._storage.segments.released(part.owner, claims)
             wanted = [(block, claim) for block, claim in wanted if claim not in released]
+        if self._may_hand_over(part) and not await self._store.room_to_spare(Margin.ROOMY):
+            wanted = []
         if lost:
             await store.claim(part)
         if not wanted and not self._members.is_own(part) and not await self._has_unclaimed(part.ids):

@@ -207,6 +207,12 @@ class Queries:
             ORDER BY digest"""
         return self._column(sql, owner)
 
+    def parts_by_arrival(self, owner: OwnerId) -> list[bytes]:
+        """Return the digests of an owner's stored claim parts in the order in which they were indexed."""
+        sql = """SELECT digest FROM parts WHERE segment <> 0 AND owner = (SELECT owner FROM owners WHERE id = ?)
+            ORDER BY item"""
+        return self._column(sql, owner)
+
     def released_in(self, digest: bytes) -> list[ClaimId]:
         """Return the claims (pins on blocks) that their owner has ended, within the signed block list `digest`."""
         sql = """SELECT items.claim FROM parts CROSS JOIN items ON items.item >= parts.item

@@ -73,6 +73,10 @@ class SpaceGuard(StoreWrapper):
         """Return the disk's free bytes at the last measurement."""
         return self._free
 
+    def margin_size(self, margin: Margin) -> int:
+        """Return a margin in bytes for this disk."""
+        return margin.size_on(self._total)
+
     async def room_to_spare(self, margin: Margin = Margin.TIGHT) -> int:
         """Return how many bytes can be stored until only `margin` is free. The default leaves space for new files."""
         await self.look()
