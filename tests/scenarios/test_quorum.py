@@ -11,10 +11,11 @@ from capsa.api.copies.departure import leave
 from capsa.api.files.remove import remove
 from capsa.api.health.assessment import assess
 from capsa.api.members.revoke import revoke
+from capsa.client.link import ControlClient
 from capsa.client.scan.jobs import PutOptions
 from capsa.core.health.files import Safety
 from capsa.core.ids import format_id
-from capsa.errors import IncompleteError, NoQuorumError, NotFoundError, RefusedError
+from capsa.errors import IncompleteError, NoQuorumError, RefusedError
 from capsa.node.gossip.quorum import Quorum
 from capsa.testing.swarm.servers.cluster import Servers
 from capsa.testing.world.world import simulate
@@ -78,15 +79,13 @@ def test_a_host_that_is_cut_off_refuses_and_the_majority_continues(with_quorum):
 
 
 @pytest.mark.safety
-def test_a_deletion_that_failed_and_was_repeated_elsewhere_never_returns(with_quorum, monkeypatch):
-    """The repetition finds the path absent, and writes nothing. So it must pass the failed deletion to a majority."""
-    publish = Quorum.publish
+def test_a_deletion_that_failed_never_returns_once_a_read_has_seen_it(with_quorum, monkeypatch):
+    """A repeated deletion finds the path absent, and succeeds without a write. So its read must inform a majority."""
+
+    async def reach_nobody(self, head, **options):
+        raise NoQuorumError("No host has answered.")
 
     async def story(servers, grid):
-        async def reach_nobody(self, head, **options):
-            servers.split("n1")
-            return await publish(self, head, **options)
-
         await grid.put("n1", {"doomed": b"doomed"})
         await servers.catch_up()
         with monkeypatch.context() as patch:
@@ -97,11 +96,10 @@ def test_a_deletion_that_failed_and_was_repeated_elsewhere_never_returns(with_qu
         monkeypatch.setattr("capsa.node.gossip.gossiper.Gossiper.pass_on", lambda *arguments: None)
         monkeypatch.setattr("capsa.node.gossip.gossiper.Gossiper._exchange", lambda *arguments: asyncio.sleep(0))
         servers.split("n4", "n5")
-        await servers.settle()
-        with pytest.raises(NotFoundError):
-            await delete(servers, "n2", "doomed")
-        servers.split("n1", "n2")
-        await servers.settle()
+        assert await listed(servers, "n2") == []
+        await grid.cut_power("n1")
+        await grid.cut_power("n2")
+        servers.split()
         assert await listed(servers, "n5") == []
 
     with_quorum(story, nodes=5, copies=4)
@@ -273,5 +271,31 @@ def test_without_a_quorum_a_third_host_forwards_the_last_write_of_a_burst(with_q
             await grid.put("n1", {f"file {number}": b"content"})
         await asyncio.sleep(1.0)
         assert len(await listed(servers, "n3")) == 24
+
+    with_quorum(story, is_required=False)
+
+
+@pytest.mark.full
+def test_a_reader_checks_only_the_new_pages_of_another_hosts_catalog(with_quorum, monkeypatch):
+    checked = []
+    gather_blocks = ControlClient.gather_blocks
+
+    async def note_pages(self, blocks):
+        checked.extend(blocks)
+        return await gather_blocks(self, blocks)
+
+    async def story(servers, grid):
+        async def read_twice(connection):
+            await connection.contents()
+            all_pages = len(checked)
+            await grid.put("n1", {"one more": b"content"})
+            checked.clear()
+            await connection.contents()
+            return all_pages, len(checked)
+
+        await grid.put("n1", {f"{number} {number * 7919:0200x}": b"content" for number in range(1500)})
+        monkeypatch.setattr(ControlClient, "gather_blocks", note_pages)
+        all_pages, new_pages = await servers.command("n2", read_twice)
+        assert new_pages <= 3 < all_pages
 
     with_quorum(story, is_required=False)
