@@ -32,8 +32,15 @@ INSTALL = .venv/bin/python tools/locked_pip.py install --quiet
 COMPILE = .venv/bin/python -m compileall -q src/capsa
 export PYTHONDONTWRITEBYTECODE =
 
-.PHONY: demo test gate safety steady test-all test-changed test-costs new-journals check big big-machines big-torture big-frontends long \
+.PHONY: run demo test gate safety steady test-all test-changed test-costs new-journals check big big-machines big-torture big-frontends long \
 	torture mutants bench curves bench-real bench-store deb single-file program windows test-windows reference docs lock clean
+
+# A plain `make` runs the demo, which leaves no process behind.
+.DEFAULT_GOAL = demo
+
+# Starts a local cluster, which keeps running, and prints the commands to try. FLAGS='--nodes 6 --dir ~/lab' changes it.
+run: .venv/.installed
+	@.venv/bin/capsa cluster start $(FLAGS)
 
 demo: .venv/.installed
 	@.venv/bin/capsa demo

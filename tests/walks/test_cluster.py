@@ -10,7 +10,7 @@ from contextlib import ExitStack
 import pytest
 
 from tests.node.network import noise
-from tests.walks.households import YES, type_lines
+from tests.walks.households import type_lines
 from tests.walks.lan import lan
 from tests.walks.local_cluster import try_the_readme
 from tests.walks.machines import Machine
@@ -21,7 +21,7 @@ from tests.walks.walking import walking
 
 @pytest.mark.full
 def test_a_newcomer_stores_and_fetches_by_path(tmp_path):
-    here = Machine(tmp_path / "here", answers=YES)
+    here = Machine(tmp_path / "here")
     (here.folder / "film.mkv").write_bytes(noise(3_000_000))
     try_the_readme(here)
 

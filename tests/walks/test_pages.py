@@ -10,7 +10,7 @@ from tests.walks.outputs import left_on_screen, matches
 from tests.walks.pages import GUIDES, PAGES, ROOT, Line, blocks_of, examples_of, unmarked, walk
 
 NOT_RUN = {
-    ("README.md", "make demo"): "these commands install capsa and run the tests; `test_demo` runs the demo itself",
+    ("README.md", "make run"): "these install capsa and run the tests; `test_makefile` and `test_demo` run the rest",
 }
 """The examples that no test can run, by their page and their first words, and why."""
 
