@@ -230,11 +230,14 @@ async def _run_until_asked(
             again = await node.shutdown.asked()
             asked(again)
         finally:
+            # A signal does not pass through the node, which must know that it is no longer ready.
+            node.shutdown.ask(again=False)
             # The background tasks use the node, so they must end before it does.
             for task in others:
                 task.cancel()
             if others:
                 await asyncio.wait(others)
+            await node.say_goodbye()
         running.cancel()
     return again
 

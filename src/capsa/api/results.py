@@ -672,6 +672,8 @@ class RecoveredHome(Struct, frozen=True):
     """How many of the owner's other computers answered. Together, they count as one of the members."""
     advice: tuple[Advice, ...] = ()
     """The `warnings`, each with its wording for the web UI and the commands that it recommends."""
+    access_keys: tuple[str, ...] = ()
+    """The names of the shared access keys that this computer inherits. They are valid here too."""
 
 
 def moment_if(seconds: float) -> datetime | None:

@@ -18,6 +18,7 @@ from capsa.core.catalog.entries import Entry
 from capsa.core.control.catalog import Gather, Gathered
 from capsa.core.control.commands import Fetch, FetchSeveral, Heads
 from capsa.core.control.packs import CheckFormats
+from capsa.core.control.status import DescribeStanding
 from capsa.core.control.visits import Outages
 from capsa.core.ids import BlockId, Buffer
 from capsa.core.keys import OwnerKeys
@@ -31,7 +32,7 @@ PATIENCE_SECONDS = 30.0
 ANSWER_SECONDS = 600.0
 """The timeout for a request to a node that transfers nothing. It is long, as a commit may wait for several holders."""
 _RETRY_SECONDS = 0.2
-_QUESTIONS: Final = frozenset((Fetch, Heads, TellChain, CheckFormats))
+_QUESTIONS: Final = frozenset((Fetch, Heads, TellChain, CheckFormats, DescribeStanding))
 """The request types that bypass the socket if the node runs in the same event loop.
 
 They are frequent, have no payload, change no session state, and may be cancelled.

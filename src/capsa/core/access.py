@@ -17,6 +17,9 @@ from capsa.errors import RefusedError, UsageError
 
 _RESERVED: Final = (".capsa-", "@")
 """The path prefixes that no access key may use: capsa's internal entries, and members' published folders."""
+LOCAL_ID_PREFIX: Final = "CAPSA"
+SHARED_ID_PREFIX: Final = "CAPSX"
+"""The beginning of a shared access key's id, by which a host knows where to look for the key."""
 
 
 class Right(StrEnum):
@@ -49,14 +52,27 @@ class AccessKey:
     longest_lock: int = 0
     """The longest retention (object lock) that the key may set on a file, in seconds."""
 
+    @property
+    def is_shared(self) -> bool:
+        """Whether the key is stored in the catalog, and so is valid on all of the owner's hosts."""
+        return self.id.startswith(SHARED_ID_PREFIX)
+
+    def is_called(self, name: str) -> bool:
+        """Whether a text is the key's name or id, in upper or lower case."""
+        return name.casefold() in (self.name.casefold(), self.id.casefold())
+
+    def has_expired(self, now: float) -> bool:
+        """Whether the access key has expired at the given Unix time."""
+        return 0 < self.expires <= now
+
     def check_valid(self, now: float) -> None:
         """Raise `DeniedError` if the access key has expired."""
-        if 0 < self.expires <= now:
+        if self.has_expired(now):
             raise DeniedError(f"The key {self.name} expired at {rfc3339(self.expires)}.", "Make a new one.")
 
     def may_write(self, now: float) -> bool:
         """Whether the access key is unexpired and permits more than reading."""
-        return bool(self.rights - {Right.READ}) and not 0 < self.expires <= now
+        return bool(self.rights - {Right.READ}) and not self.has_expired(now)
 
     def need(self, *rights: Right) -> None:
         """Raise `DeniedError` unless the access key has all the given rights."""
@@ -102,11 +118,22 @@ class KeyFacts(Struct, frozen=True):
     created: str
     expires: str | None
     longest_lock: int | None
+    shared: bool
+    """Whether the key is valid on all of the owner's hosts."""
 
     @staticmethod
     def of(key: AccessKey) -> KeyFacts:
         can, end = tuple(one.value for one in Right if one in key.rights), rfc3339(key.expires) if key.expires else None
-        return KeyFacts(key.name, key.id, key.folder or None, can, rfc3339(key.created), end, key.longest_lock or None)
+        return KeyFacts(
+            name=key.name,
+            id=key.id,
+            folder=key.folder or None,
+            can=can,
+            created=rfc3339(key.created),
+            expires=end,
+            longest_lock=key.longest_lock or None,
+            shared=key.is_shared,
+        )
 
 
 def is_reserved(path: str) -> bool:

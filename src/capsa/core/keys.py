@@ -69,6 +69,8 @@ class Label(StrEnum):
     NAMES_TABLE = "capsa/1 names table"
     # The key and aad of the records of unfinished uploads (HKDF info, from the catalog key).
     UPLOAD_RECORD = "capsa/1 upload record"
+    # The key and aad of shared access keys (HKDF info, from the catalog key).
+    ACCESS_KEY = "capsa/1 access key"
     # The keys of the local cache of thumbnails (HKDF info, from the catalog key).
     THUMBNAIL_CACHE = "capsa/1 thumbnail cache"
     # The key and aad of the states on targets (HKDF info, from the catalog key).

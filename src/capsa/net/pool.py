@@ -207,13 +207,19 @@ class Pool(Server):
     def _greeting(self, node: NodeId) -> asyncio.Lock:
         return self._greeting_locks.setdefault(node, asyncio.Lock())
 
-    async def _say_hello(self, session: Session, address: str, *, last: bool = False) -> Session:
+    async def _say_hello(
+        self, session: Session, address: str, *, last: bool = False, is_retry: bool = False
+    ) -> Session:
         self._spawn(session)
         try:
             reply = await session.call(self._greet(session), timeout=DIAL_TIMEOUT_SECONDS)
         except LostConnectionError:
-            self._shut_out_until = loop_time() + SHUT_OUT_SECONDS
-            raise
+            if is_retry or self._sessions or self.is_shut_out or not session.peer.admitted:
+                self._shut_out_until = loop_time() + SHUT_OUT_SECONDS
+                raise
+            # A node that stops at this moment hangs up too, but only a node that refuses this one does so twice.
+            async with self._authenticated_session(address, session.peer.node) as again:
+                return await self._say_hello(again, address, last=last, is_retry=True)
         self._shut_out_until = float("-inf")
         if not isinstance(reply.body, Hello):
             raise ProtocolError(f"The node at {address} did not answer the greeting.")

@@ -95,6 +95,7 @@ class Node:
         self._places = places
         self._probe = probe
         self._pause: Pause | None = None
+        self._peers: PeerStack | None = None
         self._commands: CommandServer | None = None
         self.answer: Handler | None = None
         """The handler for control requests; None until the node has started."""
@@ -131,6 +132,7 @@ class Node:
             router=self._router,
         )
         await peers.open()
+        self._peers = peers
         replication = ReplicationStack(context, peers, self._probe)
         self._pause = replication.pause
         await replication.open()
@@ -146,9 +148,11 @@ class Node:
             return has_remote or context.storage.bucket is not None or bool(peers.members.others())
 
         replication.pause.stores_remotely = stores_remotely
-        control = CommandHandlers(context, peers, replication, maintenance, targets, self.shutdown, self._upload)
-        self._observer = NodeObserver(context, peers, replication, maintenance, targets)
         disk_watch = DiskWatch(context, self._workers)
+        control = CommandHandlers(
+            context, peers, replication, maintenance, targets, self.shutdown, self._upload, disk_watch
+        )
+        self._observer = NodeObserver(context, peers, replication, maintenance, targets)
         handlers = PeerHandlers(context, peers, replication, maintenance, disk_watch)
         self.answer = control.handle
         self._maintenance, self._control = maintenance, control
@@ -195,6 +199,11 @@ class Node:
         """
         if self._maintenance is not None and self._control is not None and self._control.was_asked_to_change:
             await self._maintenance.run_due()
+
+    async def say_goodbye(self) -> None:
+        """Tell the connected nodes that this node stops now, so that none of them waits for it afterwards."""
+        if self._peers is not None:
+            await self._peers.gossiper.prober.say_goodbye()
 
     async def wait_unused(self) -> None:
         """Wait until no program asks anything of this node."""

@@ -93,7 +93,7 @@ class DiskWatch(Component):
     async def examine(self) -> DiskState:
         """Return the disk's state. This takes at most `Timing.hung_disk`, whatever the disk does."""
         patience = self._timing.hung_disk
-        if self._watched.stalled_seconds >= patience:
+        if self.is_hung:
             return DiskState.HUNG
         finished_before = self._watched.finished_jobs
         self._requested.set()
@@ -105,6 +105,11 @@ class DiskWatch(Component):
             slow_seconds=self._timing.slow_disk,
             was_slow=self._is_slow,
         )
+
+    @property
+    def is_hung(self) -> bool:
+        """Whether the disk has completed no write for so long that other nodes pass this node over."""
+        return self._watched.stalled_seconds >= self._timing.hung_disk
 
     @property
     def is_hung_for_long(self) -> bool:

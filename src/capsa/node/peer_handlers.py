@@ -67,7 +67,7 @@ from capsa.core.messages import (
 )
 from capsa.core.peers.rate_limits import Work
 from capsa.core.peers.relays import RELAY_MESSAGES
-from capsa.core.peers.rumours import ProbeFor, ProbePing
+from capsa.core.peers.rumours import ProbeFor, ProbePing, Stopping
 from capsa.core.publications import ComparePublications, TradePublications
 from capsa.core.store.unclaimed import UnclaimedPuts
 from capsa.errors import (
@@ -164,6 +164,7 @@ class PeerHandlers(Component):
             **dict.fromkeys(RELAY_MESSAGES, peers.relays.answer),
             ProbePing: peers.gossiper.prober.answer,
             ProbeFor: peers.gossiper.prober.probe_for,
+            Stopping: peers.gossiper.prober.note_stopping,
         }
 
     async def handle(self, session: Session, message: Message, payload: memoryview) -> Answer:

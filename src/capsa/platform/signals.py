@@ -57,6 +57,15 @@ def ask_to_stop(process: subprocess.Popen[bytes]) -> None:
 
 def report_ready() -> None:
     """Tell systemd that the service has started (sd_notify(3)). Do nothing if `NOTIFY_SOCKET` is not set."""
+    _notify_systemd("READY=1")
+
+
+def extend_stop_timeout(seconds: float) -> None:
+    """Ask systemd not to kill the stopping service within the given time, whatever `TimeoutStopSec` says."""
+    _notify_systemd(f"EXTEND_TIMEOUT_USEC={round(seconds * 1_000_000)}")
+
+
+def _notify_systemd(state: str) -> None:
     if sys.platform != "win32" and (address := os.environ.get("NOTIFY_SOCKET")):
         with suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
-            manager.sendto(b"READY=1", "\0" + address[1:] if address[0] == "@" else address)
+            manager.sendto(state.encode(), "\0" + address[1:] if address[0] == "@" else address)

@@ -391,7 +391,7 @@ def walk_the_removals(walk: Walk, sea: str) -> None:
 def walk_the_programs(walk):
     limits = ("--can", "add,lock", "--longest-lock", "1d", "--expires", "30d")
     has(walk("ann", "access", "add", "nas", "--folder", "vault", *limits)[0], "name id secret s3")
-    walk("ann", "access", "add", "rclone", "--all-folders")
+    walk("ann", "access", "add", "rclone", "--all-folders", "--shared")
     walk("ann", "access", "remove", "nas")
     walk("ann", "mount", "", code=2)
     assert [line["name"] for line in walk("ann", "access", "list")] == ["rclone"]

@@ -18,6 +18,7 @@ from capsa.api.home.access_file import read_access_keys
 from capsa.api.home.connection import CommandContext
 from capsa.api.keystore.unattended import open_unattended
 from capsa.api.snapshots.listing import find_backed_up, find_unreadable
+from capsa.client.shared_keys import read_shared_keys
 from capsa.core.access import AccessKey
 from capsa.core.files.names import is_under, overlap
 from capsa.core.health.diagnosis.findings import Finding, Level
@@ -43,9 +44,9 @@ class Overlap(Struct, frozen=True):
         return f"The access key {self.key.name} is for {where}, but can only read the backup {self.backup}."
 
 
-def find_overlaps(connection: CommandContext, backups: Iterable[str]) -> list[Overlap]:
+async def find_overlaps(connection: CommandContext, backups: Iterable[str]) -> list[Overlap]:
     """Pair backed-up folders with the writable access keys (S3 or WebDAV logins) whose folders overlap them."""
-    return _pair(_writing_keys(connection), backups)
+    return _pair(await _writing_keys(connection), backups)
 
 
 async def check_new_access_key(connection: CommandContext, key: AccessKey) -> list[str]:
@@ -81,7 +82,7 @@ async def check_backup_folder(connection: CommandContext, folder: str) -> list[s
     These logins (access keys) can only read a backup. Raises `RefusedError` if a new backup would contain the whole
     folder of a writable access key.
     """
-    if not (overlaps := find_overlaps(connection, [folder])):
+    if not (overlaps := await find_overlaps(connection, [folder])):
         return []
     named = [one for one in overlaps if one.shuts_out]
     if folder in await find_backed_up(connection) or await _may_hide_backups(connection):
@@ -102,14 +103,22 @@ async def check_overlaps(connection: CommandContext, patience: float | None) -> 
 
     `patience` is the time limit for reading the snapshots, in seconds.
     """
-    if keys := [key for key in _writing_keys(connection) if key.folder]:
-        remedy = advise(
-            "Remove that key with `capsa access remove NAME`, and give its program a folder outside the backup."
-        )
-        with suppress_and_log(CapsaError, TimeoutError, reason="Other health checks report an unreadable catalog."):
-            async with asyncio.timeout(patience):
-                overlaps = _pair(keys, await find_backed_up(connection))
-            return [Finding("access", Level.WARNING, one.message, remedy) for one in overlaps if one.shuts_out]
+    remedy = advise(
+        "Remove that key with `capsa access remove NAME`, and give its program a folder outside the backup."
+    )
+    with suppress_and_log(CapsaError, TimeoutError, reason="Other health checks report an unreadable catalog."):
+        async with asyncio.timeout(patience):
+            keys = [key for key in await _writing_keys(connection) if key.folder]
+            overlaps = _pair(keys, await find_backed_up(connection)) if keys else []
+        return [Finding("access", Level.WARNING, one.message, remedy) for one in overlaps if one.shuts_out]
+    return []
+
+
+async def find_shared_keys(connection: CommandContext) -> list[AccessKey]:
+    """Return the shared access keys that are not removed; none if the keys are locked or the catalog is unreadable."""
+    with suppress_and_log(CapsaError, reason="The shared access keys are needed only for advice here."):
+        if connection.opened is not None:
+            return [one.key for one in await read_shared_keys(await connection.contents()) if not one.is_removed]
     return []
 
 
@@ -118,10 +127,11 @@ async def _may_hide_backups(connection: CommandContext) -> bool:
     return bool(await find_unreadable(connection) or (await connection.contents()).gaps)
 
 
-def _writing_keys(connection: CommandContext) -> list[AccessKey]:
+async def _writing_keys(connection: CommandContext) -> list[AccessKey]:
+    keys = await find_shared_keys(connection)
     with suppress_and_log(CapsaError, reason="A damaged file of access keys must not stop backups."):
-        return [key for key in read_access_keys(connection.home.root) if key.may_write(connection.clock.now())]
-    return []
+        keys += read_access_keys(connection.home.root)
+    return [key for key in keys if key.may_write(connection.clock.now())]
 
 
 def _pair(keys: Iterable[AccessKey], backups: Iterable[str]) -> list[Overlap]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Iterable
+from contextlib import suppress
 from typing import Final
 
 from msgspec import Struct
@@ -12,14 +13,23 @@ from capsa.api.health.assessment import assess
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers, ask_status, ask_transfers, ask_unfinished
 from capsa.api.targets.listing import ask_targets
-from capsa.core.control.status import Examine, Examined, NodeTransfers, PeerLine, StatusReply
+from capsa.core.control.status import (
+    DescribeStanding,
+    Examine,
+    Examined,
+    NodeTransfers,
+    PeerLine,
+    Standing,
+    StatusReply,
+)
 from capsa.core.copies.grades import ShortLine
 from capsa.core.health.files import Safety
+from capsa.core.health.readiness import EXPELLED
 from capsa.core.health.status import HealthStatus
 from capsa.core.health.totals import total_short
 from capsa.core.ids import format_id
 from capsa.core.meters import Meter
-from capsa.errors import NoSpaceError
+from capsa.errors import NoSpaceError, UnknownKindError
 from capsa.platform.space import available_space
 from capsa.runtime import Lane
 
@@ -243,6 +253,10 @@ async def watch_traffic(connection: CommandContext, interval: float) -> AsyncIte
 
 async def find_failure(connection: CommandContext) -> str:
     """Return a sentence that says why the local node cannot serve requests, or an empty string if it can."""
+    # A running node of an older release does not know this request.
+    with suppress(UnknownKindError):
+        if (await connection.link.ask(DescribeStanding(), Standing)).is_expelled:
+            return EXPELLED
     return (await ask_status(connection.link)).failure
 
 

@@ -33,6 +33,7 @@ from capsa.client.files.blocks import unless_unreadable
 from capsa.client.link import ControlClient
 from capsa.client.needs.count import count_files
 from capsa.client.needs.missing import Missing, find_missing
+from capsa.client.shared_keys import read_shared_keys
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.health.lost_catalogs import check_lost_catalogs
 from capsa.core.ids import NetworkId, OwnerId, format_id
@@ -378,7 +379,8 @@ async def recovering(
             if passphrase:
                 await _count_once(connection)
             missing = Missing(is_catalog_whole=True) if source is None else await _find_missing(connection, recovered)
-            advice = tuple(map(Advice.of, (*warnings, *_name_missing(missing))))
+            access_keys = await _find_inherited_keys(connection)
+            advice = tuple(map(Advice.of, (*warnings, *_name_missing(missing), *_name_inherited(access_keys))))
             found = RecoveredHome(
                 *_ids(connection.home),
                 *counts,
@@ -388,6 +390,7 @@ async def recovering(
                 damaged_snapshots=tuple(missing.snapshots),
                 computers=recovered.computers,
                 advice=advice,
+                access_keys=access_keys,
             )
             yield replace(connection, facts=facts), found
     except BaseException:
@@ -419,6 +422,25 @@ def _name_missing(missing: Missing) -> list[str]:
     if not missing.is_catalog_whole:
         sentences.append("A part of your catalog cannot be read, so further files may be missing.")
     return sentences
+
+
+async def _find_inherited_keys(connection: CommandContext) -> tuple[str, ...]:
+    """Return the names of the shared access keys that are neither removed nor expired."""
+    with suppress_and_log(
+        CapsaError, reason="The recovery reports an unreadable catalog, and no key works without it."
+    ):
+        now, found = connection.clock.now(), await read_shared_keys(await connection.contents())
+        return tuple(one.key.name for one in found if not one.is_removed and not one.key.has_expired(now))
+    return ()
+
+
+def _name_inherited(access_keys: Sequence[str]) -> list[Advice]:
+    if not access_keys:
+        return []
+    return [
+        f"This computer inherits the shared access keys {', '.join(access_keys)}."
+        + advise("If one of them was removed or is known to a thief, run `capsa access remove NAME`.")
+    ]
 
 
 async def _count_once(connection: CommandContext) -> None:

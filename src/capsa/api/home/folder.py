@@ -15,6 +15,7 @@
     pieces.db        the index of pieces in packs; may be deleted
     spent            the index of catalog pages without files; may be deleted
     access.json      the access keys for programs
+    access.removed   the ids of removed shared access keys
     uploads/         those programs' unfinished uploads
     kept.json        when the scheduled backups ran
     invited.until    when the last invite that was made here expires

@@ -11,6 +11,7 @@ from typing import Final, TypeAlias
 
 from capsa.advice import advise
 from capsa.api.home.folder import DataDirectory
+from capsa.api.home.settings import SHUTDOWN_SECONDS, settings_or_defaults
 from capsa.client.link import ControlClient
 from capsa.core.control.commands import COMMAND_MESSAGES, End, Greet, Greeted
 from capsa.errors import (
@@ -37,7 +38,7 @@ _PAUSE_GROWTH: Final = 1.5
 OnSilent: TypeAlias = Callable[[HomeInUseError], None]
 """Called when a node has not answered for some seconds, with the error that is raised if it never does."""
 END_SECONDS: Final = 60.0
-"""How long to wait for a node to stop, allowing for a slow disk. A healthy node takes less than 5 seconds."""
+"""How long to wait for a node to stop once its requests have finished. A healthy node takes less than 5 seconds."""
 
 IN_PROCESS_NODE: Final[ContextVar[Handler | None]] = ContextVar("IN_PROCESS_NODE", default=None)
 """The node's handler of control requests, for tasks that run in the node's process and end before the node."""
@@ -192,8 +193,9 @@ async def _join_starting(home: DataDirectory, on_silent: OnSilent) -> Session | 
 
 async def _request_stop(home: DataDirectory, session: Session, *, again: bool) -> None:
     """Ask the node to stop, or to restart if `again` is true, and wait until it closes the session."""
+    patience = END_SECONDS + (settings_or_defaults(home.root).shutdown_timeout or SHUTDOWN_SECONDS)
     try:
-        async with asyncio.timeout(END_SECONDS):
+        async with asyncio.timeout(patience):
             # The node may exit before it has sent its reply.
             with suppress(LostConnectionError):
                 await session.call(End(again), timeout=END_SECONDS)

@@ -72,6 +72,8 @@ _DRILL_SIZE_MIN: Final = 5 * 10**6
 _REQUESTS_MAX: Final = 10**12
 _RELAY_MAX: Final = 1000
 _REPAIR_SECONDS: Final = (1, 3650 * 86400)
+SHUTDOWN_SECONDS: Final = 15
+_SHUTDOWN_SECONDS_MAX: Final = 3600
 _BIN_DAYS: Final = (1, 3650)
 _LOG_SIZES: Final = (10_000, 10**9)
 _LOG_FILES: Final = (2, 100)
@@ -155,6 +157,7 @@ ABOUT: Final = {
     ),
     "s3": ('address of the S3 API, or "off"', '"127.0.0.1:4750"'),
     "dav": ('address of the WebDAV server, or "off"', '"127.0.0.1:4751"'),
+    "shutdown_timeout": ("how long running HTTP, S3 and WebDAV requests may take when the node stops", '"15s"'),
     "log": ('how the log is written: "text", or "json" for programs', '"json"'),
     "log_file": ('file to write a log to, besides stderr; "none" means no file', '"/var/log/capsa.log"'),
     "log_size": ("size at which the log file is rotated", '"10MB"'),
@@ -191,7 +194,7 @@ _OPTIONS: Final = tuple(name for name in ABOUT if name not in {"keep", "forget"}
 class HomeSettings(Struct, frozen=True):
     """The parsed contents of `capsa.toml`. A field is None if the setting is absent.
 
-    Sizes are in bytes, rates in bytes per second, `scrub` and `repair_after` in seconds, and `repair_share` and
+    Sizes are in bytes, rates in bytes per second, durations in seconds, and `repair_share` and
     `pause_on_battery` in percent. `log_file` is an absolute path, or empty for none.
     `owner_limit` is a number of bytes, or a text as `parse_limit` returns it.
 
@@ -304,6 +307,12 @@ class HomeSettings(Struct, frozen=True):
     `["files.example.net"]`.
 
     Default: none.
+    """
+    shutdown_timeout: int | None = None
+    """How long running HTTP, S3 and WebDAV requests may take to finish when the node
+    [stops](cluster.md#stopping-a-host): a duration or a number of seconds, from one second to one hour.
+
+    Default: `"15s"`.
     """
     log: str | None = None
     """The format of the [log](health.md#the-log): `"text"` or `"json"`.
@@ -695,6 +704,7 @@ class _Setting(Struct, frozen=True):
             "preallocation": lambda: self._size(0, before.get("segment_size", SEGMENT_SIZE)),
             "care_rate": lambda: self._size(*_CARE_RATES),
             "scrub": lambda: self._duration(*_SCRUB_SECONDS),
+            "shutdown_timeout": lambda: self._duration(1, _SHUTDOWN_SECONDS_MAX),
             "repair_after": lambda: self._duration(*_REPAIR_SECONDS),
             "repair_share": lambda: self._within(self._number(parse_percent, "a percentage"), 1, 100, "1 to 100 %"),
             "offload_when_full": self._switch,

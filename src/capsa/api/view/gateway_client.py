@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
+import hmac
+import logging
 import os
+from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import replace
 from typing import Final, Self
 
@@ -24,13 +29,21 @@ from capsa.api.view.uploads import Uploads
 from capsa.client.batches import SharedAnswer
 from capsa.client.encode.intake import IntakeBuffers
 from capsa.client.publications.reader import SIGN
-from capsa.core.access import AccessKey
+from capsa.core.access import SHARED_ID_PREFIX, AccessKey
 from capsa.core.catalog.labels import CorsRule
+from capsa.core.control.status import DescribeStanding, Standing
 from capsa.core.files.pages import DEFAULT_SHAPE
 from capsa.core.files.safe_saves import SafeSaves
+from capsa.core.health.readiness import EXPELLED, Unreadiness, find_unreadiness
+from capsa.errors import CapsaError, LockedError, UnreachableError
+from capsa.suppression import log_suppressed
 
 _UNATTENDED_SECONDS: Final = 300.0
 """How long keys unlocked from a passphrase file or the keychain are used before that source is checked again."""
+_READINESS_SECONDS: Final = 4.0
+"""How long a readiness check waits for the catalog. A host that takes longer counts as catching up."""
+
+_log = logging.getLogger(__name__)
 
 
 class GatewayClient(AsyncClient):
@@ -48,19 +61,65 @@ class GatewayClient(AsyncClient):
         self._room = IntakeBuffers(DEFAULT_SHAPE)
         self._saves = SafeSaves()
         self._look = SharedAnswer(self._look_now)
+        self._unreadiness: Unreadiness | None = None
 
     async def __aenter__(self) -> Self:
         await super().__aenter__()
         self._open.link.shortcut = IN_PROCESS_NODE.get()
         return self
 
-    def files(self, key: AccessKey) -> FileView:
+    async def is_ready(self) -> bool:
+        """Whether a load balancer should send requests to this host. The log says why not."""
+        is_locked = has_catalog = False
+        standing = await self._open.link.ask(DescribeStanding(), Standing)
+        if find_unreadiness(standing, is_locked=False, has_catalog=True) is None:
+            try:
+                async with asyncio.timeout(_READINESS_SECONDS):
+                    await (await self._look()).load_shared_keys(self.access_keys)
+                has_catalog = True
+            except (CapsaError, TimeoutError) as error:
+                log_suppressed(error, reason="The host is reported as not ready.")
+                is_locked = isinstance(error, LockedError)
+        unreadiness = find_unreadiness(standing, is_locked=is_locked, has_catalog=has_catalog)
+        if unreadiness != self._unreadiness:
+            self._unreadiness = unreadiness
+            _log.warning("this host is %s", f"not ready, because {unreadiness}" if unreadiness else "ready")
+        return unreadiness is None
+
+    async def find_key(self, identifier: str) -> AccessKey | None:
+        """Return the access key with this id, to authenticate a request. `files`, `objects` and `drive` check it again.
+
+        Raises `UnreachableError` if this host cannot read the shared keys now, so that the client tries another host.
+        """
+        if identifier.startswith(SHARED_ID_PREFIX) and self.access_keys.find(identifier) is None:
+            await (await self._look_for_shared_key()).load_shared_keys(self.access_keys, identifier)
+        return self.access_keys.find(identifier)
+
+    async def find_key_by_secret(self, secret: bytes) -> AccessKey | None:
+        """Return the access key with this secret, like `find_key`; a shared key only while unlocked."""
+        keys = self.access_keys
+        if (key := _with_secret([*keys.all(), *keys.known_shared()], secret)) is not None:
+            return key
+        with suppress(LockedError):
+            await (await self._look()).load_shared_keys(keys)
+        return _with_secret(keys.known_shared(), secret)
+
+    async def files(self, key: AccessKey) -> FileView:
         """Return the HTTP API's view of the files that an access key may use."""
-        return FileView(self, (self._guard(key), self._look))
+        guard = self._guard(key)
+        if key.is_shared:
+            await guard.check_current(await self._look_for_shared_key())
+        else:
+            await self.check_is_member()
+        return FileView(self, (guard, self._look))
 
     async def objects(self, key: AccessKey) -> ObjectView:
         """Return the S3 view of the files that an access key may use; `LockedError` if the owner's keys are locked."""
-        return ObjectView(self._guard(key), await self._look(), self._look, self._room)
+        guard = self._guard(key)
+        sight = await (self._look_for_shared_key() if key.is_shared else self._look())
+        if key.is_shared:
+            await guard.check_current(sight)
+        return ObjectView(guard, sight, self._look, self._room)
 
     async def drive(self, key: AccessKey) -> DriveView:
         """Return the WebDAV view for an access key. Raises `LockedError` if the owner's keys are locked."""
@@ -70,9 +129,14 @@ class GatewayClient(AsyncClient):
         """Return a bucket's CORS rules. No access key is needed, because browsers send none in a preflight request."""
         return await cors_rules_of(await self._look(), bucket)
 
+    async def check_is_member(self) -> None:
+        """Raise `UnreachableError` if this host was revoked or has left. A host that has just started asks first."""
+        if (await self._open.link.ask(DescribeStanding(wait=True), Standing)).is_expelled:
+            raise UnreachableError(EXPELLED, "Use another host.")
+
     def _guard(self, key: AccessKey) -> Guard:
         key.check_valid(self.clock.now())
-        return Guard(key, self.access_keys, self._backed_up, self.clock)
+        return Guard(key, self.access_keys, self._backed_up, self.clock, self._look)
 
     async def _context_at(self, at: When | None, path: str) -> CommandContext:
         """Return a connection that reads the owner's files as of a given time.
@@ -82,7 +146,16 @@ class GatewayClient(AsyncClient):
         connection = await super()._context_at(at, path)
         return replace(connection, view=await connection.shown()) if SIGN in path else connection
 
+    async def _look_for_shared_key(self) -> CatalogContext:
+        try:
+            return await self._look()
+        except LockedError:
+            raise UnreachableError(
+                "This host cannot check shared access keys now.", "Use another host, or unlock the keys on this host."
+            ) from None
+
     async def _look_now(self) -> CatalogContext:
+        await self.check_is_member()
         connection = await self._unlocked()
         contents = await connection.contents()
         if not isinstance(sight := connection.catalog.companion, CatalogContext) or sight.contents is not contents:
@@ -94,3 +167,7 @@ class GatewayClient(AsyncClient):
         if not must_borrow_keys(connection.home, None):
             return UnlockedKeys(keys)
         return UnlockedKeys(keys, bool(await ask_unlocked_seconds(connection.link)), _UNATTENDED_SECONDS)
+
+
+def _with_secret(keys: Iterable[AccessKey], secret: bytes) -> AccessKey | None:
+    return next((key for key in keys if hmac.compare_digest(key.secret.encode(), secret)), None)

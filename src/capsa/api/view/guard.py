@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable
 from functools import cached_property
@@ -15,6 +16,7 @@ from capsa.api.view.access_keys import AccessKeys
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.listings.snapshots import FOLDER, read_snapshots
 from capsa.client.puts.file_writer import FileWriter
+from capsa.client.shared_keys import check_removals_readable, read_shared_keys
 from capsa.core.access import AccessKey, DeniedError, Right
 from capsa.core.catalog.labels import FolderRules, labels_of
 from capsa.core.catalog.scan import PathRange, count_entries
@@ -32,11 +34,29 @@ class CatalogContext:
         self.contents = contents
         self.rules: dict[str, FolderRules] = {}
         """A cache of the bucket settings of top-level folders, by name."""
+        self._shared_keys_read: set[str | None] = set()
 
     @cached_property
     def files(self) -> FileWriter:
         """Return the writer that stores files and commits them to the catalog."""
         return self.connection.files()
+
+    async def load_shared_keys(self, keys: AccessKeys, identifier: str | None = None) -> None:
+        """Update `keys` from this catalog: all shared access keys, or the key with the given id.
+
+        Raises `IncompleteError` if a removal may be in an unreadable part of the catalog.
+        """
+        if None in self._shared_keys_read or identifier in self._shared_keys_read:
+            return
+        found = await read_shared_keys(self.contents, identifier)
+        for one in found:
+            keys.learn(one)
+        if removed := [one.key.id for one in found if one.is_removed and not keys.is_noted(one.key.id)]:
+            await asyncio.to_thread(keys.note_removed, removed)
+        await check_removals_readable(self.contents)
+        # Unknown ids are not remembered, because anybody can send any number of them.
+        if found or identifier is None:
+            self._shared_keys_read.add(identifier)
 
     async def rules_of(self, path: str) -> FolderRules | None:
         """Return the S3 bucket settings of a stored path; None unless it is a top-level folder with such settings."""
@@ -118,7 +138,16 @@ class BackedUpFolders:
 class Guard:
     """Checks the permissions of one request against its access key. Its methods raise `DeniedError`."""
 
-    def __init__(self, key: AccessKey, keys: AccessKeys, backed_up: BackedUpFolders, clock: Clock) -> None:
+    def __init__(
+        self,
+        key: AccessKey,
+        keys: AccessKeys,
+        backed_up: BackedUpFolders,
+        clock: Clock,
+        look: LoadCatalog | None = None,
+    ) -> None:
+        """Create the guard. `look` is needed for a shared access key."""
+        self._look = look
         self.key = key
         self._keys = keys
         self._backed_up = backed_up
@@ -130,11 +159,19 @@ class Guard:
             raise DeniedError(f"The key {self.key.name} was removed.")
         self.key.check_valid(self._clock.now())
 
+    async def check_current(self, sight: CatalogContext) -> None:
+        """Check like `check_valid`, and also notice that another host has removed a shared access key."""
+        if self.key.is_shared:
+            await sight.load_shared_keys(self._keys, self.key.id)
+        self.check_valid()
+
     async def while_valid(self, pieces: AsyncIterable[bytes]) -> AsyncIterator[bytes]:
         """Pass on the data of an upload, raising `DeniedError` as soon as the access key is no longer valid."""
         async for piece in pieces:
             self.check_valid()
             yield piece
+        if self.key.is_shared and self._look is not None:
+            await self.check_current(await self._look())
 
     def check_read(self, path: str) -> None:
         """Check that the access key may read the file at a stored path."""
@@ -161,7 +198,7 @@ class Guard:
 
         If `as_folder` is true, the check covers everything below the path too.
         """
-        self.check_valid()
+        await self.check_current(sight)
         self.key.need(*rights)
         self.key.check_reach(path, as_folder=as_folder)
         if folder := await self._backed_up.find_around(sight, path, as_folder=as_folder):

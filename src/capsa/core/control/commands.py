@@ -710,6 +710,7 @@ _REPLIES: Replies = {
     status.Status: status.StatusReply,
     status.MaintenanceStatus: status.MaintenanceStatusReply,
     status.Unfinished: status.UnfinishedReply,
+    status.DescribeStanding: status.Standing,
     status.Examine: status.Examined,
     status.Peers: status.PeersReply,
     status.Contacts: status.ContactsReply,

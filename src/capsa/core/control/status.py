@@ -192,6 +192,33 @@ class StatusReply(Message, frozen=True, array_like=True):
     """Why the hosts that are online are no quorum; empty if they are one, or if the node requires none."""
 
 
+class DescribeStanding(Message, frozen=True, array_like=True):
+    """Ask whether the local node is fit to serve programs. The reply is `Standing`, and needs no disk.
+
+    With `wait`, a node whose owner has other computers first finishes its initial gossip exchanges.
+    """
+
+    code = 370
+    wait: bool = False
+
+
+class Standing(Message, frozen=True, array_like=True):
+    """The facts from which `capsa.core.health.readiness` decides whether the local node is ready."""
+
+    code = 371
+    is_stopping: bool = False
+    is_expelled: bool = False
+    """Whether the node has left the network or was revoked, or the members refuse it as if it were."""
+    has_bad_disk: bool = False
+    """Whether the node's disk has failed or hangs."""
+    is_caught_up: bool = True
+    """Whether the node is a member, and has exchanged gossip with every reachable node since it started."""
+    other_hosts: Count = 0
+    """The number of the owner's other computers."""
+    alive_nodes: Count = 0
+    """The number of other nodes that answer, whoever owns them."""
+
+
 class Examine(Message, frozen=True, array_like=True):
     """Ask the local node for the diagnostic details that `capsa doctor` needs. The reply is `Examined`."""
 

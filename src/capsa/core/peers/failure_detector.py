@@ -99,6 +99,8 @@ class _Node(Struct):
     reported: NodeState = NodeState.SUSPECT
     """The state reported by the last tick."""
     lost: bool = True
+    has_stopped: bool = False
+    """Whether the node said that it was stopping, and has not been heard from since."""
     known: bool = False
     pinged_at: float = field(default=float("-inf"))
     able: bool = False
@@ -222,6 +224,7 @@ class FailureDetector:
         entry = self._node(node, now)
         entry.heard_at = entry.silent_since = now
         entry.lost = False
+        entry.has_stopped = False
         entry.known = True
         self._absences.pop(node, None)
         entry.state = NodeState.ALIVE
@@ -255,6 +258,15 @@ class FailureDetector:
             entry.lost = True
             entry.pinged_at = float("-inf")
             entry.state = self._judge(node, entry, now)
+
+    def stopped(self, node: NodeId, now: float) -> None:
+        """Record that a node has closed its session after saying that it stops.
+
+        In a small network, the node is gone at once. In a large network, it is probed next.
+        """
+        if (entry := self._entries.get(node)) is not None:
+            entry.has_stopped = True
+        self.lost(node, now)
 
     def missed(self, node: NodeId) -> None:
         """Note that a node was asked whether it is there, and did not answer."""
@@ -371,7 +383,7 @@ class FailureDetector:
             # In a large network, the node may not have been pinged yet, so its silence does not show that it is gone.
             return NodeState.SUSPECT
         silence, patience = now - entry.silent_since, self._timeout_factor()
-        if silence >= self._settings.gone_after_s * patience:
+        if entry.has_stopped or silence >= self._settings.gone_after_s * patience:
             return NodeState.GONE
         if silence >= self._settings.suspect_after_s * patience or entry.lost:
             return NodeState.SUSPECT

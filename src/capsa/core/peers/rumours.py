@@ -76,7 +76,13 @@ class ProbedFor(Message, frozen=True, array_like=True):
     proof: Proof = b""
 
 
-PROBE_MESSAGES: tuple[type[Message], ...] = (ProbePing, ProbePong, ProbeFor, ProbedFor)
+class Stopping(Message, frozen=True, array_like=True):
+    """Tell a node that the sender is stopping, and is gone once this session ends. The reply is `ProbePong`."""
+
+    code = 97
+
+
+PROBE_MESSAGES: tuple[type[Message], ...] = (ProbePing, ProbePong, ProbeFor, ProbedFor, Stopping)
 
 
 def sign_rumour(device: SigningKey, network: NetworkId, rumour: Rumour) -> Rumour:

@@ -7,8 +7,8 @@ import logging
 import os
 import sys
 import threading
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import ExitStack, closing, suppress
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from types import TracebackType
@@ -28,12 +28,17 @@ from capsa.frontends.http.server import S3, WEBDAV, HttpServer
 from capsa.platform.limits import share_one_heap
 from capsa.platform.privacy import how_to_make_private, is_readable_by_others
 from capsa.platform.processes import restart
-from capsa.platform.signals import on_stop, report_ready
+from capsa.platform.signals import extend_stop_timeout, on_stop, report_ready
 from capsa.platform.space import available_space
 from capsa.platform.terminal import discard_output
 
 END_SECONDS: Final = 4.0
-"""The timeout for a clean shutdown. Including the flushing of its log, the process exits within five seconds."""
+"""The timeout for a clean shutdown, once no request is running.
+
+Including the flushing of its log, the process then exits within five seconds.
+"""
+_KILL_MARGIN_SECONDS: Final = 10.0
+"""By how much the time that systemd allows for a shutdown exceeds the node's own limit."""
 
 _log = logging.getLogger("capsa")
 _SIZE_PLAUSIBLE: Final = 10**6
@@ -53,6 +58,9 @@ class ShutdownWatchdog:
         self._end = end
         self._seconds = seconds
         self._timer: threading.Timer | None = None
+        self._again = False
+        self._allowances: list[float] = []
+        """The seconds that each server which still runs may need to finish its requests."""
 
     def __enter__(self) -> Self:
         return self
@@ -65,14 +73,35 @@ class ShutdownWatchdog:
 
     def begin(self, *, again: bool = False) -> None:
         """Start the shutdown timer, unless it is running. `again` says whether to restart the node afterwards."""
+        self._again = again
         if self._timer is None:
-            self._timer = threading.Timer(self._seconds, self._give_up, (again,))
-            self._timer.daemon = True
-            self._timer.start()
+            self._start()
+        extend_stop_timeout(self._limit + _KILL_MARGIN_SECONDS)
 
-    def _give_up(self, again: bool) -> None:
+    @contextmanager
+    def allowing(self, seconds: float) -> Iterator[None]:
+        """Allow the code in this context `seconds` to end. The usual timeout starts when all such code has ended."""
+        self._allowances.append(seconds)
+        try:
+            yield
+        finally:
+            self._allowances.remove(seconds)
+            if self._timer is not None and not self._allowances:
+                self._timer.cancel()
+                self._start()
+
+    @property
+    def _limit(self) -> float:
+        return self._seconds + max(self._allowances, default=0.0)
+
+    def _start(self) -> None:
+        self._timer = threading.Timer(self._limit, self._give_up)
+        self._timer.daemon = True
+        self._timer.start()
+
+    def _give_up(self) -> None:
         _log.warning("The node waited too long for its disk or the network, and exited immediately. Nothing is lost.")
-        self._end(again)
+        self._end(self._again)
 
 
 def run_in_foreground(
@@ -107,7 +136,7 @@ def run_in_foreground(
                 lambda ready: _ready(ready, root, remembered, screen, {name: one.url for name, one in servers.items()}),
                 lambda held: screen.note(f"{held.message} Waiting up to {LOCK_SECONDS:g} seconds for it to stop."),
                 deadline=deadline,
-                beside=(*beside, *(server.run for server in servers.values())),
+                beside=(*beside, *(partial(_run_server, server, deadline) for server in servers.values())),
                 until_exit=True,
             )
             starts_again = asyncio.run(node)
@@ -115,6 +144,11 @@ def run_in_foreground(
         end_logging()
     if starts_again:
         restart(again)
+
+
+async def _run_server(server: HttpServer, deadline: ShutdownWatchdog) -> None:
+    with deadline.allowing(server.end_seconds):
+        await server.run()
 
 
 async def run_node(
@@ -130,10 +164,14 @@ async def run_node(
     """Run the node until SIGTERM, SIGINT, SIGHUP or a stop request, and return whether a restart was requested.
 
     `deadline` is started when the shutdown begins. With `until_exit`, the data directory stays locked until the process
-    exits.
+    exits. Only Ctrl-C hurries a shutdown that has begun, because scripts and service managers may repeat their signal.
     """
+    is_stopping = False
+    may_restart = True
 
     def asked(again: bool) -> None:
+        nonlocal is_stopping
+        is_stopping = True
         if deadline is not None:
             deadline.begin(again=again)
 
@@ -143,12 +181,15 @@ async def run_node(
     )
 
     def end(request: str) -> None:
+        nonlocal may_restart
+        may_restart = False
+        if not is_stopping or request == "SIGINT":
+            running.cancel(f"{request} was received")
         asked(again=False)
-        running.cancel(f"{request} was received")
 
     on_stop(end, is_service=True)
     with suppress(asyncio.CancelledError):
-        return await running
+        return await running and may_restart
     return False
 
 

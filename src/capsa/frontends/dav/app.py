@@ -105,7 +105,7 @@ class DavApp:
         if request.method == "OPTIONS":
             return Response(headers=_OPTIONS)
         scheme, _, login = request.headers.get("authorization", "").partition(" ")
-        key = find_key(self._share.gateway, "basic", login.strip()) if scheme.lower() == "basic" else None
+        key = await find_key(self._share.gateway, "basic", login.strip()) if scheme.lower() == "basic" else None
         if key is None:
             raise DavError(
                 401, "Log in with a key's id, not its name, and its secret.", "'capsa access add' makes one."

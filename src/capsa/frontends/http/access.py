@@ -21,7 +21,7 @@ from capsa.api.view.gateway_client import GatewayClient
 from capsa.core.access import AccessKey
 from capsa.errors import CapsaError
 from capsa.frontends.http.logins import Logins
-from capsa.frontends.http.operations import LOCAL, PROGRAM
+from capsa.frontends.http.operations import CHECK_HOST, LOCAL, PROGRAM
 from capsa.frontends.http.problems import problem, refuse
 from capsa.frontends.http.strictness import SAFE_METHODS
 from capsa.runtime import Clock
@@ -57,8 +57,8 @@ class Access:
         if scope["type"] != "http":
             return
         try:
-            refusal = self._refusal(scope, Headers(scope=scope))
-        except CapsaError as error:  # The token cannot be read.
+            refusal = await self._refusal(scope, Headers(scope=scope))
+        except CapsaError as error:  # The token or the access keys cannot be read, or the access key is invalid.
             refusal = refuse(error)
 
         async def send_guarded(message: Message) -> None:
@@ -71,7 +71,7 @@ class Access:
 
         await (refusal or self.app)(scope, receive, send_guarded)
 
-    def _refusal(self, scope: Scope, headers: Headers) -> Response | None:
+    async def _refusal(self, scope: Scope, headers: Headers) -> Response | None:
         """Return the error response for a request that must be rejected, or None if the request is allowed."""
         if not _is_own_name(headers.get("host", ""), self._hosts):
             hint = "Use its IP address, or localhost; http_hosts in capsa.toml allows other names."
@@ -81,22 +81,23 @@ class Access:
         if (
             scope["path"].startswith(_PROTECTED)
             and scope["path"] not in _OPEN
-            and not self._authenticate(scope, headers)
+            and not await self._authenticate(scope, headers)
         ):
             refusal = problem(401, "Only the owner may do this.", "Run 'capsa web', or send the token.", "locked")
             refusal.headers["www-authenticate"] = "Bearer"
             return refusal
         return None
 
-    def _authenticate(self, scope: Scope, headers: Headers) -> bool:
+    async def _authenticate(self, scope: Scope, headers: Headers) -> bool:
         scheme, _, token = headers.get("authorization", "").partition(" ")
         if scheme.lower() == "bearer" and self._logins.is_token(token.strip()):
+            scope[CHECK_HOST] = self.gateway and self.gateway.check_is_member
             return True
         if scheme.lower() in ("bearer", "basic"):
             # Unknown Basic credentials fall through to the cookie, because a reverse proxy may ask browsers for its own
             # password, and pass that on.
-            if self.gateway is not None and (key := find_key(self.gateway, scheme.lower(), token.strip())) is not None:
-                scope[PROGRAM] = self.gateway, self.gateway.files(key)
+            if self.gateway is not None and (key := await find_key(self.gateway, scheme.lower(), token.strip())):
+                scope[PROGRAM] = self.gateway, await self.gateway.files(key)
                 return True
             if scheme.lower() == "bearer":
                 return False
@@ -105,17 +106,16 @@ class Access:
         return self._logins.is_cookie(cookie)
 
 
-def find_key(gateway: GatewayClient, scheme: str, token: str) -> AccessKey | None:
+async def find_key(gateway: GatewayClient, scheme: str, token: str) -> AccessKey | None:
     """Return the access key that matches Basic credentials (id and secret) or a Bearer token (the secret), or None."""
-    identifier, secret = None, token.encode("latin-1")
-    if scheme == "basic":
-        try:
-            login, _, secret = b64decode(secret, validate=True).partition(b":")
-        except ValueError:
-            return None
-        identifier = login.decode("latin-1")
-    keys = (key for key in gateway.access_keys.all() if identifier in (None, key.id))
-    return next((key for key in keys if hmac.compare_digest(key.secret.encode(), secret)), None)
+    if scheme != "basic":
+        return await gateway.find_key_by_secret(token.encode("latin-1"))
+    try:
+        login, _, secret = b64decode(token.encode("latin-1"), validate=True).partition(b":")
+    except ValueError:
+        return None
+    key = await gateway.find_key(login.decode("latin-1"))
+    return key if key is not None and hmac.compare_digest(key.secret.encode(), secret) else None
 
 
 def _is_own_name(host: str, others: Collection[str]) -> bool:

@@ -34,7 +34,7 @@ _HEADERS: Final = {
     "If-Range": "Send the part only if the file still has this ETag, else the whole file.",
 }
 _ABOUT: Final = (
-    "Everything but /healthz and this description needs the token that `capsa web --token` prints. "
+    "Everything but /healthz, /readyz and this description needs the token that `capsa web --token` prints. "
     "Errors are `application/problem+json`, with the sentences of the command line."
 )
 

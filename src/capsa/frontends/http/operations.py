@@ -29,6 +29,8 @@ from capsa.frontends.http.strictness import SAFE_METHODS, check_head, decode_str
 
 PROGRAM: Final = "capsa.program"
 """The ASGI scope entry with the client and the restricted file view for a request that uses an access key."""
+CHECK_HOST: Final = "capsa.check_host"
+"""The ASGI scope entry of a request with the token: a coroutine function that raises if this host was revoked."""
 LOCAL: Final = "capsa.local"
 """The ASGI scope entry of a browser's request, with a function that returns whether its session is local."""
 BODY_MAX: Final = 1024 * 1024
@@ -182,6 +184,9 @@ async def _answer(operation: Operation, client: AsyncClient, request: Request) -
     client, files = request.scope.get(PROGRAM) or (client, FileView(client, backed_up=request.app.state.backed_up))
     if PROGRAM in request.scope and not operation.for_programs:
         raise DeniedError("An access key is valid only for the file routes.", "Use the owner's token.")
+    # A script with the token is a program too. The web UI still serves a revoked host's files, to rescue them.
+    if operation.for_programs and (check_host := request.scope.get(CHECK_HOST)):
+        await check_host()
     call = Call(client, request, files)
     if operation.local and not call.is_local:
         raise DeniedError("This can be done only at the computer itself.", "Open the web UI on that computer.")

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
+from contextlib import suppress
 from email.utils import formatdate
 from typing import Any, Final
 
@@ -42,11 +43,13 @@ class BoundedProtocol(HttpToolsProtocol):
         self._header_timeout: asyncio.TimerHandle | None = None
         self._in_head = False
         self._head_size = 0
+        self._socket: socket.socket | None = None
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         """Configure the socket and start the header timeout, or respond with 503 if too many connections are open."""
         super().connection_made(transport)
         if (line := transport.get_extra_info("socket")) is not None:
+            self._socket = line
             line.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, UNSENT_MAX)
             # asyncio sets this option only if the socket names its protocol. Without it, each response body waits 40 ms
             # for an ACK.
@@ -63,6 +66,18 @@ class BoundedProtocol(HttpToolsProtocol):
         """Cancel the header timeout of the closed connection."""
         self._cancel_header_timeout()
         super().connection_lost(exc)
+
+    def shutdown(self) -> None:
+        """Close the connection if it is idle, and otherwise after its response. It may be called repeatedly."""
+        if not self.transport.is_closing():
+            # A request whose headers are just arriving is still answered.
+            if not self._in_head:
+                super().shutdown()
+        elif self._socket is not None and self.scheme == "https":
+            # TLS waits for the client's `close_notify`, which a connection that rests in a pool never sends. Ending the
+            # input ends that wait, and unsent data is still delivered.
+            with suppress(OSError):
+                self._socket.shutdown(socket.SHUT_RD)
 
     def data_received(self, data: bytes) -> None:
         """Parse received bytes, and reject the request if it is malformed or its headers are too long."""

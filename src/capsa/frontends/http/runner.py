@@ -19,6 +19,7 @@ from capsa.errors import IncompleteError
 from capsa.frontends.http.app import make_app
 from capsa.frontends.http.phones import Phones
 from capsa.frontends.http.restorations import Restorations
+from capsa.frontends.http.server import END_SECONDS
 from capsa.frontends.http.serving import answer
 from capsa.frontends.http.target_jobs import TargetJobs
 from capsa.frontends.http.upload_sessions import Uploads
@@ -40,8 +41,8 @@ async def serve(
         uploads = Uploads(client, SystemEntropy())
         storing = tasks.create_task(uploads.run())
         site = make_app(root, client, uploads, codes)
-        site.gateway = gateway
-        phones = Phones(root, tasks, lambda endpoint: answer(site, endpoint.listener, endpoint.tls, end_seconds))
+        site.gateway = site.app.state.gateway = gateway
+        phones = Phones(root, tasks, lambda endpoint: answer(site, endpoint.listener, endpoint.tls, END_SECONDS))
         site.app.state.phones = phones
         site.app.state.restorations = restorations = Restorations(client)
         restoring = tasks.create_task(restorations.run())

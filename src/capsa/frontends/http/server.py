@@ -19,7 +19,7 @@ from urllib.parse import urlsplit
 from msgspec import Struct
 
 from capsa.api.home.addresses import DAV_PORT, S3_PORT, HttpAddress, parse_http
-from capsa.api.home.settings import HomeSettings, settings_or_defaults
+from capsa.api.home.settings import SHUTDOWN_SECONDS, HomeSettings, settings_or_defaults
 from capsa.api.runtime import SystemClock
 from capsa.api.web.endpoint import listen_for_http, save_address, saved_address
 from capsa.errors import UsageError
@@ -30,7 +30,7 @@ from capsa.platform.sockets import wait_for_connection
 
 _log = logging.getLogger(__name__)
 END_SECONDS: Final = 2
-"""The grace period for running requests when the node shuts down."""
+"""The grace period for running requests when a temporary server closes: that for phones, or for the first setup."""
 
 
 class HttpServer:
@@ -46,11 +46,13 @@ class HttpServer:
         tls: ssl.SSLContext | None = None,
         codes: Sequence[str] = (),
         prepare: Callable[[], Awaitable[None]] | None = None,
+        end_seconds: int | None = None,
     ) -> None:
         """Configure the server without starting it.
 
         `frontend` selects S3 or WebDAV instead of the web UI and API. `tls` is for an `https` address. `codes` are
-        one-time sign-in codes to accept. `prepare` is awaited before any request is served.
+        one-time sign-in codes to accept. `prepare` is awaited before any request is served. `end_seconds` is the
+        setting `shutdown_timeout`.
         """
         self.name, self._title = (frontend.name, frontend.title) if frontend else ("http", "HTTP")
         self._module = frontend.module if frontend else "capsa.frontends.http.runner"
@@ -60,6 +62,8 @@ class HttpServer:
         self._tls = tls
         self._further = () if frontend else (codes,)
         self._prepare = prepare
+        self.end_seconds = end_seconds or SHUTDOWN_SECONDS
+        """How long running requests may take to finish after `run` is cancelled."""
 
     def close(self) -> None:
         """Close the listening socket. Calling this again has no effect."""
@@ -86,7 +90,7 @@ class HttpServer:
 
     async def _serve(self) -> None:
         module = await asyncio.to_thread(import_module, self._module)
-        await module.serve(self._root, self._listener, self._tls, END_SECONDS, *self._further)
+        await module.serve(self._root, self._listener, self._tls, self.end_seconds, *self._further)
 
 
 class Endpoint(Struct, frozen=True):
@@ -121,7 +125,8 @@ class Frontend(Struct, frozen=True):
         if self.library and find_spec(self.library) is None:
             raise UsageError(f"{self.title} needs a package that is not installed.", how_to_add(self.name))
         tls = make_context(*certificate_of(root, settings)) if address.tls else None
-        return HttpServer(root, *listen_for_http(root, address), frontend=self, tls=tls)
+        listener, url = listen_for_http(root, address)
+        return HttpServer(root, listener, url, frontend=self, tls=tls, end_seconds=settings.shutdown_timeout)
 
     def endpoint(self, root: Path) -> Endpoint:
         """Return the URL and certificate with which clients reach this frontend for a data directory."""
@@ -157,4 +162,6 @@ def http_server(root: Path, settings: HomeSettings, codes: Sequence[str] = ()) -
     tls = None
     if address is not None and address.tls:
         tls = make_context(*certificate_of(root, settings))
-    return HttpServer(root, *listen_for_http(root, address), tls=tls, codes=codes)
+    return HttpServer(
+        root, *listen_for_http(root, address), tls=tls, codes=codes, end_seconds=settings.shutdown_timeout
+    )

@@ -3,22 +3,28 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import socket
 import ssl
 from collections.abc import Callable
 from functools import partial
-from typing import cast
+from typing import Final, cast
 
 import uvicorn
 from starlette.types import ASGIApp
 
+from capsa.frontends.http.draining import Draining
 from capsa.frontends.http.protocol import HEAD_SECONDS, BoundedProtocol
 from capsa.platform.sockets import serve_socket
+from capsa.runtime import loop_time
 
 CONNECTIONS_MAX = 256
 """The maximum number of concurrent connections. Further connections get status 503."""
 ACCEPTED_MAX = 256
 """The listen backlog, and the maximum number of connections accepted in one batch before the limit is checked."""
+_POLL_SECONDS: Final = 0.05
+
+_log = logging.getLogger(__name__)
 
 
 class _Server(uvicorn.Server):
@@ -35,6 +41,34 @@ class _Server(uvicorn.Server):
     async def main_loop(self) -> None:
         await asyncio.get_running_loop().create_future()
 
+    async def drain(self, draining: Draining, seconds: float, closed: Callable[[], object]) -> None:
+        """Stop accepting requests, call `closed`, and let the running requests finish; all within `seconds`."""
+        end = loop_time() + seconds
+        draining.begin()
+        try:
+            if notice := draining.notice_seconds:
+                await asyncio.sleep(min(notice, seconds / 2))
+        finally:
+            for server in self.servers:
+                server.close()
+            closed()
+        state = self.server_state
+        if state.tasks:
+            _log.info("waiting up to %.0f seconds for %d running requests", end - loop_time(), len(state.tasks))
+        while (state.connections or state.tasks) and loop_time() < end:
+            for connection in list(state.connections):
+                connection.shutdown()
+            await asyncio.sleep(_POLL_SECONDS)
+        if state.tasks:
+            _log.warning("%d requests did not finish within shutdown_timeout, and were aborted", len(state.tasks))
+
+    def abort(self) -> None:
+        """Break the remaining connections, and cancel their requests."""
+        for connection in list(self.server_state.connections):
+            connection.transport.abort()
+        for task in self.server_state.tasks:
+            task.cancel()
+
 
 async def answer(
     app: ASGIApp,
@@ -45,10 +79,12 @@ async def answer(
 ) -> None:
     """Serve an ASGI application on a listening socket until cancelled.
 
-    The socket is then closed, the callback `closed` is called, and running requests get `end_seconds` to finish.
+    Running requests then get `end_seconds` to finish, unless the call is cancelled again. The callback `closed` is
+    called when the socket has been closed, which is a little later behind a load balancer.
     """
+    draining = Draining(app)
     config = uvicorn.Config(
-        app,
+        draining,
         http=BoundedProtocol,
         ws="none",
         lifespan="off",
@@ -61,7 +97,6 @@ async def answer(
         proxy_headers=False,
         limit_concurrency=CONNECTIONS_MAX,
         timeout_keep_alive=int(HEAD_SECONDS),
-        timeout_graceful_shutdown=end_seconds,
         ssl_context_factory=None if tls is None else lambda *_: tls,
     )
     server = _Server(config)
@@ -70,7 +105,7 @@ async def answer(
         await server._serve([listener])
     finally:
         if server.started:
-            for one in server.servers:
-                one.close()
-            closed()
-            await server.shutdown([listener])
+            try:
+                await server.drain(draining, end_seconds, closed)
+            finally:
+                server.abort()

@@ -22,13 +22,14 @@ from capsa.core.access import DeniedError
 from capsa.core.catalog.labels import CorsRule
 from capsa.core.ids import Buffer
 from capsa.errors import CapsaError
+from capsa.frontends.http.draining import READINESS_PATH, readiness_response
 from capsa.frontends.http.serving import answer
 from capsa.frontends.s3 import buckets, cors, listings, locks, multipart, objects, tags
 from capsa.frontends.s3.documents import DECLARATION, error_document
 from capsa.frontends.s3.errors import S3Error, as_s3_error
 from capsa.frontends.s3.messages import Request, Response
 from capsa.frontends.s3.operations import Call, Table
-from capsa.frontends.s3.signatures import Signatures
+from capsa.frontends.s3.signatures import Signatures, claimed_key_id
 from capsa.suppression import suppress_and_log
 
 _log = logging.getLogger(__name__)
@@ -56,6 +57,9 @@ class S3App:
         self._date = 0, ""
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if _is_readiness_check(scope):
+            await readiness_response(is_ready=await self._gateway.is_ready())(scope, receive, send)
+            return
         now, number, request = self._gateway.clock.now(), f"{next(self._numbers):016X}", None
         further: dict[str, str] = {}
         try:
@@ -84,6 +88,7 @@ class S3App:
         """Carry out a request. Headers that belong on an error response too are added to `further`."""
         if request.method == "OPTIONS":
             return cors.answer_preflight(request, await self._cors_rules(request))
+        await self._gateway.find_key(claimed_key_id(request))
         try:
             key, signer = self._signatures.check(request, now)
             operation = _TABLE.find(request)
@@ -109,6 +114,13 @@ class S3App:
         if self._date[0] != int(now):
             self._date = int(now), formatdate(now, usegmt=True)
         return self._date[1]
+
+
+def _is_readiness_check(scope: Scope) -> bool:
+    """Whether a request is an unsigned one for `/readyz`. If it is signed, it means a bucket or an object."""
+    if scope["path"] != READINESS_PATH or scope["method"] not in ("GET", "HEAD") or scope["query_string"]:
+        return False
+    return all(name != b"authorization" for name, _ in scope["headers"])
 
 
 def _refusal(error: CapsaError, number: str) -> Response:

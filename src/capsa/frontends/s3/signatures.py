@@ -77,7 +77,7 @@ class ChunkSigner:
 
 
 class Signatures:
-    """Verifies the signatures of S3 requests against this computer's access keys, and rejects replayed writes."""
+    """Verifies the signatures of S3 requests against the access keys, and rejects replayed writes."""
 
     def __init__(self, keys: AccessKeys) -> None:
         self._keys = keys
@@ -202,6 +202,15 @@ class Signatures:
                 self._signing_keys.clear()
             self._signing_keys[key.secret, scope] = found
         return found
+
+
+def claimed_key_id(request: Request) -> str:
+    """Return the id of the access key that a request names; empty if it names none. Nothing is verified."""
+    if "authorization" in request.headers:
+        credential = request.headers["authorization"].partition("Credential=")[2]
+    else:
+        credential = request.query.get("X-Amz-Credential") or request.query.get("AWSAccessKeyId", "")
+    return credential.partition("/")[0]
 
 
 def _paths(request: Request) -> Iterator[bytes]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from typing import Final
+from weakref import WeakSet
 
 from capsa.advice import advise
 from capsa.core.catalog.chains import ChangeChain
@@ -11,6 +12,7 @@ from capsa.core.control import commands as c
 from capsa.core.control.catalog import FetchRemoteBlock
 from capsa.core.control.claims import Adopt, RestoreBlocks
 from capsa.core.control.copies import Evict, Rescue
+from capsa.core.control.status import DescribeStanding, Standing
 from capsa.core.control.target_writes import HoldOnTarget
 from capsa.core.control.targets import (
     AddTarget,
@@ -25,6 +27,7 @@ from capsa.core.control.visits import FetchOnline
 from capsa.core.copies.offload import Offload
 from capsa.core.ids import BlockId
 from capsa.core.messages import Got, Message
+from capsa.core.peers.failure_detector import NodeState
 from capsa.core.publications import Publish
 from capsa.errors import DiskError, NotFoundError, RefusedError, UnknownKindError, UnreachableError
 from capsa.net.rpc import Answer
@@ -50,6 +53,7 @@ from capsa.node.control.targets import TargetHandlers
 from capsa.node.control.verification import Verifier
 from capsa.node.control.visits import VisitHandlers
 from capsa.node.copies.stack import ReplicationStack
+from capsa.node.disk_watch import DiskWatch
 from capsa.node.maintenance import Maintenance
 from capsa.node.peer_handlers import several
 from capsa.node.peer_stack import PeerStack
@@ -87,9 +91,13 @@ class Shutdown:
             self._again = again
             self._asked.set()
 
+    @property
+    def is_asked(self) -> bool:
+        return self._asked.is_set()
+
     def check(self) -> None:
         """Raise `UnreachableError` if a shutdown was requested, so that a new command waits for the next node."""
-        if self._asked.is_set():
+        if self.is_asked:
             raise UnreachableError("This node is stopping.")
 
     async def asked(self) -> bool:
@@ -113,9 +121,12 @@ class CommandHandlers(Component):
         targets: TargetKeeper | None,
         shutdown: Shutdown,
         upload: RateLimit | None,
+        disk_watch: DiskWatch,
     ) -> None:
         super().__init__(context)
         self._shutdown = shutdown
+        self._disk_watch = disk_watch
+        self._greeted = WeakSet[Session]()
         self._peers = peers
         self._fetcher = replication.fetcher
         self._pacer = FetchPacer()
@@ -129,6 +140,7 @@ class CommandHandlers(Component):
         self._handlers: Handlers = {
             c.Greet: self._greet,
             c.End: self._end,
+            DescribeStanding: self._describe_standing,
             DescribeWaits: self._describe_waits,
             c.Fetch: self._fetch,
             FetchRemoteBlock: self._fetch_elsewhere,
@@ -188,7 +200,10 @@ class CommandHandlers(Component):
             self._targets.closed(session)
 
     async def _greet(self, session: Session, message: c.Greet, payload: memoryview) -> Answer:
-        self._shutdown.check()
+        # The gateways greet again every few seconds, also while they finish their requests in a stopping node.
+        if session not in self._greeted:
+            self._shutdown.check()
+            self._greeted.add(session)
         if message.large:
             session.channel.agree(large=True)
         roster = self._peers.members.roster
@@ -216,6 +231,22 @@ class CommandHandlers(Component):
             raise RefusedError("The node is not running.", advise("Start one with `capsa up`."))
         self._shutdown.ask(again=message.again)
         return c.Done(), ()
+
+    async def _describe_standing(self, session: Session, message: DescribeStanding, payload: memoryview) -> Answer:
+        members, gossiper = self._peers.members, self._peers.gossiper
+        if message.wait and not gossiper.is_caught_up and members.other_computers():
+            await gossiper.catch_up()
+        is_expelled = (
+            self._peers.pool.is_shut_out if members.admitted else members.roster.was_admitted(self._config.node)
+        )
+        return Standing(
+            is_stopping=self._shutdown.is_asked,
+            is_expelled=is_expelled,
+            has_bad_disk=self._storage.segments.failure is not None or self._disk_watch.is_hung,
+            is_caught_up=members.admitted and gossiper.is_caught_up,
+            other_hosts=len(members.other_computers()),
+            alive_nodes=sum(view.state is NodeState.ALIVE for view in members.views()),
+        ), ()
 
     async def _describe_waits(self, session: Session, message: DescribeWaits, payload: memoryview) -> Answer:
         targets = self._targets.waits() if self._targets else Waits(False)

@@ -149,6 +149,11 @@ class Gossiper(Component):
     def _has_synced_with_connected(self) -> bool:
         return self._synced_nodes >= self._pool.sessions.keys()
 
+    @property
+    def is_caught_up(self) -> bool:
+        """Whether `catch_up` would return at once."""
+        return self._caught_up.is_set()
+
     async def catch_up(self) -> None:
         """Wait until this node has synchronised with every reachable node once since it started.
 

@@ -22,6 +22,7 @@ from capsa.core.peers.rumours import (
     ProbePing,
     ProbePong,
     Rumour,
+    Stopping,
     is_genuine,
     is_proven_alive,
     prove_alive,
@@ -33,8 +34,8 @@ from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 from capsa.node.peers.links import Links, is_inbound, supports
-from capsa.runtime import loop_time
-from capsa.suppression import log_suppressed
+from capsa.runtime import concurrently, loop_time
+from capsa.suppression import log_suppressed, suppress_and_log
 
 NONCE_SIZE: Final = 16
 IDLE_MAX: Final = 32
@@ -45,6 +46,8 @@ INBOUND_SESSIONS_MAX: Final = 1024
 """The number of sessions up to which idle inbound ones stay open, because their peers may be behind NAT."""
 INDIRECT_PROBES_MAX: Final = 8
 """The maximum number of concurrent indirect probes that this node makes on behalf of other nodes."""
+_GOODBYE_SECONDS: Final = 0.5
+"""How long a stopping node waits for the other nodes to acknowledge that."""
 
 _log = logging.getLogger(__name__)
 
@@ -64,6 +67,8 @@ class Prober(Component):
         """The sessions with an unanswered ping, each with its received bytes and the time when the ping was sent."""
         self._timed_out = set[NodeId]()
         """Nodes whose last session ended while they were silent."""
+        self._stopping = set[Session]()
+        """The open sessions whose peers have said that they are stopping."""
         self.tried: set[NodeId] = set()
         """Nodes that were asked whether they are there, or connected, since this one started."""
 
@@ -91,8 +96,11 @@ class Prober(Component):
             self._timed_out.add(node)
         self._pinged.pop(session, None)
         expected = session.retiring or loop_time() - session.used_at > IDLE_SECONDS
-        if node not in self._pool.sessions and not (expected and self._members.table.is_probed(node)):
+        if node not in self._pool.sessions and session in self._stopping:
+            self._members.table.stopped(node, loop_time())
+        elif node not in self._pool.sessions and not (expected and self._members.table.is_probed(node)):
             self._members.table.lost(node, loop_time())
+        self._stopping.discard(session)
 
     def heard(self, session: Session) -> None:
         """Note that a message came from a peer."""
@@ -196,7 +204,22 @@ class Prober(Component):
             there = reply.reached and is_proven_alive(ask.target, self._config.network, nonce, reply.proof)
             self._members.table.helped(ask.target, reached=there)
 
+    async def say_goodbye(self) -> None:
+        """Tell the connected nodes that this node is stopping."""
+
+        async def tell(session: Session) -> None:
+            with suppress_and_log(CapsaError, reason="That node notices by itself that this node is gone."):
+                await session.call(Stopping(), timeout=_GOODBYE_SECONDS)
+
+        await concurrently(map(tell, list(self._pool.sessions.values())))
+
     # --- answering
+
+    async def note_stopping(self, session: Session, message: Stopping, payload: memoryview) -> Answer:
+        """Remember that a peer is stopping. It still answers, and so counts as gone only when its session ends."""
+        if not session.closed:
+            self._stopping.add(session)
+        return ProbePong(), ()
 
     async def answer(self, session: Session, message: ProbePing, payload: memoryview) -> Answer:
         """Answer a ping with rumours about other nodes' liveness, and with a signature if it contains a nonce."""

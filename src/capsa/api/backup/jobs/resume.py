@@ -323,7 +323,7 @@ async def resume_backup(
             f"{backup.shown.computer} ran commands before or after this backup, which are not run here."
             + at_terminal("Give --before and --after to `capsa backup` again.")
         )
-    notes += [one.message for one in find_overlaps(connection, [stored_path])]
+    notes += [one.message for one in await find_overlaps(connection, [stored_path])]
     await copy_settings(connection, current_targets)
     if backup.is_unscheduled:
         return _with_notes(Resumption(stored_path, str(place), "", ()), notes)

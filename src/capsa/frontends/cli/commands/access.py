@@ -2,41 +2,47 @@
 
 The node does not have to be running. `access add` exits with status 7 if the name is taken, or if the access key could
 write to a folder that overlaps a backup. The permission `lock` needs `--longest-lock`. `access remove` also aborts the
-key's running uploads.
+key's running uploads. It exits with status 4 if a host has not confirmed the removal of a
+[shared key](cluster.md#shared-access-keys).
 
 JSON: a line for each access key, with `name, id, folder` (null for all folders),
-`can[], created, expires, longest_lock` (in seconds). `add` also prints `secret`, and the addresses `s3` and `dav` (each
-null if it is off).
+`can[], created, expires, longest_lock` (in seconds) and `shared`. `add` also prints `secret`, and the addresses `s3`
+and `dav` (each null if it is off). `remove` also prints `unconfirmed[]`, the hosts that have not confirmed.
 """
 
 from __future__ import annotations
 
 from argparse import SUPPRESS, ArgumentParser, Namespace
+from contextlib import suppress
+from dataclasses import replace
 from typing import Final
 from urllib.parse import quote
 
 from msgspec.structs import asdict
 
-from capsa.api.home.connection import connect_home
+from capsa.api.home.connection import CommandContext, connect_home
 from capsa.api.home.folder import DataDirectory
-from capsa.api.keystore.unattended import can_open_unattended
+from capsa.api.keystore.unattended import can_open_unattended, open_unattended
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.view.access_keys import AccessKeys, add_access_key, new_access_key
+from capsa.api.view.shared_keys import Spread, add_shared_key, describe_unconfirmed, list_shared_keys, remove_shared_key
 from capsa.core.access import AccessKey, KeyFacts, Right, parse_rights
 from capsa.core.text.quantities import show_seconds
 from capsa.core.text.times import show_deadline
+from capsa.errors import CapsaError, LockedError, NotFoundError
+from capsa.frontends.cli.exits import Exit
 from capsa.frontends.cli.homes import home_root
-from capsa.frontends.cli.options import add_common
-from capsa.frontends.cli.output import Json, Screen
-from capsa.frontends.cli.start import report_unresponsive_node
+from capsa.frontends.cli.options import add_common, add_passphrase_options
+from capsa.frontends.cli.output import Json, Screen, safe_line
+from capsa.frontends.cli.start import connect_command, report_unresponsive_node
 from capsa.frontends.http.server import S3, WEBDAV
 from capsa.frontends.s3.setup import BUCKET_RULE, is_bucket_name, lines_to_paste
 
 EXPLANATION: Final = (
     "An access key lets a program reach one folder, or all folders, through S3 ('capsa up --s3'), WebDAV ('capsa up "
-    "--dav') and the file routes of the HTTP API. An access key is valid only on this computer. Folders that capsa "
-    "backs up are read-only for programs, so capsa refuses to create a key that could write to a folder that overlaps "
-    "a backup.\n\n"
+    "--dav') and the file routes of the HTTP API. An access key is valid only on this computer, unless you create it "
+    "with --shared. Folders that capsa backs up are read-only for programs, so capsa refuses to create a key that "
+    "could write to a folder that overlaps a backup.\n\n"
     "Without the delete permission, a program cannot destroy data: overwriting a file adds a version, and deleting a "
     "file only hides it. 'capsa bin list' shows the hidden files, and 'capsa rm -r --hidden' frees their space. "
     "Renaming also needs the delete permission, so grant it for a drive in Finder or Explorer.\n\n"
@@ -44,7 +50,8 @@ EXPLANATION: Final = (
     "disks, and you cannot remove them before the period ends. --longest-lock limits that period.\n\n"
     "'access add' shows the secret key only once, together with the settings for rclone, restic and the AWS "
     "tools.\n\n"
-    "'access remove' revokes an access key immediately."
+    "'access remove' revokes an access key immediately. For a shared key, it names the hosts that have not confirmed "
+    "that. A removed key can never be restored."
 )
 EXAMPLES: Final = (
     ("capsa access add restic --folder backups", "create an access key that can read and add files in one folder"),
@@ -56,6 +63,7 @@ EXAMPLES: Final = (
         "capsa access add nas --folder vault --can read,add,lock --longest-lock 90d",
         "create an access key that can set retention periods of up to 90 days",
     ),
+    ("capsa access add app --folder films --shared", "create an access key that is valid on all your hosts"),
     ("capsa access list", "list the access keys, without their secrets"),
     ("capsa access remove restic", "revoke an access key; the files that it stored are kept"),
 )
@@ -89,37 +97,97 @@ def _add_add(parser: ArgumentParser) -> None:
     parser.add_argument(
         "--longest-lock", metavar="TIME", help="the longest retention period that the lock permission allows"
     )
+    parser.add_argument("--shared", action="store_true", help="make the key valid on all your hosts, not only this one")
+    add_passphrase_options(parser)
 
 
 def _add_remove(parser: ArgumentParser) -> None:
     parser.add_argument("name", metavar="NAME", help="the name or id of the access key")
+    add_passphrase_options(parser)
 
 
-async def main(options: Namespace, screen: Screen) -> None:
+async def main(options: Namespace, screen: Screen) -> Exit:
     """Create, list or revoke access keys."""
     home = DataDirectory.open(home_root(options))
-    keys, now = AccessKeys(home.root), SystemClock().now()
+    if options.action == "remove":
+        return await _remove(home, options, screen)
     if options.action == "add":
-        rights, limits = parse_rights(options.can), {"expires": options.expires, "longest_lock": options.longest_lock}
-        key = new_access_key(options.name, options.folder, rights, **limits, now=now, entropy=SystemEntropy())
-        async with connect_home(home.root, on_silent=report_unresponsive_node) as connection:
-            warnings = await add_access_key(connection, key)
-            stays_unlocked = await can_open_unattended(connection)
-        _show_new(home, key, screen)
-        if not stays_unlocked:
-            screen.note("Programs are refused while your keys are locked: see 'capsa unlock --unattended'.")
-        for warning in warnings:
-            screen.warn(warning)
-    elif options.action == "remove":
-        key = keys.remove(options.name)
-        screen.document(_as_json(key))
-        screen.say(f"The access key {key.name} is removed. The files that it stored are kept.")
+        await _add(home, options, screen)
     else:
-        for key in (found := keys.all()):
-            screen.document(_as_json(key))
-            screen.result(f"{key.id}  {key.name}: {_allowed(key, now)}")
-        if not found:
-            screen.note("There are no access keys. 'capsa access add' creates one.")
+        await _list(home, screen)
+    return Exit.DONE
+
+
+async def _add(home: DataDirectory, options: Namespace, screen: Screen) -> None:
+    key = new_access_key(
+        options.name,
+        options.folder,
+        parse_rights(options.can),
+        expires=options.expires,
+        longest_lock=options.longest_lock,
+        shared=options.shared,
+        now=SystemClock().now(),
+        entropy=SystemEntropy(),
+    )
+    async with connect_command(options, keys=key.is_shared, members=key.is_shared) as connection:
+        if key.is_shared:
+            added = await add_shared_key(connection, key)
+            warnings = list(added.warnings)
+            if added.unconfirmed:
+                warnings.append(f"These hosts get the key when they answer again: {', '.join(added.unconfirmed)}.")
+        else:
+            warnings = await add_access_key(await _unlocked_if_possible(connection), key)
+        stays_unlocked = await can_open_unattended(connection)
+    _show_new(home, key, screen)
+    if not stays_unlocked:
+        screen.note("Programs are refused while your keys are locked: see 'capsa unlock --unattended'.")
+    for warning in warnings:
+        screen.warn(safe_line(warning))
+
+
+async def _unlocked_if_possible(connection: CommandContext) -> CommandContext:
+    with suppress(LockedError):
+        return replace(connection, opened=await open_unattended(connection))
+    return connection
+
+
+async def _remove(home: DataDirectory, options: Namespace, screen: Screen) -> Exit:
+    try:
+        removal = Spread(AccessKeys(home.root).remove(options.name), unconfirmed=())
+    except NotFoundError:
+        async with connect_command(options, keys=True, members=True) as connection:
+            removal = await remove_shared_key(connection, options.name)
+    screen.document({**_as_json(removal.key), "unconfirmed": removal.unconfirmed})
+    screen.say(f"The access key {removal.key.name} is removed. The files that it stored are kept.")
+    if removal.unconfirmed:
+        screen.warn(safe_line(f"{describe_unconfirmed(removal)} Repeat this command to ask them again."))
+        return Exit.FEWER_COPIES
+    if not removal.key.is_shared and any(key.is_called(options.name) for key in await _read_shared(home, screen)):
+        screen.warn("A shared access key has the same name, and is still valid. Repeat this command to remove it too.")
+    return Exit.DONE
+
+
+async def _list(home: DataDirectory, screen: Screen) -> None:
+    keys, now = AccessKeys(home.root), SystemClock().now()
+    for key in (found := [*keys.all(), *await _read_shared(home, screen)]):
+        screen.document(_as_json(key))
+        screen.result(f"{key.id}  {key.name}: {_allowed(key, now)}")
+        if keys.is_noted(key.id):
+            screen.warn(
+                f"The removal of {key.name} was lost with a host, so other hosts may accept it. Remove it again."
+            )
+    if not found:
+        screen.note("There are no access keys. 'capsa access add' creates one.")
+
+
+async def _read_shared(home: DataDirectory, screen: Screen) -> list[AccessKey]:
+    """Return the shared access keys, or say why they cannot be read. This never asks for a passphrase."""
+    try:
+        async with connect_home(home.root, on_silent=report_unresponsive_node) as connection:
+            return await list_shared_keys(replace(connection, opened=await open_unattended(connection)))
+    except CapsaError as error:
+        screen.note(f"Shared access keys, if you have any, were not looked at. {error.message}")
+        return []
 
 
 def _show_new(home: DataDirectory, key: AccessKey, screen: Screen) -> None:
@@ -150,7 +218,8 @@ def _allowed(key: AccessKey, now: float) -> str:
     rights = ", ".join(right for right in Right if right in key.rights)
     lock = f" for up to {show_seconds(key.longest_lock)}" if key.longest_lock else ""
     end = f", {'until' if key.expires > now else 'but expired at'} {show_deadline(key.expires)}" if key.expires else ""
-    return f"can {rights}{lock} in {key.folder or 'all folders'}{end}"
+    hosts = " on all your hosts" if key.is_shared else ""
+    return f"can {rights}{lock} in {key.folder or 'all folders'}{hosts}{end}"
 
 
 def _as_json(key: AccessKey) -> Json:

@@ -13,8 +13,8 @@ With `--again`, `join` uses the existing data directory and its keys, for [a mem
 out](recovery.md#if-a-member-is-locked-out). It exits with status 6 unless the inviter's node then accepts the computer.
 It cannot undo the revocation of a computer, or a revocation by the leader.
 
-JSON: the same fields as `init`; with `--kit`, `owner, network, node, files, answered, warnings[]`; with `--again`, only
-`admitted`
+JSON: the same fields as `init`; with `--kit`, `owner, network, node, files, answered, warnings[], access_keys[]`;
+with `--again`, only `admitted`
 """
 
 from __future__ import annotations

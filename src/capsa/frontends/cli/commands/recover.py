@@ -5,7 +5,8 @@ computer still answers, or if another computer has already replaced it. The reco
 cases. In an existing data directory, `--replaces` needs neither the recovery words nor a card. See also
 [Recovery](recovery.md).
 
-JSON: `owner, node, network, files, answered, warnings[], complete, missing[], damaged_snapshots[], replaced, backups`.
+JSON: `owner, node, network, files, answered, warnings[], complete, missing[], damaged_snapshots[], replaced, backups`,
+and `access_keys[]`, the names of the inherited shared access keys.
 `backups` has the form that [`resume`](#resume) lists. If you give neither the words nor a card, only `replaced` and
 `backups` are printed.
 """
@@ -191,7 +192,13 @@ def show_recovered(home: RecoveredHome, screen: Screen, *, with_ids: bool) -> No
 
 def recovered_as_json(home: RecoveredHome) -> dict[str, object]:
     """Return the JSON fields that `recover` and `join --kit` have in common."""
-    return {**ids_of(home), "files": home.files, "answered": home.answered, "warnings": home.warnings}
+    return {
+        **ids_of(home),
+        "files": home.files,
+        "answered": home.answered,
+        "warnings": home.warnings,
+        "access_keys": home.access_keys,
+    }
 
 
 async def _recover(recovery: Recovery, replaces: str | None, screen: Screen, *, verbose: bool) -> Exit:

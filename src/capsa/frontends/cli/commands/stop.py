@@ -15,8 +15,9 @@ from capsa.frontends.cli.start import report_unresponsive_node
 from capsa.frontends.service.homes import installed_service
 
 EXPLANATION: Final = (
-    "The node gets up to five seconds to finish its current writes. The command returns when the data directory is no "
-    "longer in use. If this interrupts a 'capsa put' or 'capsa get', run that command again to continue."
+    "Running HTTP, S3 and WebDAV requests get 15 seconds to finish (shutdown_timeout in capsa.toml). The node then "
+    "gets up to five seconds to finish its current writes. The command returns when the data directory is no longer "
+    "in use. If this interrupts a 'capsa put' or 'capsa get', run that command again to continue."
 )
 EXAMPLES: Final = (
     ("capsa stop", "stop the node, however it was started"),

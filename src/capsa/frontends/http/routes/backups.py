@@ -120,7 +120,8 @@ async def begin_backup(call: Call, body: NewBackup) -> BegunBackup:
     """Schedule an hourly backup of a local folder."""
     connection = await call.connection()
     stored_path = await add_backup(connection, body.path, keep_all=body.keep_all)
-    return BegunBackup(stored_path, tuple(one.message for one in find_overlaps(connection, [stored_path])))
+    overlaps = await find_overlaps(connection, [stored_path])
+    return BegunBackup(stored_path, tuple(one.message for one in overlaps))
 
 
 @routes.add("POST", f"{_BACKUPS}/run", status=202, local=True)

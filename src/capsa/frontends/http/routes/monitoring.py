@@ -1,4 +1,4 @@
-"""Routes for monitoring: `/healthz`, and `/metrics` in the text format 0.0.4 of Prometheus."""
+"""Routes for monitoring: `/healthz`, `/readyz`, and `/metrics` in the text format 0.0.4 of Prometheus."""
 
 from __future__ import annotations
 
@@ -11,7 +11,9 @@ from starlette.responses import PlainTextResponse, Response
 from capsa import __version__
 from capsa.api.health.figures import Figures
 from capsa.core.health.files import Safety
+from capsa.core.health.readiness import EXPELLED
 from capsa.errors import CapsaError, UnreachableError
+from capsa.frontends.http.draining import READINESS_PATH, readiness_response
 from capsa.frontends.http.operations import Call, Routes
 
 _HEALTH_SECONDS: Final = 5
@@ -29,7 +31,7 @@ routes = Routes()
 async def get_health(call: Call) -> Response:
     """Check whether the node can serve requests.
 
-    If it cannot, the response has status 503 and a reason, such as a failed disk.
+    If it cannot, the response has status 503 and a reason, such as a failed disk, or that the host was revoked.
     """
     try:
         async with asyncio.timeout(_HEALTH_SECONDS):
@@ -38,9 +40,21 @@ async def get_health(call: Call) -> Response:
         raise UnreachableError("The node does not answer.", "Restart it if this lasts.") from None
     except CapsaError as error:
         raise UnreachableError(error.message, error.hint) from None
+    if failure == EXPELLED:
+        raise UnreachableError(failure, "Use another host.")
     if failure:
         raise UnreachableError(f"Nothing new is stored: {failure}", "Check the disk, then restart the node.")
     return PlainTextResponse("ok\n", headers={"cache-control": "no-store"})
+
+
+@routes.add("GET", READINESS_PATH, gives="text/plain", open=True)
+async def get_readiness(call: Call) -> Response:
+    """Check whether a load balancer should send requests to this host.
+
+    If it should not, the response has status 503, and only the node's log gives the reason. The S3 server answers this
+    request too.
+    """
+    return readiness_response(is_ready=await call.request.app.state.gateway.is_ready())
 
 
 @routes.add("GET", "/metrics", gives="text/plain")

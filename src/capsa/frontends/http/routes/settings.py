@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import asdict
 
+from capsa.api.backup.overlaps import find_shared_keys
 from capsa.api.desktop.passphrase import (
     Place,
     allow_unattended,
@@ -19,10 +21,11 @@ from capsa.api.desktop.preferences import NewPreferences, Preferences, change_pr
 from capsa.api.health.alerts import send_test
 from capsa.api.members.choices import CopyPolicy
 from capsa.api.view.access_keys import AccessKeys, add_access_key, new_access_key
+from capsa.api.view.shared_keys import describe_unconfirmed, remove_shared_key
 from capsa.api.web.endpoint import saved_address
 from capsa.core.access import KeyFacts, Right
 from capsa.core.health.alerts import Service
-from capsa.errors import UsageError
+from capsa.errors import LockedError, NotFoundError, UnreachableError, UsageError
 from capsa.frontends.http.operations import Call, Confidential, Routes
 
 _SETTINGS: Final = "/api/v1/settings"
@@ -171,8 +174,11 @@ async def forbid_node_to_unlock(call: Call) -> None:
 
 @routes.add("GET", f"{_SETTINGS}/keys", local=True)
 async def list_program_keys(call: Call) -> ProgramKeys:
-    """List the access keys."""
-    return ProgramKeys(tuple(map(KeyFacts.of, AccessKeys(call.root).all())))
+    """List the access keys. The shared keys are left out while your keys are locked."""
+    keys = AccessKeys(call.root).all()
+    with suppress(LockedError):
+        keys += await find_shared_keys(await call.connection())
+    return ProgramKeys(tuple(map(KeyFacts.of, keys)))
 
 
 @routes.add("POST", f"{_SETTINGS}/keys", status=201, local=True)
@@ -193,5 +199,14 @@ async def make_program_key(call: Call, body: WantedKey) -> MadeKey:
 
 @routes.add("DELETE", f"{_SETTINGS}/keys/{{name}}", local=True)
 async def remove_program_key(call: Call) -> KeyFacts:
-    """Remove an access key, given by its name or id."""
-    return KeyFacts.of(await asyncio.to_thread(AccessKeys(call.root).remove, call.request.path_params["name"]))
+    """Remove an access key, given by its name or id.
+
+    If a host has not confirmed the removal of a shared key, the status is 503. The key is removed nevertheless.
+    """
+    name = call.request.path_params["name"]
+    with suppress(NotFoundError):
+        return KeyFacts.of(await asyncio.to_thread(AccessKeys(call.root).remove, name))
+    removal = await remove_shared_key(await call.connection(), name)
+    if removal.unconfirmed:
+        raise UnreachableError(f"The access key {removal.key.name} is removed. {describe_unconfirmed(removal)}")
+    return KeyFacts.of(removal.key)

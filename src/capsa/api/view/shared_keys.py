@@ -1,0 +1,68 @@
+"""Add, list and remove shared access keys, which are valid on all of the owner's hosts and need the unlocked keys."""
+
+from __future__ import annotations
+
+import asyncio
+
+from msgspec import Struct
+
+from capsa.advice import at_terminal
+from capsa.api.backup.overlaps import check_new_access_key
+from capsa.api.home.connection import CommandContext
+from capsa.api.view.access_keys import AccessKeys, check_is_new, no_such_key
+from capsa.client.shared_keys import read_shared_keys, record_key, record_removal, sync_with_hosts
+from capsa.core.access import AccessKey
+from capsa.errors import UsageError
+
+
+class Spread(Struct, frozen=True):
+    """The result of adding or removing a shared access key."""
+
+    key: AccessKey
+    unconfirmed: tuple[str, ...]
+    """The names of the owner's hosts that have not confirmed the change."""
+    warnings: tuple[str, ...] = ()
+
+
+def describe_unconfirmed(removal: Spread) -> str:
+    """Return the warning that some hosts have not confirmed the removal of a key."""
+    return (
+        f"These hosts have not confirmed the removal: {', '.join(removal.unconfirmed)}. "
+        "They may accept the key until they reach another host."
+    )
+
+
+async def list_shared_keys(connection: CommandContext) -> list[AccessKey]:
+    """Return the shared access keys that the catalog does not record as removed, the oldest first."""
+    return [one.key for one in await read_shared_keys(await connection.contents()) if not one.is_removed]
+
+
+async def add_shared_key(connection: CommandContext, key: AccessKey) -> Spread:
+    """Store a new shared access key; `RefusedError` if it overlaps a backup, or its name is taken."""
+    await sync_with_hosts(connection.link)
+    check_is_new(key, [*AccessKeys(connection.home.root).all(), *await list_shared_keys(connection)])
+    warnings = await check_new_access_key(connection, key)
+    await record_key(connection.files().recorder, key, connection.entropy)
+    return Spread(key, await sync_with_hosts(connection.link), tuple(warnings))
+
+
+async def remove_shared_key(connection: CommandContext, name: str) -> Spread:
+    """Remove the shared access key with this name or id for ever. A repeat only asks the hosts to confirm again.
+
+    Raises `NotFoundError`, and `UsageError` if two hosts have given the name to different keys at the same time.
+    """
+    await sync_with_hosts(connection.link)
+    named = [one for one in await read_shared_keys(await connection.contents()) if one.key.is_called(name)]
+    if not named:
+        raise no_such_key()
+    valid = [one.key for one in named if not one.is_removed]
+    if len(valid) > 1:
+        raise UsageError(
+            f"Several shared access keys are called {valid[0].name}: {', '.join(key.id for key in valid)}.",
+            at_terminal("Give the id instead of the name."),
+        )
+    key = valid[0] if valid else named[-1].key
+    if valid:
+        await record_removal(connection.files().recorder, key.id)
+    await asyncio.to_thread(AccessKeys(connection.home.root).note_removed, [key.id])
+    return Spread(key, await sync_with_hosts(connection.link))

@@ -1,0 +1,89 @@
+"""Read, add and remove the shared access keys in the owner's catalog (`capsa.core.shared_keys`)."""
+
+from __future__ import annotations
+
+from collections.abc import Container
+from typing import TypeVar
+
+from capsa.client.catalog.current import CurrentContents
+from capsa.client.commit.recorder import CatalogTransaction, Recorder
+from capsa.client.link import ControlClient
+from capsa.core.access import AccessKey
+from capsa.core.catalog.gaps import incomplete
+from capsa.core.catalog.pages import PageRef, Steps
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import UnionCursor
+from capsa.core.control.catalog import MembersSynced, SyncWithMembers
+from capsa.core.ids import BlockId
+from capsa.core.shared_keys import FOLDER, NONCE_SIZE, SharedKey, read_key, write_key, write_removal
+from capsa.runtime import Entropy
+
+T = TypeVar("T")
+
+
+async def read_shared_keys(contents: CurrentContents, identifier: str | None = None) -> list[SharedKey]:
+    """Return all shared access keys, removed or not, the oldest first; or only the key with the given id."""
+    paths = PathRange.under(FOLDER) if identifier is None else PathRange.only(FOLDER + identifier)
+    cursor, found = UnionCursor(contents.roots.values(), paths), []
+    while (entries := await contents.drive(cursor.next_entries())) is not None:
+        if (shared := read_key(contents.owner.keys, *entries)) is not None:
+            found.append(shared)
+    return sorted(found, key=lambda one: (one.key.created, one.key.id))
+
+
+async def check_removals_readable(contents: CurrentContents) -> None:
+    """Raise `IncompleteError` if an unreadable page of another host's catalog may contain the removal of a key.
+
+    Revoked hosts are left out, so that replacing a lost host ends the outage.
+    """
+    for device, gap in contents.gaps.items():
+        if not gap.revoked and device in contents.newest:
+            root = contents.root_of(contents.newest[device])
+            if await contents.drive(_needs_any(_visit_keys(root), contents.missing_pages)):
+                raise incomplete([gap], "Shared access keys cannot be checked now")
+
+
+def _visit_keys(root: PageRef | None) -> Steps[None]:
+    cursor = UnionCursor([root], PathRange.under(FOLDER))
+    while (yield from cursor.next_entries()) is not None:
+        pass
+
+
+def _needs_any(steps: Steps[T], pages: Container[BlockId]) -> Steps[bool]:
+    """Run an operation on a tree until it asks for one of the given pages; return whether it did."""
+    try:
+        wanted = next(steps)
+        while wanted.id not in pages:
+            wanted = steps.send((yield wanted))
+    except StopIteration:
+        return False
+    return True
+
+
+async def record_key(recorder: Recorder, key: AccessKey, entropy: Entropy) -> None:
+    """Commit a new shared access key to the catalog."""
+
+    async def add(transaction: CatalogTransaction) -> None:
+        owner, nonce = recorder.owner.keys, entropy.take(NONCE_SIZE)
+        transaction.entries.append(write_key(owner, key, nonce, transaction.next_dot, transaction.lamport))
+        await transaction.publish()
+
+    await recorder.transact(add)
+
+
+async def record_removal(recorder: Recorder, identifier: str) -> None:
+    """Commit the removal of a shared access key to the catalog."""
+
+    async def add(transaction: CatalogTransaction) -> None:
+        transaction.entries.append(write_removal(identifier, transaction.next_dot, transaction.lamport))
+        await transaction.publish()
+
+    await recorder.transact(add)
+
+
+async def sync_with_hosts(link: ControlClient) -> tuple[str, ...]:
+    """Exchange catalog heads with all reachable nodes; return the names of the owner's hosts that did not take part.
+
+    The other hosts have saved this host's newest head when this returns.
+    """
+    return tuple(one.called for one in (await link.ask(SyncWithMembers(), MembersSynced)).silent)

@@ -1,0 +1,147 @@
+"""Several hosts behind one address: shared access keys, readiness, and a host that was revoked or has left."""
+
+from __future__ import annotations
+
+from base64 import b64encode
+
+import pytest
+
+import capsa
+from capsa.api.web.endpoint import read_token
+from tests.frontends.cli.inprocess import run, run_well
+from tests.frontends.cli.networks import until
+from tests.frontends.http.conftest import Site
+from tests.frontends.s3.conftest import ALL, Program, answer_of, code_of, up
+from tests.frontends.s3.hosts import ask, cluster
+
+pytestmark = pytest.mark.full
+FILE = "/api/v1/files/films/one"
+
+
+def shared_key(host, name="app"):
+    return run_well(host.home, "access", "add", name, "--all-folders", "--shared", *ALL).last
+
+
+def statuses(host, key):
+    """Return the statuses of reading one object through S3, WebDAV, and HTTP with both ways to log in."""
+    basic = "Basic " + b64encode(f"{key['id']}:{key['secret']}".encode()).decode()
+    return [
+        host.program(key).ask("GET", "/films/one").status,
+        ask(host.node.dav, "/films/one", authorization=basic).status,
+        ask(host.node.http, FILE, authorization=f"Bearer {key['secret']}").status,
+        ask(host.node.http, FILE, authorization=basic).status,
+    ]
+
+
+def store_film(host, key):
+    s3 = host.program(key).s3
+    s3.create_bucket(Bucket="films")
+    s3.put_object(Bucket="films", Key="one", Body=b"film")
+
+
+def test_a_shared_key_works_on_all_hosts_until_any_of_them_removes_it(tmp_path):
+    with cluster(tmp_path, 2, copies=1) as hosts:
+        first, second = hosts
+        key, local = shared_key(first), run_well(first.home, "access", "add", "local", "--all-folders").last
+        store_film(second, key)
+        assert statuses(first, key) == statuses(second, key) == statuses(first, local) == [200] * 4
+        assert statuses(second, local) == [403, 401, 401, 401]
+        assert statuses(second, {**key, "secret": local["secret"]}) == [403, 401, 401, 401]
+        for signature in ("s3", "s3v4"):
+            first.node.stop()
+            client = first.up().program(key).client(signature_version=signature)
+            link = client.generate_presigned_url("get_object", {"Bucket": "films", "Key": "one"})
+            assert first.program(key).send("GET", link).body == b"film"
+        assert [(one["name"], one["shared"]) for one in run_well(second.home, "access", "list").documents] == [
+            ("app", True)
+        ]
+        assert run(second.home, "access", "add", "APP", "--all-folders").code == 7
+
+        assert hosts.add("--replaces", "")["access_keys"] == ["app"]
+        assert statuses(hosts[2], key) == statuses(first, key) == [200] * 4
+        assert run_well(hosts[2].home, "access", "remove", "app").last["unconfirmed"] == []
+        for host in hosts:
+            assert set(statuses(host, key)) <= {401, 403}
+        assert statuses(first, shared_key(second)) == [200] * 4
+        assert set(statuses(first, key)) <= {401, 403}
+
+
+def test_a_host_that_missed_a_removal_is_named_and_refuses_the_key_from_its_first_request_on(tmp_path):
+    with cluster(tmp_path, 2, copies=1) as (first, second):
+        store_film(first, key := shared_key(first))
+        assert statuses(second, key) == [200] * 4
+        second.node.stop()
+        removal = run(first.home, "access", "remove", "app")
+        assert (removal.code, removal.last["unconfirmed"]) == (4, ["store2"])
+        assert "store2" in removal.stderr
+        assert not first.is_ready()
+        assert code_of(second.up().program(key).ask("GET", "/films/one")) == (403, "InvalidAccessKeyId")
+        assert run_well(first.home, "access", "remove", "app").last["unconfirmed"] == []
+
+
+@pytest.mark.parametrize("frontend", ["s3", "http"])
+def test_an_upload_is_not_stored_if_another_host_removes_its_key_meanwhile(tmp_path, frontend):
+    with cluster(tmp_path, 2, copies=1) as (first, second):
+        store_film(first, key := shared_key(first))
+        program = Program(first.home, getattr(first.node, frontend), key=key)
+        path, headers = "/api/v1/files/films/two", {"authorization": f"Bearer {key['secret']}"}
+        if frontend == "s3":
+            path, headers = "/films/two", program.sign("PUT", "/films/two")
+        connection = program.connect()
+        connection.request("PUT", path, None, {**headers, "content-length": "2", "expect": "100-continue"})
+        assert connection.sock.recv(25).startswith(b"HTTP/1.1 100")
+        run_well(second.home, "access", "remove", "app")
+        connection.send(b"ab")
+        assert answer_of(connection).status == 403
+        connection.close()
+        assert run(first.home, "info", "films/two").code == 3
+
+
+@pytest.mark.parametrize("way", ["revoked", "left"])
+def test_a_former_host_refuses_programs_but_not_its_owner(tmp_path, way):
+    with cluster(tmp_path, 2, copies=1) as (first, second):
+        store_film(second, key := shared_key(first))
+        local = run_well(second.home, "access", "add", "local", "--all-folders").last
+        assert statuses(second, key) == [200] * 4
+        if way == "left":
+            run_well(second.home, "leave", "--now", "--yes")
+        else:
+            run_well(first.home, "revoke", second.node.node, "--yes")
+        until(lambda: ask(second.node.http, "/healthz").status == 503)
+        assert statuses(second, key) == statuses(second, local) == [503] * 4
+        assert second.program(key).ask("DELETE", "/films/one").status == 503
+        assert ask(second.node.http, FILE, "DELETE", authorization=f"Bearer {read_token(second.home)}").status == 503
+        assert not second.is_ready()
+        assert Site(second.home, second.node.http).local("GET", "/files/films/one").body == b"film"
+        assert first.is_ready()
+
+
+def test_a_locked_host_is_not_ready_and_sends_shared_keys_elsewhere(tmp_path):
+    home, passphrase = tmp_path / "ann", {"CAPSA_PASSPHRASE": "correct horse battery"}
+    capsa.create_home(home, name="Ann", copies=0, passphrase=passphrase["CAPSA_PASSPHRASE"])
+    words = ("access", "add", "app", "--all-folders", "--shared")
+    assert run(home, *words).code == 9
+    key = run(home, *words, environment=passphrase).last
+    assert not any(key["secret"].encode() in file.read_bytes() for file in home.rglob("*") if file.is_file())
+    listing = run_well(home, "access", "list")
+    assert not listing.documents and "Shared access keys" in listing.stderr
+    assert run(home, "access", "remove", "app").code == 9
+    with up(home) as node:
+        program = Program(home, node.s3, key=key)
+        for command, status, text in (
+            (None, 503, b"not ready\n"),
+            ("unlock", 200, b"ready\n"),
+            ("lock", 503, b"not ready\n"),
+        ):
+            assert not command or run(home, command, environment=passphrase).code == 0
+            answers = [ask(url, "/readyz") for url in (node.s3, node.http)]
+            assert [(one.status, one.body) for one in answers] == [(status, text)] * 2
+            assert program.ask("GET", "/").status == status
+    assert "not ready, because its keys are locked" in node.log.read_text()
+
+
+def test_a_bucket_may_be_called_readyz(program):
+    program.s3.create_bucket(Bucket="readyz")
+    assert b"<Name>readyz</Name>" in program.ask("GET", "/readyz").body
+    assert program.send("HEAD", "/readyz").status == 200
+    assert program.send("GET", "/readyz?list-type=2").status == 403
