@@ -12,7 +12,7 @@ from capsa.net.dialler import AT_ONCE_MAX, RELAY_SECONDS, SAME_COST_SECONDS, STA
 from capsa.net.identity import SharedSecret
 from capsa.net.pool import HANDSHAKE_TIMEOUT_SECONDS, Pool
 from capsa.net.session import Session
-from capsa.platform.machine.interfaces import HOSTS_MAX
+from capsa.platform.machine.own_addresses import HOSTS_MAX
 from capsa.testing.sessions import MESSAGES, echo
 from capsa.testing.world.loop import run
 from tests.net.cast import NETWORK, SECRET, CountedEntropy, device, make_pool, ping, running

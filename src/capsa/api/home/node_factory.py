@@ -34,7 +34,7 @@ from capsa.net.transports.urls import WILDCARDS
 from capsa.node.app import Node
 from capsa.node.blocks.pause import MachineProbe
 from capsa.node.settings import RELAY, REPAIR_AFTER_SECONDS, REPAIR_PERCENT, NodeConfig, Timing
-from capsa.platform.machine.interfaces import own_hosts, routed_hosts
+from capsa.platform.machine.own_addresses import own_hosts, routed_hosts
 from capsa.platform.sockets import listen_tcp
 from capsa.stores.bucket.base import FOLDER, Bucket
 from capsa.stores.compaction import COMPACTION_RATE

@@ -40,7 +40,7 @@ from capsa.core.text.times import moment
 from capsa.errors import RefusedError, UsageError
 
 _CARD_ADDRESSES_MAX = 48
-"""The maximum number of addresses on a new contact card. So many of the greatest length fit into `CARD_SIZE_MAX`."""
+"""The maximum number of addresses on a new contact card. Even the longest then fit into `CARD_SIZE_MAX`."""
 _SEED_SIZE = 32
 
 

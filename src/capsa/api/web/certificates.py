@@ -24,7 +24,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from msgspec import Struct
 
-from capsa.platform.machine.interfaces import own_hosts
+from capsa.platform.machine.own_addresses import own_hosts
 from capsa.runtime import Clock
 from capsa.stores.ownership import write_file
 

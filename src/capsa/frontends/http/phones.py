@@ -21,7 +21,7 @@ from capsa.core.text.quantities import parse_duration
 from capsa.core.text.times import moment
 from capsa.errors import RefusedError, UsageError
 from capsa.frontends.http.tls import make_context
-from capsa.platform.machine.interfaces import own_hosts
+from capsa.platform.machine.own_addresses import own_hosts
 
 _log = logging.getLogger(__name__)
 PORT: Final = 4749

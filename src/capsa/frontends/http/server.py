@@ -25,7 +25,7 @@ from capsa.api.web.endpoint import listen_for_http, save_address, saved_address
 from capsa.errors import UsageError
 from capsa.frontends.http.tls import certificate_of, make_context
 from capsa.installation import how_to_add
-from capsa.platform.machine.interfaces import own_hosts
+from capsa.platform.machine.own_addresses import own_hosts
 from capsa.platform.sockets import wait_for_connection
 
 _log = logging.getLogger(__name__)

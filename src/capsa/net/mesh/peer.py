@@ -31,7 +31,7 @@ from capsa.net.tls import TlsFiles
 from capsa.net.transports.table import TransportTable, parse_url
 from capsa.net.transports.urls import expand_wildcards, has_wildcard
 from capsa.platform.entropy import SystemEntropy
-from capsa.platform.machine.interfaces import own_hosts
+from capsa.platform.machine.own_addresses import own_hosts
 from capsa.runtime import Entropy, concurrently, wait_uncancelled
 from capsa.suppression import log_suppressed, suppress_and_log
 

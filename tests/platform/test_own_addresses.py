@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import psutil
 import pytest
 
-from capsa.platform.machine.interfaces import (
+from capsa.platform.machine.own_addresses import (
     HOSTS_MAX,
     InterfaceAddress,
     choose_hosts,
