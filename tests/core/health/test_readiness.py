@@ -14,6 +14,7 @@ from capsa.core.health.readiness import Unreadiness, find_unreadiness
         (Standing(), None),
         (Standing(other_hosts=2, alive_nodes=1), None),
         (Standing(other_hosts=2), Unreadiness.CUT_OFF),
+        (Standing(other_hosts=4, alive_nodes=1, lacks_quorum=True), Unreadiness.CUT_OFF),
         (Standing(is_caught_up=False), Unreadiness.CATCHING_UP),
         (Standing(has_bad_disk=True), Unreadiness.DISK),
         (Standing(is_expelled=True, other_hosts=2), Unreadiness.EXPELLED),

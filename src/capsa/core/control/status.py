@@ -217,6 +217,8 @@ class Standing(Message, frozen=True, array_like=True):
     """The number of the owner's other computers."""
     alive_nodes: Count = 0
     """The number of other nodes that answer, whoever owns them."""
+    lacks_quorum: bool = False
+    """Whether the node requires a quorum, and the hosts that are online are none."""
 
 
 class Examine(Message, frozen=True, array_like=True):

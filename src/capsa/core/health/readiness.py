@@ -26,8 +26,8 @@ def find_unreadiness(standing: Standing, *, is_locked: bool, has_catalog: bool) 
 
     `has_catalog` says that the host has just read the owner's catalog, including the shared access keys.
 
-    A host that reaches any node is not cut off, because every node passes on the changes of the owner's other hosts. An
-    owner's only host is never cut off, because nothing changes without it.
+    Unless it requires a quorum, a host that reaches any node is not cut off, because every node passes on the changes
+    of the owner's other hosts. An owner's only host is never cut off, because nothing changes without it.
     """
     if standing.is_stopping:
         return Unreadiness.STOPPING
@@ -37,7 +37,7 @@ def find_unreadiness(standing: Standing, *, is_locked: bool, has_catalog: bool) 
         return Unreadiness.DISK
     if is_locked:
         return Unreadiness.LOCKED
-    if standing.other_hosts and not standing.alive_nodes:
+    if standing.lacks_quorum or (standing.other_hosts and not standing.alive_nodes):
         return Unreadiness.CUT_OFF
     if not standing.is_caught_up or not has_catalog:
         return Unreadiness.CATCHING_UP

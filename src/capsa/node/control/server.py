@@ -246,6 +246,7 @@ class CommandHandlers(Component):
             is_caught_up=members.admitted and gossiper.is_caught_up,
             other_hosts=len(members.other_computers()),
             alive_nodes=sum(view.state is NodeState.ALIVE for view in members.views()),
+            lacks_quorum=self._peers.quorum.find_fault() is not None,
         ), ()
 
     async def _describe_waits(self, session: Session, message: DescribeWaits, payload: memoryview) -> Answer:
