@@ -25,6 +25,7 @@ from capsa.frontends.cli.logs.setup import end_logging, start_logging
 from capsa.frontends.cli.output import OutputClosedError, Screen
 from capsa.frontends.cli.runner import LoopErrorHandler
 from capsa.frontends.http.server import S3, WEBDAV, HttpServer
+from capsa.frontends.request_metrics import NODE_REQUESTS, RequestMetrics
 from capsa.platform.limits import share_one_heap
 from capsa.platform.privacy import how_to_make_private, is_readable_by_others
 from capsa.platform.processes import restart
@@ -123,6 +124,7 @@ def run_in_foreground(
         # With a heap for each thread, the buffers for a bucket would take 90 MB more.
         share_one_heap()
     start_logging(remembered)
+    NODE_REQUESTS.set(RequestMetrics())
     try:
         with ShutdownWatchdog(partial(_end_at_once, again)) as deadline, ExitStack() as listening:
             servers: dict[str, HttpServer] = {}

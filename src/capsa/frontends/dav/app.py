@@ -29,6 +29,7 @@ from capsa.frontends.dav.requests import DavError
 from capsa.frontends.dav.scratch import Scratch
 from capsa.frontends.http.access import find_key
 from capsa.frontends.http.serving import answer
+from capsa.frontends.request_metrics import OPERATION, OTHER, requests_of_node
 from capsa.runtime import loop_time
 
 _log = logging.getLogger(__name__)
@@ -67,7 +68,8 @@ That client reports them as "no such file", but 424 as "resource busy" (`transla
 async def serve(root: Path, listener: socket.socket, tls: ssl.SSLContext | None, end_seconds: int) -> None:
     """Serve WebDAV for a data directory until cancelled. Running requests then get `end_seconds` to finish."""
     async with GatewayClient(root) as gateway:
-        await answer(DavApp(gateway, settings_or_defaults(root).http_hosts or ()), listener, tls, end_seconds)
+        app = requests_of_node().measuring("dav", DavApp(gateway, settings_or_defaults(root).http_hosts or ()))
+        await answer(app, listener, tls, end_seconds)
 
 
 class DavApp:
@@ -79,6 +81,7 @@ class DavApp:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request = Request(scope, receive)
+        scope[OPERATION] = request.method if request.method in ("OPTIONS", *METHODS) else OTHER
         try:
             response = await self._answer(request)
         except CapsaError as error:

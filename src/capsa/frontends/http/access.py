@@ -24,6 +24,7 @@ from capsa.frontends.http.logins import Logins
 from capsa.frontends.http.operations import CHECK_HOST, LOCAL, PROGRAM
 from capsa.frontends.http.problems import problem, refuse
 from capsa.frontends.http.strictness import SAFE_METHODS
+from capsa.frontends.request_metrics import OPERATION, OTHER
 from capsa.runtime import Clock
 
 _PROTECTED: Final = ("/api/", "/metrics")
@@ -56,6 +57,8 @@ class Access:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
             return
+        if scope["path"].startswith("/api/"):
+            scope[OPERATION] = OTHER
         try:
             refusal = await self._refusal(scope, Headers(scope=scope))
         except CapsaError as error:  # The token or the access keys cannot be read, or the access key is invalid.

@@ -53,6 +53,7 @@ from capsa.frontends.http.routes import (
 )
 from capsa.frontends.http.routes.shared import SharedFiles
 from capsa.frontends.http.upload_sessions import Uploads
+from capsa.frontends.request_metrics import requests_of_node
 from capsa.suppression import suppress_and_log
 
 
@@ -101,6 +102,7 @@ def make_app(root: Path, client: AsyncClient, running: Uploads, codes: Sequence[
         logins.admit(code)
     access = make_site(OPERATIONS, client, logins, cookie_of(root), "index.html", _hosts_of(root))
     access.app.state.uploads, access.app.state.root = running, root
+    access.app.state.requests = requests_of_node()
     access.app.state.shared = SharedFiles(SystemEntropy())
     access.app.state.backed_up = BackedUpFolders(root)
     access.app.state.downloads = folders.Downloads(SystemEntropy())

@@ -26,6 +26,7 @@ from capsa.core.access import DeniedError
 from capsa.core.ids import format_id
 from capsa.errors import UsageError
 from capsa.frontends.http.strictness import SAFE_METHODS, check_head, decode_strictly
+from capsa.frontends.request_metrics import OPERATION
 
 PROGRAM: Final = "capsa.program"
 """The ASGI scope entry with the client and the restricted file view for a request that uses an access key."""
@@ -168,6 +169,8 @@ def _route(path: str, operations: tuple[Operation, ...], client: AsyncClient) ->
         by_method.setdefault("HEAD", by_method["GET"])
 
     async def answer(request: Request) -> Response:
+        if OPERATION in request.scope:
+            request.scope[OPERATION] = f"{request.method} {route.path_format}"
         if request.method == "OPTIONS":
             return Response(status_code=204, headers={"allow": ", ".join(sorted(route.methods or ()))})
         return await _answer(

@@ -50,7 +50,7 @@ async def serve(
         gateway.thumbnails_due = client.thumbnails_due
         thumbnails = tasks.create_task(keep_thumbnails_updated(root, client.thumbnails_due))
         try:
-            await answer(site, listener, tls, end_seconds)
+            await answer(site.app.state.requests.measuring("http", site), listener, tls, end_seconds)
         finally:
             phones.close()
             target_jobs.close()

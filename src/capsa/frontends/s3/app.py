@@ -24,11 +24,13 @@ from capsa.core.ids import Buffer
 from capsa.errors import CapsaError
 from capsa.frontends.http.draining import READINESS_PATH, readiness_response
 from capsa.frontends.http.serving import answer
+from capsa.frontends.request_metrics import OPERATION, OTHER, requests_of_node
 from capsa.frontends.s3 import buckets, cors, listings, locks, multipart, objects, tags
 from capsa.frontends.s3.documents import DECLARATION, error_document
 from capsa.frontends.s3.errors import S3Error, as_s3_error
 from capsa.frontends.s3.messages import Request, Response
 from capsa.frontends.s3.operations import Call, Table
+from capsa.frontends.s3.scraping import with_metrics
 from capsa.frontends.s3.signatures import Signatures, claimed_key_id
 from capsa.suppression import suppress_and_log
 
@@ -40,7 +42,9 @@ _TABLE: Final = Table(one for subject in _SUBJECTS for one in subject.operations
 async def serve(root: Path, listener: socket.socket, tls: ssl.SSLContext | None, end_seconds: int) -> None:
     """Serve the S3 API for a data directory until cancelled. Running requests then get `end_seconds` to finish."""
     async with GatewayClient(root) as gateway:
-        await answer(S3App(gateway, settings_or_defaults(root).http_hosts or ()), listener, tls, end_seconds)
+        requests = requests_of_node()
+        app = requests.measuring("s3", S3App(gateway, settings_or_defaults(root).http_hosts or ()))
+        await answer(with_metrics(app, root, gateway, requests), listener, tls, end_seconds)
 
 
 class S3App:
@@ -62,6 +66,7 @@ class S3App:
             return
         now, number, request = self._gateway.clock.now(), f"{next(self._numbers):016X}", None
         further: dict[str, str] = {}
+        scope[OPERATION] = OTHER
         try:
             response = await self._answer(request := Request(scope, receive, self._hosts), now, further)
         except CapsaError as error:
@@ -87,11 +92,13 @@ class S3App:
     async def _answer(self, request: Request, now: float, further: dict[str, str]) -> Response:
         """Carry out a request. Headers that belong on an error response too are added to `further`."""
         if request.method == "OPTIONS":
+            request.scope[OPERATION] = "Preflight"
             return cors.answer_preflight(request, await self._cors_rules(request))
         await self._gateway.find_key(claimed_key_id(request))
         try:
             key, signer = self._signatures.check(request, now)
             operation = _TABLE.find(request)
+            request.scope[OPERATION] = operation.name_for(request)
             view = await self._gateway.objects(key)
         except (S3Error, DeniedError):
             # Without these headers, a web page could not tell an expired link from a broken connection.

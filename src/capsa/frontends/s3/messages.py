@@ -25,6 +25,7 @@ class Request:
 
     def __init__(self, scope: Scope, receive: Receive, hosts: Collection[str]) -> None:
         """Parse the URL and headers. The bucket comes from the path, or from a subdomain of one of the `hosts`."""
+        self.scope = scope
         self.method: str = scope["method"]
         self.raw_path: bytes = scope["raw_path"]
         self.receive = receive

@@ -4,17 +4,20 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable
+from itertools import accumulate
 from typing import Final
 
 from starlette.responses import PlainTextResponse, Response
 
 from capsa import __version__
+from capsa.api import AsyncClient
 from capsa.api.health.figures import Figures
 from capsa.core.health.files import Safety
 from capsa.core.health.readiness import EXPELLED
 from capsa.errors import CapsaError, UnreachableError
 from capsa.frontends.http.draining import READINESS_PATH, readiness_response
 from capsa.frontends.http.operations import Call, Routes
+from capsa.frontends.request_metrics import BOUNDS_SECONDS, RequestMetrics
 
 _HEALTH_SECONDS: Final = 5
 """The timeout for the node's answer to `/healthz`. It is short, because health probes give up quickly too."""
@@ -63,7 +66,13 @@ async def get_metrics(call: Call) -> Response:
 
     The request needs the token, because the metrics contain the members' names.
     """
-    return PlainTextResponse(write_metrics(await call.client.figures()), media_type=MEDIA_TYPE)
+    return await metrics_response(call.client, call.request.app.state.requests)
+
+
+async def metrics_response(client: AsyncClient, requests: RequestMetrics) -> Response:
+    """Return the response to an authenticated request for `/metrics`, on whichever port."""
+    text = write_metrics(await client.figures()) + write_request_metrics(requests)
+    return PlainTextResponse(text, media_type=MEDIA_TYPE)
 
 
 def write_metrics(figures: Figures) -> str:
@@ -101,6 +110,24 @@ def write_metrics(figures: Figures) -> str:
     add("target_corrected_sectors_total", "Bad sectors that parity has corrected on a target.", *corrected)
     unprotected = ((labels, target.objects_without_parity) for labels, target in targets)
     add("target_objects_without_parity", "Objects on a target that should have parity, and have none.", *unprotected)
+    return "\n".join(lines) + "\n"
+
+
+def write_request_metrics(requests: RequestMetrics) -> str:
+    """Format the numbers and the latency histograms of the node's requests in Prometheus's text format."""
+    name = "capsa_requests_total"
+    lines = [f"# HELP {name} Requests of S3, WebDAV and the HTTP API that have ended.", f"# TYPE {name} counter"]
+    for (frontend, operation, status), count in sorted(requests.counts.items()):
+        lines.append(f"{name}{_labels({'frontend': frontend, 'operation': operation, 'status': status})} {count}")
+    name = "capsa_request_duration_seconds"
+    lines += [f"# HELP {name} Time from a request's headers to the end of its response.", f"# TYPE {name} histogram"]
+    bounds = [*(f"{bound:g}" for bound in BOUNDS_SECONDS), "+Inf"]
+    for (frontend, operation), histogram in sorted(requests.durations.items()):
+        labels = {"frontend": frontend, "operation": operation}
+        for bound, count in zip(bounds, accumulate(histogram.counts), strict=True):
+            lines.append(f"{name}_bucket{_labels({**labels, 'le': bound})} {count}")
+        lines.append(f"{name}_sum{_labels(labels)} {histogram.total_seconds}")
+        lines.append(f"{name}_count{_labels(labels)} {sum(histogram.counts)}")
     return "\n".join(lines) + "\n"
 
 
