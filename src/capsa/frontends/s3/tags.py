@@ -90,7 +90,7 @@ def _checked(pairs: Sequence[tuple[str, str]]) -> Tags:
     if len(pairs) > _TAGS_MAX:
         raise S3Error("InvalidTag", f"An object can have {_TAGS_MAX} tags at most.")
     if len(dict(pairs)) < len(pairs):
-        raise S3Error("InvalidTag", "Two tags have the same key.")
+        raise S3Error("InvalidTag", "The keys of the tags are not unique.")
     for key, value in pairs:
         if not all(one in _SYMBOLS or unicodedata.category(one)[0] in _CATEGORIES for one in key + value):
             raise S3Error("InvalidTag", f"A tag may contain only letters, digits, spaces and the symbols {_SYMBOLS}")
