@@ -18,7 +18,7 @@ from capsa.client.commit.recorder import CatalogTransaction
 from capsa.client.encode.intake import PLAIN_BUFFERS
 from capsa.core.access import Right
 from capsa.core.catalog.labels import CorsRule, FolderRules, Labels, labels_of
-from capsa.errors import CapsaError
+from capsa.errors import CapsaError, LostConnectionError
 from capsa.testing.world.inspection import holdings, lose_disk
 from tests.node.network import noise
 from tests.scenarios.programs import DESTROYER, KEEPER, in_street, pieces_of
@@ -227,3 +227,20 @@ def test_tags_and_cors_rules_are_seen_and_changed_on_every_computer(tmp_path):
             assert await street.run(reader, seen) == ([tags], cors)
 
     in_street(tmp_path, main)
+
+
+def test_tags_are_committed_again_if_the_connection_to_the_node_broke_before_the_commit(tmp_path):
+    publish, attempts = CatalogTransaction.publish, count()
+
+    async def break_once(transaction, **options):
+        if not next(attempts):
+            raise LostConnectionError("The node has restarted.")
+        return await publish(transaction, **options)
+
+    async def work(program):
+        version = await program.put("b/k", b"data")
+        with mock.patch.object(CatalogTransaction, "publish", break_once):
+            await (await program.view()).set_tags(version, (("a", "b"),), Right.ADD)
+        assert labels_of((await (await program.view()).layers("b/k"))[0]).tags == (("a", "b"),)
+
+    in_street(tmp_path, lambda street: street.run("ann", work))

@@ -7,6 +7,7 @@ from urllib.parse import urlencode
 import pytest
 
 import capsa
+from tests.frontends.cli.inprocess import run_well
 from tests.frontends.s3.conftest import Bucket, Program, code_of, refused
 from tests.frontends.s3.uploads import FIRST, Upload
 
@@ -161,10 +162,19 @@ def test_a_key_that_may_not_delete_only_adds_tags(program, bucket):
     assert tags_of(reader) == {"a": "1", "b": "2"}
 
 
-def test_a_file_that_capsa_has_stored_takes_tags_and_keeps_them_when_it_is_moved(program, bucket):
+def test_a_file_that_was_written_from_python_takes_tags_and_keeps_them_when_it_is_moved(program, bucket):
     with capsa.Client(program.home) as client:
         client.write(f"{bucket.name}/first", b"data")
         etag = bucket.head_object(Key="first")["ETag"]
         set_tags(bucket, {"a": "b"}, "first")
         list(client.move(f"{bucket.name}/first", f"{bucket.name}/k"))
     assert (tags_of(bucket), bucket.head_object(Key="k")["ETag"], bucket.get("k")) == ({"a": "b"}, etag, b"data")
+
+
+def test_a_file_from_a_disk_keeps_its_permissions_and_gets_tags_only_in_a_new_version(program, bucket, tmp_path):
+    (tmp_path / "k").write_bytes(b"data")
+    run_well(program.home, "put", str(tmp_path / "k"), "--as", f"{bucket.name}/k")
+    with refused("InvalidRequest"):
+        set_tags(bucket, {"a": "b"})
+    bucket.copy_object(Key="k", CopySource=f"{bucket.name}/k", TaggingDirective="REPLACE", Tagging="a=b")
+    assert (tags_of(bucket), bucket.versions("k")) == ({"a": "b"}, [b"data", b"data"])

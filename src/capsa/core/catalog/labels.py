@@ -166,7 +166,8 @@ def with_tags(version: VersionEntry, tags: Tags) -> VersionEntry:
         return version
     if labels is NO_LABELS and attributes_of(version):
         raise RefusedError(
-            f"{version.key} is stored with its owner and permissions, and cannot also have tags: tag a copy of it."
+            f"{version.key} is stored with its owner and permissions, and cannot also have tags. "
+            "Copy it onto itself with the tagging directive REPLACE, which adds a version."
         )
     check_size(labels.headers, tags)
     tagged = replace(labels, tags=tags)
