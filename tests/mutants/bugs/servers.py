@@ -91,4 +91,19 @@ SERVERS: Final[tuple[Mutant, ...]] = (
         needs=lambda plan: bool(plan.quorum_events),
         workload=WORKLOAD,
     ),
+    mutant(
+        "a full host counts the writer's copy twice",
+        {Invariant.NOTHING_DROPPED},
+        Edit(
+            "node/copies/rebalancer.py",
+            """
+            holders[index].discard(part.home)
+""",
+            """
+            holders[index].discard(me)
+""",
+        ),
+        needs=lambda plan: bool(plan.growth_events),
+        workload=WORKLOAD,
+    ),
 )

@@ -16,7 +16,11 @@ class Margin(IntEnum):
     ROOMY = 30
     """The percentage of free disk space at which a host stops handing data to emptier hosts."""
     CROWDED = 20
-    """The percentage of free disk space below which a host with `offload_when_full` hands data to emptier hosts."""
+    """The percentage of free disk space below which a host with `offload_when_full` hands data to emptier hosts.
+
+    This margin and `ROOMY` are percentages of the whole disk, however large. A node stops accepting copies when a
+    twentieth of its capacity is left, and must have deleted its surplus copies by then.
+    """
     TIGHT = 10
     """The percentage of free disk space below which `capsa doctor` warns, and the node fetches no optional data.
 
@@ -39,4 +43,6 @@ class Margin(IntEnum):
         """Return this margin in bytes for a disk of `disk_size` bytes."""
         if self is Margin.FLOOR:
             return min(_FLOOR_SIZE, Margin.LAST.size_on(disk_size))
+        if self >= Margin.CROWDED:
+            return disk_size * self // 100
         return min(disk_size, _COUNTED_SIZE_MAX) * self // 100

@@ -196,8 +196,7 @@ class PutHandlers(Component):
             await self._targets.borrowed.keep_local_copies(part.ids)
         await self._store.claim(part)
         # Check again, because nothing protected the blocks from garbage collection until the claim was stored.
-        missing = await self._store.missing(list(part.sizes))
-        if missing and not (self._overflow.is_on and await self._offloader.complete(part, missing)):
+        if await self._store.missing(list(part.sizes)):
             raise ChangedError("Blocks of this claim were deleted while it was signed.", "Put the file again.")
         claims = [item.claim for item in part.items]
         await self._on_disk(self._claims.touch, claims, self._clock.now())

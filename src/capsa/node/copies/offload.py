@@ -225,18 +225,18 @@ class Offloader(Component):
 
     # --- for a disk that runs full
 
-    async def hand_over(self, part: ClaimPart, receivers: Set[NodeId]) -> int:
-        """Offload the files of one of this node's claim parts to `receivers`, and return the bytes freed."""
+    async def hand_over(self, part: ClaimPart, receivers: Set[NodeId]) -> None:
+        """Offload the files of one of this node's claim parts to `receivers`, as far as they can take them."""
         if not receivers or self._replicator.is_replicating(part.digest):
-            return 0
+            return
         async with self._lock:
             if not (claims := await self._find_movable(part, receivers)):
-                return 0
+                return
             await self._replicator.replicate_further(part, claims, receivers)
             # An upload may have failed, and left a block with enough copies but without its zone.
             claims &= await self._find_movable(part, receivers=set())
             await self._mark_offloaded(part, claims - await self._on_disk(self._offloaded.of_part, part.digest))
-            return (await self._free(part))[0]
+            await self._free(part)
 
     async def _find_movable(self, part: ClaimPart, receivers: Set[NodeId]) -> set[ClaimId]:
         """Return the claims whose offloading would free space, and whose local copy `receivers` can replace.
@@ -503,14 +503,9 @@ class Offloader(Component):
 
         Nothing is downloaded if any block in `missing` is absent for another reason.
         """
-        if self._config.offload_when_full:
-            # Any block that a claim of the owner covers may just have been handed to another host.
-            dropped = await self._segments.covered(missing, self._config.owner)
-        else:
-            dropped = await self.blocks_without_local_copy(missing)
-        if not dropped.issuperset(missing):
+        if not (without_local_copy := await self.blocks_without_local_copy(missing)).issuperset(missing):
             return False
-        blocks = [(block, item.claim) for block, _, item in part.blocks if block in dropped]
+        blocks = [(block, item.claim) for block, _, item in part.blocks if block in without_local_copy]
         return not await self._fetcher.fetch_into(self._store, blocks, at_once=_FETCHED_AT_ONCE, skipping=_NOT_GIVEN)
 
     async def take_back(self, part: ClaimPart, claims: set[ClaimId]) -> None:

@@ -40,6 +40,9 @@ _LOOK_TICKS: Final = 2
 _STEP_SEGMENTS: Final = 2
 """How many segments' worth of blocks are deleted before the store is compacted."""
 _STEP_PARTS_MAX: Final = 256
+_GAP_DIVISOR: Final = 20
+"""A host is emptier if its free space exceeds this host's by `Margin.CROWDED` divided by this: by 1% of the disk."""
+_REST_SECONDS_MAX: Final = 24 * 3600.0
 
 
 class Overflow(Component):
@@ -142,7 +145,7 @@ class Overflow(Component):
         return {node: record.free for node, record in records.items() if record is not None}
 
     def _emptier(self, free: int, size: int = 0) -> set[NodeId]:
-        gap = self._store.margin_size(Margin.LAST)
+        gap = self._store.margin_size(Margin.CROWDED) // _GAP_DIVISOR
         return find_emptier(self._announced_free(), free=free, size=size, gap=gap) & self._sender.takers()
 
     async def _step(self) -> None:
@@ -164,7 +167,7 @@ class Overflow(Component):
         if freed:
             _log.info("this disk is nearly full: %d bytes were deleted here, as other hosts hold them", freed)
         if not self._queue and not self._freed_in_pass:
-            pause = min(pause_after_count(self._busy_seconds), self._timing.confirm)
+            pause = min(pause_after_count(self._busy_seconds), _REST_SECONDS_MAX)
             self._rest_until = loop_time() + max(pause, self._timing.replicate)
 
     async def _begin_pass(self) -> None:
@@ -178,10 +181,12 @@ class Overflow(Component):
 
     async def _hand_over(self, part: ClaimPart, receivers: Set[NodeId]) -> int:
         """Move a claim part's blocks to `receivers`, or delete those that are surplus; return the bytes deleted."""
+        here = sorted(part.sizes.keys() - set(await self._store.missing(list(part.sizes))))
+        if not here:
+            return 0
         try:
-            if self._members.is_own(part):
-                return await self._offloader.hand_over(part, receivers)
-            return await self._rebalancer.hand_over(part, receivers)
+            await (self._offloader if self._members.is_own(part) else self._rebalancer).hand_over(part, receivers)
         except CapsaError as error:
             _log.debug("blocks of a claim stay here for now: %s", error.message)
-            return 0
+        # The store spares blocks that a put or a retention protects. Counted as freed, they would prevent any rest.
+        return sum(part.sizes[block] for block in await self._store.missing(here))

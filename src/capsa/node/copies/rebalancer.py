@@ -395,12 +395,12 @@ class Rebalancer(Component):
 
     # --- deleting blocks
 
-    async def hand_over(self, part: ClaimPart, receivers: Container[NodeId]) -> int:
-        """Move the copies that this host holds for another of the owner's hosts to `receivers`; return the bytes freed.
+    async def hand_over(self, part: ClaimPart, receivers: Container[NodeId]) -> None:
+        """Move the copies that this host holds for another of the owner's hosts to `receivers`.
 
         Surplus copies are deleted even without a receiver. Raises if that host objects, or does not answer.
         """
-        return await self._move_found(part, partial(self._find_on_other_hosts, receivers=receivers), is_urgent=True)
+        await self._move_found(part, partial(self._find_on_other_hosts, receivers=receivers), is_urgent=True)
 
     async def _move(self, part: ClaimPart, *, surplus: bool) -> int:
         """Move another owner's blocks off this node. With `surplus`, only excess copies are deleted."""

@@ -99,6 +99,8 @@ class SimDisk:
     def __init__(self, entropy: Entropy, *, capacity: int = DISK_SIZE, files: Files | None = None) -> None:
         self.capacity = capacity
         """The disk's size in bytes, which may be changed at any time."""
+        self._foreign_size = 0
+        """The bytes that other programs' files take in addition to `capacity`."""
         self.steps = 0
         """The number of changes and syncs so far."""
         self.power_fails_at: int | None = None
@@ -130,7 +132,9 @@ class SimDisk:
 
     def after(self, files: Files) -> SimDisk:
         """Return a disk like this one, on which a power failure has left these files."""
-        return SimDisk(self._entropy, capacity=self.capacity, files=files.fork())
+        disk = SimDisk(self._entropy, capacity=self.capacity, files=files.fork())
+        disk._foreign_size = self._foreign_size
+        return disk
 
     def resumed(self, disk_state: DiskState) -> SimDisk:
         """Return a disk as the next process finds it without a power failure, with its unsynced changes."""
@@ -319,9 +323,14 @@ class SimDisk:
         landed = [one for change in self.disk_state.of(name) for one in change.landing]
         self._do(partial(DiskState.settle, place=name, landed=landed))
 
+    def fill(self, *, free: int, size: int) -> None:
+        """Make this a disk of `size` bytes, of which other programs' files leave `free` bytes."""
+        self.capacity = self._used + free
+        self._foreign_size = max(0, size - self.capacity)
+
     def space(self) -> tuple[int, int]:
         self.check_power()
-        return max(0, self.capacity - self._used), self.capacity
+        return max(0, self.capacity - self._used), self.capacity + self._foreign_size
 
     def database(self, name: str, *, durable: bool) -> apsw.Connection:
         self.check_power()

@@ -14,4 +14,6 @@ Their disks hang or crawl, and they are stopped cleanly.
 - After healing, the health status is green on all nodes, and none reports a disk failure.
 
 Half of the runs then require a `quorum`, under which no read may be older than an acknowledged write or deletion.
+A quarter of the runs continue with `growth` instead: hosts run full and are added, and no deletion may cost a block a
+copy (`deletions`).
 """

@@ -40,7 +40,10 @@ _QUICK: Final = replace(
     TIMING, tick=TICK_SECONDS, sync=60.0, replicate=8.0, dial_retry=4.0, dial_retry_max=8.0, confirm_returned=3.0
 )
 _HASTY: Final = replace(_QUICK, repair_after=1.0)
-_SHARED_SETTINGS: Final = ("timing", "segment_size", "preallocation", "needs_quorum")
+_SHARED_SETTINGS: Final = ("timing", "segment_size", "preallocation", "needs_quorum", "offload_when_full", "capacity")
+_SMALL_DISK_SIZE: Final = 20_000_000
+SMALL_CAPACITY: Final = _SMALL_DISK_SIZE // 2
+"""A capacity that suits the disks of `set_free_space`, because a node announces its free space in steps of this."""
 _SETTLING_SECONDS: Final = 25.0
 _BYTES_PER_SECOND: Final = 12.5e6
 _REMOTE_BYTES_PER_SECOND: Final = 125_000.0
@@ -144,9 +147,20 @@ class Servers(Machines):
 
     async def require_quorum(self) -> None:
         """Give each node the setting `consistency = "quorum"`, in a rolling restart."""
+        await self._restart_with(needs_quorum=True)
+
+    async def offload_when_full(self) -> None:
+        """Give each node the setting `offload_when_full`, in a rolling restart."""
+        await self._restart_with(offload_when_full=True, capacity=SMALL_CAPACITY)
+
+    def set_free_space(self, home: str, share: float) -> None:
+        """Give a node a small disk, of which the given fraction is free."""
+        self.host(home).disk.fill(free=round(share * _SMALL_DISK_SIZE), size=_SMALL_DISK_SIZE)
+
+    async def _restart_with(self, **settings: object) -> None:
         for home in self.homes:
             await self.stop(home)
-            self.grid.change(home, needs_quorum=True)
+            self.grid.change(home, **settings)
             self.start(home)
         await self.settle()
 

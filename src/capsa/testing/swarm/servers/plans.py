@@ -39,6 +39,16 @@ class QuorumEvent(StrEnum):
     REVOKE = "revoke a host under a quorum"
 
 
+class GrowthEvent(StrEnum):
+    """What happens to a cluster whose hosts hand data over when they run full, while a client keeps writing."""
+
+    CROWD = "let hosts run full"
+    ADD = "add a host to full ones"
+    SPLIT = "cut a host off or heal the network while data moves"
+    POWER = "switch a node off or on while data moves"
+
+
+_SEEDS_PER_GROWTH: Final = 4
 _SEEDS_PER_QUORUM: Final = 2
 _SEEDS_PER_REMOTE_SITE: Final = 5
 _SICKNESSES: Final = (ActionKind.HANG, ActionKind.CRAWL, ActionKind.STOP)
@@ -69,6 +79,8 @@ class ServersPlan(Struct, frozen=True):
     """Whether the last node is at another site, behind a slow connection."""
     quorum_events: tuple[QuorumEvent, ...] = ()
     """The events of a last phase, in which all nodes require a quorum; empty if the run has no such phase."""
+    growth_events: tuple[GrowthEvent, ...] = ()
+    """The events of another last phase, in which all nodes have `offload_when_full`; empty if the run has none."""
 
 
 def draw_servers(seed: int) -> ServersPlan:
@@ -90,12 +102,20 @@ def draw_servers(seed: int) -> ServersPlan:
         repairs_soon=rng.random() < 0.3,
         has_remote_site=seed % _SEEDS_PER_REMOTE_SITE == _SEEDS_PER_REMOTE_SITE - 1,
         quorum_events=() if seed % _SEEDS_PER_QUORUM else _draw_quorum_events(seeded_rng(seed, "quorum of servers")),
+        growth_events=_draw_growth_events(seeded_rng(seed, "growth")) if seed % _SEEDS_PER_GROWTH == 1 else (),
     )
 
 
 def _draw_quorum_events(rng: random.Random) -> tuple[QuorumEvent, ...]:
     weights = {**dict.fromkeys(QuorumEvent, 1), QuorumEvent.SPLIT: 4, QuorumEvent.POWER: 2}
     return tuple(rng.choices(list(weights), list(weights.values()), k=rng.randint(5, 9)))
+
+
+def _draw_growth_events(rng: random.Random) -> tuple[GrowthEvent, ...]:
+    others = rng.choices((GrowthEvent.CROWD, GrowthEvent.SPLIT, GrowthEvent.POWER), k=rng.randint(2, 5))
+    events = [*others, GrowthEvent.CROWD, *[GrowthEvent.ADD] * rng.randint(1, 2)]
+    rng.shuffle(events)
+    return tuple(events)
 
 
 def _add_sicknesses(actions: Sequence[Action], homes: Sequence[str], rng: random.Random) -> tuple[Action, ...]:
@@ -117,3 +137,4 @@ def describe_servers(plan: ServersPlan) -> Iterator[str]:
     for action in plan.actions:
         yield f"{action.home} {action.kind}{f' ({action.path})' * (action.kind in (ActionKind.PUT, ActionKind.REMOVE))}"
     yield from plan.quorum_events
+    yield from plan.growth_events

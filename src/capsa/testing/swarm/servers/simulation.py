@@ -23,6 +23,7 @@ from capsa.errors import IncompleteError, NotFoundError, UnreachableError
 from capsa.testing.swarm.coverage import Coverage
 from capsa.testing.swarm.results import RunResult, run_simulation
 from capsa.testing.swarm.servers.cluster import TICK_SECONDS, Answers, Servers, ask_everything
+from capsa.testing.swarm.servers.growth import GrowthTrial
 from capsa.testing.swarm.servers.plans import Action, ActionKind, ServersPlan
 from capsa.testing.swarm.servers.quorum import QuorumTrial
 from capsa.testing.swarm.violations import Invariant, bound_seconds, ending_within, violated
@@ -79,6 +80,8 @@ class ServersSimulation:
             violated(Invariant.CONFLICTS_TOLD, f"{found} are in conflict, not {expected}")
         if self._plan.quorum_events:
             await QuorumTrial(servers, self._done).run(self._plan.quorum_events)
+        if self._plan.growth_events:
+            await GrowthTrial(servers, self._plan.copies, self._done).run(self._plan.growth_events)
 
     async def _do(self, action: Action) -> None:
         servers, host = self._servers, self._servers.host(action.home)

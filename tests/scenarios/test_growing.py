@@ -1,0 +1,333 @@
+"""Hosts of one owner that run full, are added, or are in separate zones."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from functools import partial
+
+import pytest
+
+from capsa.api.copies.verification import verify_copies
+from capsa.api.health.assessment import assess
+from capsa.api.members.revoke import revoke
+from capsa.client.scan.jobs import Job, PutOptions
+from capsa.core.claims import ClaimPart, is_page_claim
+from capsa.core.control.commands import Commit
+from capsa.core.control.status import Status, StatusReply
+from capsa.core.health.files import Safety
+from capsa.core.ids import format_id
+from capsa.errors import NoSpaceError
+from capsa.node.control.puts import PutHandlers
+from capsa.node.store.refill import Refiller
+from capsa.stores.segments import SegmentStore
+from capsa.testing.swarm.servers.cluster import SMALL_CAPACITY, Servers
+from capsa.testing.swarm.servers.deletions import DeletionWatch
+from capsa.testing.world.members import PAGE_SIZE, Content
+from capsa.testing.world.world import simulate
+
+CROWDED = 0.15
+
+
+class Cluster:
+    """Hosts with `offload_when_full`. A deletion that costs a block a copy fails the test at once."""
+
+    def __init__(self, servers, copies):
+        self.servers = servers
+        self.grid = servers.grid
+        self.watch = DeletionWatch(servers.grid, copies=1 + copies)
+        self.files = {}
+        self.blocks = set()
+        """The blocks with the content of all files."""
+        servers.observer = self
+
+    def asked(self, home, message):
+        if isinstance(message, Commit):
+            listed = ClaimPart.parse(message.part, self.grid.network).blocks
+            self.blocks |= {block for block, size, item in listed if size > PAGE_SIZE and not is_page_claim(item.claim)}
+
+    def answered(self, home, message, answer):
+        pass
+
+    async def put(self, home, path, *, like="", size=3_072):
+        data = random.Random(like or path).randbytes(size)
+        job = Job(path, partial(Content, data), len(data), repeatable=True)
+
+        async def put(client):
+            return [stored.error async for stored in client.files.put([job], PutOptions())]
+
+        assert await self.grid.run(home, put) == [None]
+        self.files[path] = data
+
+    async def add(self, **settings):
+        home = self.servers.add_host(via=self.servers.groups[0][0])
+        self.grid.change(home, **settings)
+        self.watch.watch(home)
+        await self.servers.settle()
+        return home
+
+    def crowd(self, *homes):
+        for home in homes:
+            self.servers.set_free_space(home, CROWDED)
+
+    def held_by(self, home):
+        return self.blocks & self.watch.stored[home]
+
+    def holders(self):
+        """The sets of hosts that have a block, as texts such as `n1 n2`."""
+        return {" ".join(sorted(self.watch.holders(block))) for block in self.blocks}
+
+    async def check_files(self, home):
+        await self.servers.catch_up()
+        for path, data in self.files.items():
+            assert await self.grid.get_path(home, path) == data
+        assert not (await self.servers.command(home, verify_copies)).lacking
+
+    async def health(self, home):
+        return (await self.servers.command(home, lambda connection: assess(connection, None))).health_status
+
+
+@pytest.fixture
+def in_cluster(tmp_path):
+    def run(story, *, hosts=2, copies=1, zones=(), **settings):
+        async def main(world):
+            servers = Servers(world, [f"n{number + 1}" for number in range(len(zones) or hosts)], copies, tmp_path)
+            cluster = Cluster(servers, copies)
+            for home, zone in zip(servers.homes, zones or [""] * hosts, strict=True):
+                usual = {"offload_when_full": True, "capacity": SMALL_CAPACITY, "zone": zone}
+                servers.grid.change(home, **usual | settings)
+                cluster.watch.watch(home)
+            await servers.gather()
+            await story(cluster, servers)
+
+        simulate(main, 1)
+
+    return run
+
+
+@pytest.fixture
+def slow_deletions(monkeypatch):
+    """Let twenty seconds pass between the proofs and each deletion, so that the hosts' attempts overlap."""
+
+    async def give_up(store, blocks, *more, give_up=SegmentStore.give_up):
+        await asyncio.sleep(20 if blocks else 0)
+        await give_up(store, blocks, *more)
+
+    monkeypatch.setattr(SegmentStore, "give_up", give_up)
+
+
+# --- hosts that run full
+
+
+@pytest.mark.safety
+def test_full_hosts_hand_everything_to_added_ones_and_nothing_moves_back(in_cluster):
+    """Data moved back and forth in https://github.com/seaweedfs/seaweedfs/issues/9576."""
+
+    async def story(cluster, servers):
+        await cluster.put("n1", "a")
+        await cluster.put("n2", "b")
+        await cluster.put("n2", "the same as a", like="a")
+        await cluster.add()
+        await cluster.add()
+        cluster.crowd("n1", "n2")
+        await asyncio.sleep(60)
+        assert cluster.holders() == {"n3 n4"}
+        await cluster.check_files("n1")
+        assert cluster.holders() == {"n3 n4"}
+        assert {(await cluster.health(home)).safety for home in ("n1", "n3")} == {Safety.SAFE}
+
+    in_cluster(story)
+
+
+@pytest.mark.safety
+@pytest.mark.usefixtures("slow_deletions")
+@pytest.mark.parametrize("full", [("n2", "n3"), ("n1", "n2")], ids=["two holders", "the writer and a holder"])
+def test_of_two_hosts_that_drop_the_one_surplus_copy_at_once_only_one_does(in_cluster, full):
+    async def story(cluster, servers):
+        await cluster.put("n1", "a", size=8_192)
+        await cluster.add()
+        assert "n1 n2 n3" in cluster.holders()
+        cluster.crowd(*full)
+        await asyncio.sleep(100)
+        assert {len(names.split()) for names in cluster.holders()} == {2}
+
+    in_cluster(story)
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize("obstacle", ["no other host", "no setting", "writer offline", "receiver offline"])
+def test_a_full_host_keeps_the_copies_that_nobody_can_take_over(in_cluster, obstacle):
+    async def story(cluster, servers):
+        await cluster.put("n1", "a")
+        if obstacle != "no other host":
+            await cluster.add()
+        if obstacle.endswith("offline"):
+            await servers.cut_power("n1" if obstacle == "writer offline" else "n3")
+        cluster.crowd("n2")
+        await asyncio.sleep(40)
+        assert cluster.held_by("n2") == cluster.blocks
+
+    in_cluster(story, offload_when_full=obstacle != "no setting")
+
+
+@pytest.mark.safety
+@pytest.mark.usefixtures("slow_deletions")
+@pytest.mark.parametrize("full", ["n1", "n2"], ids=["the writer", "a holder"])
+def test_a_host_that_loses_power_just_before_a_deletion_finishes_after_its_restart(in_cluster, full):
+    async def story(cluster, servers):
+        await cluster.put("n1", "a")
+        await cluster.add()
+        cluster.crowd(full)
+        await asyncio.sleep(15)
+        assert cluster.holders() == {"n1 n2 n3"}
+        await servers.cut_power(full)
+        servers.start(full)
+        await asyncio.sleep(60)
+        assert not cluster.held_by(full)
+        await cluster.check_files(full)
+
+    in_cluster(story)
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize("writer", ["n1", "n2"])
+def test_the_only_copy_in_a_zone_moves_only_within_that_zone(in_cluster, writer):
+    async def story(cluster, servers):
+        await cluster.put(writer, "a")
+        await cluster.add(zone="east")
+        cluster.crowd("n2")
+        await asyncio.sleep(30)
+        assert cluster.held_by("n2") == cluster.blocks
+        await cluster.add(zone="west")
+        await asyncio.sleep(20)
+        assert (cluster.held_by("n2"), cluster.held_by("n4")) == (set(), cluster.blocks)
+
+    in_cluster(story, zones=("east", "west"))
+
+
+@pytest.mark.safety
+def test_the_files_of_a_replaced_host_move_on_without_losing_a_copy(in_cluster):
+    async def story(cluster, servers):
+        await cluster.put("n1", "a")
+        await servers.cut_power("n1")
+        cluster.watch.stored["n1"].clear()
+        await servers.command("n2", partial(revoke, name=format_id(cluster.grid.members["n1"].device.node), now=True))
+        await cluster.add()
+        await cluster.add()
+        cluster.crowd("n2")
+        await asyncio.sleep(60)
+        assert cluster.holders() == {"n3 n4"}
+        await cluster.check_files("n2")
+
+    in_cluster(story)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("has_emptier_host", [True, False])
+def test_a_write_to_a_full_disk_waits_for_space_if_some_can_be_freed(in_cluster, has_emptier_host):
+    async def story(cluster, servers):
+        async def put(path, connection):
+            data = random.Random(path).randbytes(400_000)
+            [stored] = [one async for one in connection.files().put([Job(path, partial(Content, data), len(data))])]
+            return stored.error
+
+        for path in "abc":
+            assert await servers.command("n1", partial(put, path)) is None
+        if has_emptier_host:
+            await cluster.add()
+        servers.set_free_space("n1", 0.06)
+        await cluster.grid.run("n1", lambda client: client.link.ask(Status(), StatusReply))
+        error = await servers.try_command("n1", partial(put, "d"))
+        assert error is None if has_emptier_host else isinstance(error, NoSpaceError)
+
+    in_cluster(story)
+
+
+@pytest.mark.full
+def test_a_write_succeeds_although_the_blocks_that_it_shares_are_handed_over_meanwhile(in_cluster, monkeypatch):
+    async def story(cluster, servers):
+        async def commit_late(handlers, *arguments, commit=PutHandlers._commit):
+            if is_late and not cluster.watch.deleted:
+                cluster.crowd("n2")
+                await asyncio.sleep(20)
+                servers.set_free_space("n2", 0.5)
+            return await commit(handlers, *arguments)
+
+        is_late = False
+        monkeypatch.setattr(PutHandlers, "_commit", commit_late)
+        await servers.stop("n2")
+        servers.start("n2")
+        await servers.settle()
+        await cluster.put("n1", "a", size=30_720)
+        await cluster.add()
+        is_late = True
+        await cluster.put("n2", "the same as a", like="a", size=30_720)
+        assert cluster.watch.deleted["n2"]
+        await cluster.check_files("n1")
+
+    in_cluster(story)
+
+
+# --- added hosts
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("are_full", [False, True])
+def test_an_added_host_takes_its_share_and_no_more_although_a_command_ran_there_first(in_cluster, are_full):
+    async def story(cluster, servers):
+        await cluster.put("n1", "a", size=30_720)
+        for home in servers.homes if are_full else ():
+            servers.set_free_space(home, 0.04)
+        await asyncio.sleep(70)
+        added = await cluster.add(serving=False)
+        # This fetches the catalog, and all claim parts.
+        await cluster.health(added)
+        await servers.stop(added)
+        cluster.grid.change(added, serving=True)
+        servers.start(added)
+        await asyncio.sleep(70)
+        assert 0.25 < len(cluster.held_by(added)) / len(cluster.blocks) < 0.75
+
+    in_cluster(story, offload_when_full=False)
+
+
+# --- zones
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize("restarts", [False, True])
+def test_copies_return_to_separate_zones_and_all_hosts_say_so_until_then(in_cluster, restarts):
+    async def story(cluster, servers):
+        await servers.stop("n3")
+        await cluster.put("n1", "a")
+        if restarts:
+            await servers.stop("n1")
+            servers.start("n1")
+        await servers.catch_up()
+        assert cluster.holders() == {"n1 n2"}
+        for home in ("n1", "n2"):
+            health = await cluster.health(home)
+            assert (health.safety, "not in separate zones" in health.sentence) == (Safety.WORKING, True)
+        servers.start("n3")
+        await servers.catch_up()
+        assert {(await cluster.health(home)).safety for home in servers.homes} == {Safety.SAFE}
+        await servers.cut_power("n1")
+        await servers.cut_power("n2")
+        assert await cluster.grid.get_path("n3", "a") == cluster.files["a"]
+
+    in_cluster(story, zones=("east", "east", "west"), offload_when_full=False)
+
+
+@pytest.mark.full
+def test_an_offloaded_file_gets_a_copy_in_a_zone_that_is_added(in_cluster):
+    async def story(cluster, servers):
+        await cluster.put("n1", "a")
+        cluster.crowd("n1")
+        await asyncio.sleep(30)
+        assert cluster.holders() == {"n2 n3"}
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(Refiller, "is_due", lambda refiller: asyncio.sleep(0, False))
+            await cluster.add(zone="west")
+        assert cluster.holders() == {"n2 n3 n4"}
+
+    in_cluster(story, zones=("east", "east", "east"))
