@@ -11,8 +11,9 @@ from capsa.api.web.endpoint import read_token
 from tests.frontends.cli.inprocess import run, run_well
 from tests.frontends.cli.networks import until
 from tests.frontends.http.conftest import Site
-from tests.frontends.s3.conftest import ALL, Program, answer_of, code_of, up
+from tests.frontends.s3.conftest import ALL, Bucket, Program, answer_of, code_of, up
 from tests.frontends.s3.hosts import ask, cluster
+from tests.frontends.s3.uploads import FIRST, Upload
 
 pytestmark = pytest.mark.full
 FILE = "/api/v1/files/films/one"
@@ -145,3 +146,55 @@ def test_a_bucket_may_be_called_readyz(program):
     assert b"<Name>readyz</Name>" in program.ask("GET", "/readyz").body
     assert program.send("HEAD", "/readyz").status == 200
     assert program.send("GET", "/readyz?list-type=2").status == 403
+
+
+def test_an_unfinished_multipart_upload_does_not_degrade_the_status(tmp_path):
+    with cluster(tmp_path, 2, copies=1) as (first, _):
+        store_film(first, key := shared_key(first))
+        upload = Upload(Bucket(first.program(key).s3, "films"))
+        for number in (1, 2):
+            upload.send(number, FIRST)
+            until(lambda: run(first.home, "status").last["health"] == "ok")
+            first.node.stop()
+            first.up()
+        upload.complete()
+
+
+def test_no_program_reads_or_plants_a_shared_key(program):
+    key = run_well(program.home, "access", "add", "hidden", "--all-folders", "--shared", *ALL).last
+    shared, path = Program(program.home, program.url, key=key), f"/.capsa-access/{key['id']}"
+    assert b".capsa-" not in shared.ask("GET", "/").body
+    shared.s3.create_bucket(Bucket="loot")
+    copy = shared.ask("PUT", "/loot/key", headers={"x-amz-copy-source": path})
+    for answer in (copy, *(shared.ask(method, path) for method in ("GET", "PUT", "DELETE"))):
+        assert answer.status in (400, 403, 404)
+    assert not [line for line in run_well(program.home, "ls").documents if ".capsa-" in line["key"]]
+    assert run(program.home, "share", path[1:]).code == 3
+    # Not even the owner's own file at that path changes the key.
+    run_well(program.home, "put", "-", "--as", path[1:], stdin=b"planted")
+    run_well(program.home, "rm", path[1:])
+    assert shared.ask("GET", "/").status == 200
+
+
+def test_the_web_ui_lists_and_removes_a_shared_key_and_names_a_silent_host(tmp_path):
+    with cluster(tmp_path, 2, copies=1) as (first, second):
+        key, site = shared_key(second), Site(first.home, first.node.http)
+        assert [(one["id"], one["shared"]) for one in site.local("GET", "/settings/keys").json["keys"]] == [
+            (key["id"], True)
+        ]
+        second.node.stop()
+        removal = site.local("DELETE", "/settings/keys/app")
+        assert removal.status == 503 and "store2" in removal.json["title"]
+        assert first.program(key).ask("GET", "/").status == 403
+
+
+def test_two_keys_that_got_one_name_on_separated_hosts_are_removed_by_their_ids(tmp_path):
+    with cluster(tmp_path, 2, copies=1) as (first, second):
+        for host in (first, second):
+            host.node.stop()
+        keys = [shared_key(host) for host in (first, second)]
+        first.up()
+        until(second.up().is_ready)
+        assert run(first.home, "access", "remove", "app").code == 2
+        run_well(first.home, "access", "remove", keys[1]["id"])
+        assert [second.program(key).ask("GET", "/").status for key in keys] == [200, 403]

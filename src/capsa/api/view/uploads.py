@@ -115,7 +115,7 @@ class Uploads:
             name, view.guard.key.id, to.copies, to.secret, retain_until, headers, algorithm, composite, tags
         )
         upload = Upload((int(view.now).to_bytes(_TIME_SIZE, "big") + to.claim[_TIME_SIZE:]).hex(), record)
-        await view.sight.files.journal.note_open([upload.claim])
+        await view.sight.files.journal.note_parts(upload.claim)
         await self._write(connection, upload.id, _RECORD, record)
         return upload
 

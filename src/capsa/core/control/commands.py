@@ -142,7 +142,7 @@ class OpenPuts(Message, frozen=True, array_like=True):
 
     code = 106
     names: Ids
-    """For each put, the keyed hash of its stored path."""
+    """For each put, the keyed hash of its stored path; for the parts of a multipart upload, the claim id twice."""
     claims: Claims16
     """For each put, a claim id that was never used before."""
     secrets: Secrets = ()

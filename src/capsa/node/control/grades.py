@@ -126,7 +126,7 @@ class GradeHandlers(Component):
         heads, others = self._members.own_heads(), self._census.other_heads().values()
         short = await self._on_disk(self._copies.under_replicated_lines, self._storage.own_rule)
         short += [(status.durable, status.wanted) for status in await self._damage.summarize()]
-        uploading = await self._on_disk(self._state.claims.any_open, sorted(self._active.all()))
+        uploading = await self._on_disk(self._state.claims.any_storing_file, sorted(self._active.all()))
         asleep = await self._on_disk(self._copies.has_blocks_only_offline, statuses)
         whole, digests = await self._has_local_copies(), [head.digest for head in heads]
         if not uploading and self._uncopied != (digests, False):

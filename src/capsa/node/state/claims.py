@@ -178,6 +178,10 @@ class ClaimRecords:
         """Whether any of the given claims belongs to an unfinished put."""
         return bool(self.database.among(f"{_STILL_OPEN} LIMIT 1", claims))
 
+    def any_storing_file(self, claims: Sequence[bytes]) -> bool:
+        """Whether any of the given claims belongs to an unfinished put, other than the parts of a multipart upload."""
+        return bool(self.database.among(f"{_STILL_OPEN} WHERE substr(name, 1, length(claim)) != claim LIMIT 1", claims))
+
     def _close(self, claims: Sequence[bytes]) -> None:
         self.database.among(
             "DELETE FROM secrets WHERE name IN (SELECT name FROM puts WHERE claim IN carray(?1))", claims
