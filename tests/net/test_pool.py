@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from contextlib import suppress
 
 import pytest
 
@@ -55,6 +56,24 @@ async def settle(condition: Callable[[], bool]) -> None:
     async with asyncio.timeout(5):
         while not condition():  # noqa: ASYNC110 - looks at any state, which has no event to wait for
             await asyncio.sleep(0)
+
+
+@pytest.mark.parametrize(("hang_ups", "is_shut_out"), [(1, False), (2, True)])
+async def test_a_node_is_shut_out_only_if_its_peer_hangs_up_twice(hang_ups: int, is_shut_out: bool) -> None:
+    network, greeted = MemoryNetwork(), []
+
+    def hang_up(session: Session) -> Hello:
+        greeted.append(session)
+        if len(greeted) <= hang_ups:
+            session.abort()
+        return Hello(pools.VERSION, 0.0, bytes(16))
+
+    a, b = make_pool("a", network), make_pool("b", network, greet=hang_up)
+    async with running(a, b):
+        await b.listen("memory:b")
+        with suppress(UnreachableError):
+            await a.session(B, ["memory:b"])
+        assert a.is_shut_out is is_shut_out
 
 
 async def test_one_session_serves_both_directions() -> None:

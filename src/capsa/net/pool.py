@@ -214,7 +214,7 @@ class Pool(Server):
         try:
             reply = await session.call(self._greet(session), timeout=DIAL_TIMEOUT_SECONDS)
         except LostConnectionError:
-            if is_retry or self._sessions or self.is_shut_out or not session.peer.admitted:
+            if is_retry or loop_time() < self._shut_out_until or not session.peer.admitted:
                 self._shut_out_until = loop_time() + SHUT_OUT_SECONDS
                 raise
             # A node that stops at this moment hangs up too, but only a node that refuses this one does so twice.

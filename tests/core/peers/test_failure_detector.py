@@ -90,6 +90,17 @@ def test_a_lost_session_is_suspect_at_once_and_pinged_again() -> None:
     assert B not in states(table, 0.7)
 
 
+def test_a_node_that_has_stopped_is_gone_at_once_but_tried_often_in_case_it_restarts() -> None:
+    table = FailureDetector(ME)
+    table.heard(A, 0.0)
+    table.stopped(A, 0.0)
+    assert states(table, 0.0) == {A: NodeState.GONE}
+    assert [now for now in range(30) if table.tick(now).pings] == [0, 2, 4, 6, 8, 10, 12, 14, 24]
+    table.heard(A, 30.0)
+    table.lost(A, 30.0)
+    assert states(table, 30.0) == {A: NodeState.SUSPECT}
+
+
 def test_losing_the_session_of_a_node_that_is_gone_changes_nothing() -> None:
     table = FailureDetector(ME)
     table.heard(A, 0.0)

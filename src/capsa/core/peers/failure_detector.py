@@ -341,7 +341,7 @@ class FailureDetector:
         if entry.state is NodeState.ALIVE:
             ping_at = max(entry.silent_since, entry.pinged_at) + settings.ping_after_s
             return min(ping_at, entry.silent_since + settings.suspect_after_s)
-        return entry.pinged_at + settings.ping_gone_every_s if entry.state is NodeState.GONE else now
+        return entry.pinged_at + settings.ping_gone_every_s if self._is_long_gone(entry, now) else now
 
     def view(self, now: float) -> list[NodeView]:
         """Return every known node except this one, by id."""
@@ -416,12 +416,17 @@ class FailureDetector:
 
     def _ping_due(self, entry: _Node, now: float) -> bool:
         settings, patience = self._settings, self._timeout_factor()
-        if entry.state is NodeState.GONE:
+        if self._is_long_gone(entry, now):
             interval = settings.ping_gone_every_s * max(1.0, len(self._entries) / settings.direct_max)
         else:
             interval = settings.ping_after_s * patience
         quiet = entry.lost or now - entry.silent_since >= settings.ping_after_s * patience
         return quiet and now - entry.pinged_at >= interval
+
+    def _is_long_gone(self, entry: _Node, now: float) -> bool:
+        """Whether a node is gone, and has not just stopped. If it only restarts, it may be unable to dial this node."""
+        has_just_stopped = entry.has_stopped and now - entry.silent_since < self._settings.gone_after_s
+        return entry.state is NodeState.GONE and not has_just_stopped
 
     def _timeout_factor(self) -> float:
         """Return the factor by which timeouts are stretched when too many nodes have to be pinged directly."""

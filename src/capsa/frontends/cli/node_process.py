@@ -40,6 +40,8 @@ Including the flushing of its log, the process then exits within five seconds.
 """
 _KILL_MARGIN_SECONDS: Final = 10.0
 """By how much the time that systemd allows for a shutdown exceeds the node's own limit."""
+_INTERRUPTS: Final = ("SIGINT", "Ctrl-C")
+"""What `on_stop` calls Ctrl-C, on POSIX and on Windows."""
 
 _log = logging.getLogger("capsa")
 _SIZE_PLAUSIBLE: Final = 10**6
@@ -185,7 +187,7 @@ async def run_node(
     def end(request: str) -> None:
         nonlocal may_restart
         may_restart = False
-        if not is_stopping or request == "SIGINT":
+        if not is_stopping or request in _INTERRUPTS:
             running.cancel(f"{request} was received")
         asked(again=False)
 
