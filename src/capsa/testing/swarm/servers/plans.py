@@ -50,6 +50,7 @@ class GrowthEvent(StrEnum):
 
 _SEEDS_PER_GROWTH: Final = 4
 _SEEDS_PER_QUORUM: Final = 2
+_SEEDS_PER_SHARED_KEY: Final = 4
 _SEEDS_PER_REMOTE_SITE: Final = 5
 _SICKNESSES: Final = (ActionKind.HANG, ActionKind.CRAWL, ActionKind.STOP)
 """The faults that are followed at once by writes on another node, which must not wait for the affected node."""
@@ -81,6 +82,8 @@ class ServersPlan(Struct, frozen=True):
     """The events of a last phase, in which all nodes require a quorum; empty if the run has no such phase."""
     growth_events: tuple[GrowthEvent, ...] = ()
     """The events of another last phase, in which all nodes have `offload_when_full`; empty if the run has none."""
+    has_shared_key: bool = False
+    """Whether a shared access key is added first, and removed amid the actions."""
 
 
 def draw_servers(seed: int) -> ServersPlan:
@@ -103,6 +106,7 @@ def draw_servers(seed: int) -> ServersPlan:
         has_remote_site=seed % _SEEDS_PER_REMOTE_SITE == _SEEDS_PER_REMOTE_SITE - 1,
         quorum_events=() if seed % _SEEDS_PER_QUORUM else _draw_quorum_events(seeded_rng(seed, "quorum of servers")),
         growth_events=_draw_growth_events(seeded_rng(seed, "growth")) if seed % _SEEDS_PER_GROWTH == 1 else (),
+        has_shared_key=seed % _SEEDS_PER_SHARED_KEY == _SEEDS_PER_SHARED_KEY - 1,
     )
 
 
@@ -132,6 +136,8 @@ def _add_sicknesses(actions: Sequence[Action], homes: Sequence[str], rng: random
 def describe_servers(plan: ServersPlan) -> Iterator[str]:
     """Yield a line that describes the cluster, and a line for each action."""
     yield f"{', '.join(plan.homes)}; {plan.copies} copies besides the writer's{'; repairs soon' * plan.repairs_soon}"
+    if plan.has_shared_key:
+        yield f"{plan.homes[0]} adds a shared access key"
     if plan.has_remote_site:
         yield f"{plan.homes[-1]} is behind a slow connection"
     for action in plan.actions:

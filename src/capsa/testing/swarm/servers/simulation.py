@@ -26,6 +26,7 @@ from capsa.testing.swarm.servers.cluster import TICK_SECONDS, Answers, Servers, 
 from capsa.testing.swarm.servers.growth import GrowthTrial
 from capsa.testing.swarm.servers.plans import Action, ActionKind, ServersPlan
 from capsa.testing.swarm.servers.quorum import QuorumTrial
+from capsa.testing.swarm.servers.shared_key import SharedKeyTrial
 from capsa.testing.swarm.violations import Invariant, bound_seconds, ending_within, violated
 from capsa.testing.swarm.years.folders import scratch_folder
 from capsa.testing.world.members import Content
@@ -46,6 +47,7 @@ class ServersSimulation:
         self._servers = Servers(world, plan.homes, plan.copies, scratch, repairs_soon=plan.repairs_soon)
         if plan.has_remote_site:
             self._servers.move_to_remote_site(plan.homes[-1])
+        self._shared_key = SharedKeyTrial(self._servers) if plan.has_shared_key else None
         self._seen = set[bytes]()
         """The ids of the versions that a later writer of their path has seen, or whose conflict was acknowledged."""
 
@@ -55,6 +57,8 @@ class ServersSimulation:
         await servers.gather()
         # Wait until each node has recorded when it last saw the others.
         await asyncio.sleep(2 * TICK_SECONDS)
+        if self._shared_key:
+            await servers.command(servers.homes[0], self._shared_key.add)
         try:
             for action in self._plan.actions:
                 servers.world.trace.note("act", action.home, action.kind)
@@ -73,6 +77,8 @@ class ServersSimulation:
             if not host.running:
                 servers.start(host.name)
         [answers] = await self._compare()
+        if self._shared_key:
+            await self._shared_key.check(is_healed=True)
         if answers.safety not in (Safety.SAFE, Safety.EMPTY) or answers.must_wait or not answers.is_verified:
             violated(Invariant.GREEN_IN_THE_END, repr(answers))
         expected = await servers.command(servers.homes[0], self._expect_conflicts)
@@ -109,6 +115,8 @@ class ServersSimulation:
                     servers.start(action.home)
                     await servers.settle()
                 await servers.command(action.home, partial(self._change, action))
+                if self._shared_key and self._done.keys() - {ActionKind.PUT}:
+                    await servers.command(action.home, self._shared_key.remove)
 
     async def _change(self, action: Action, connection: CommandContext) -> None:
         contents = await connection.contents()
@@ -178,6 +186,8 @@ class ServersSimulation:
         servers, agreed = self._servers, []
         await servers.cure_disks(*servers.homes)
         await servers.catch_up()
+        if self._shared_key:
+            await self._shared_key.check(is_healed=False)
         for first, *others in servers.groups:
             answers = await servers.command(first, ask_everything)
             if answers.silent != set(servers.homes) - {first, *others}:
