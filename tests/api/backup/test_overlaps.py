@@ -63,6 +63,16 @@ def test_a_new_backup_that_would_shut_out_a_program_is_refused(home, photos):
     run_well(home, "backup", photos, "--as", "photo")
 
 
+@pytest.mark.full
+def test_shared_keys_and_backups_are_kept_apart_too(home, photos):
+    run_well(home, "access", "add", "phone", "--folder", "photos/phone", "--shared")
+    refused = run(home, "backup", photos)
+    assert refused.code == 7 and "the access key phone" in refused.stderr
+    run_well(home, "access", "remove", "phone")
+    run_well(home, "backup", photos)
+    assert run(home, "access", "add", "phone", "--folder", "photos/phone", "--shared").code == 7
+
+
 def test_other_keys_let_a_backup_begin_and_one_for_all_folders_is_reported_once(home, photos):
     save_key(home, expires="1d")
     save_key(home, "all", None)

@@ -7,7 +7,7 @@ import { day } from "./words.js";
 
 const RIGHTS = { read: "Read files", add: "Add files", delete: "Rename and remove files" };
 
-export const describeKey = ({ can, folder, expires }) => `can ${can.join(", ")} in ${folder ?? "all folders"}${expires ? `, until ${day(expires)}` : ""}`;
+export const describeKey = ({ can, folder, expires, shared }) => `can ${can.join(", ")} in ${folder ?? "all folders"}${shared ? " on all your hosts" : ""}${expires ? `, until ${day(expires)}` : ""}`;
 
 export async function makeKey() {
   const folder = field("folder", "The only folder that it can access", { required: true });

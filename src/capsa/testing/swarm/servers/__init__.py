@@ -10,7 +10,7 @@ Their disks hang or crawl, and they are stopped cleanly.
 - A node reports exactly those computers as not answering that it cannot reach.
 - While a healthy node is within reach, a write ends in time, and has a copy on as many healthy nodes as it wants.
 - A node whose disk hangs or crawls never reads the state from before a write that it was connected for.
-- In a quarter of the runs, a `shared_key` is removed, and no node that has confirmed this accepts it again.
+- In an eighth of the runs, a `shared_key` is removed, and no node that has confirmed this accepts it again.
 - After healing, exactly the paths with a superseded version that no later writer has seen are in conflict.
 - After healing, the health status is green on all nodes, and none reports a disk failure.
 

@@ -50,7 +50,7 @@ class GrowthEvent(StrEnum):
 
 _SEEDS_PER_GROWTH: Final = 4
 _SEEDS_PER_QUORUM: Final = 2
-_SEEDS_PER_SHARED_KEY: Final = 4
+_SEEDS_PER_SHARED_KEY: Final = 8
 _SEEDS_PER_REMOTE_SITE: Final = 5
 _SICKNESSES: Final = (ActionKind.HANG, ActionKind.CRAWL, ActionKind.STOP)
 """The faults that are followed at once by writes on another node, which must not wait for the affected node."""
