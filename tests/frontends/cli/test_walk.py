@@ -179,6 +179,7 @@ def walk_the_keys(walk: Walk, opened: tuple[str, ...]) -> None:
         ("kit", ()),
         ("unlock", ()),
         ("passphrase", ("--remove",)),
+        ("access", ("add", "app", "--all-folders", "--shared")),
     ):
         walk("ann", command, *words, "--no-passphrase", code=9)
         walk("ann", command, *words, "--passphrase-file", missing, code=3)

@@ -11,7 +11,7 @@ from capsa.api.web.endpoint import read_token
 from tests.frontends.cli.inprocess import run, run_well
 from tests.frontends.cli.networks import until
 from tests.frontends.http.conftest import Site
-from tests.frontends.s3.conftest import ALL, Bucket, Program, answer_of, code_of, up
+from tests.frontends.s3.conftest import ALL, MIB, Bucket, Program, answer_of, code_of, up
 from tests.frontends.s3.hosts import ask, cluster
 from tests.frontends.s3.uploads import FIRST, Upload
 
@@ -89,10 +89,11 @@ def test_an_upload_is_not_stored_if_another_host_removes_its_key_meanwhile(tmp_p
         if frontend == "s3":
             path, headers = "/films/two", program.sign("PUT", "/films/two")
         connection = program.connect()
-        connection.request("PUT", path, None, {**headers, "content-length": "2", "expect": "100-continue"})
+        connection.request("PUT", path, None, {**headers, "content-length": str(MIB), "expect": "100-continue"})
         assert connection.sock.recv(25).startswith(b"HTTP/1.1 100")
+        connection.send(bytes(MIB - 1))
         run_well(second.home, "access", "remove", "app")
-        connection.send(b"ab")
+        connection.send(b"!")
         assert answer_of(connection).status == 403
         connection.close()
         assert run(first.home, "info", "films/two").code == 3
