@@ -7,13 +7,17 @@ import asyncio
 import pytest
 
 from capsa.client.members import read_roster
+from capsa.core.claims import make_release
+from capsa.core.control.commands import Done, EndClaims
 from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep, Readiness, judge_readiness
 from capsa.core.members.statements import revoke
 from capsa.core.signatures import encode_signed
 from capsa.errors import CapsaError
+from capsa.node.copies.releases import PendingReleases
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.departures import NAMES, REPAIRED_SECONDS, Members
+from tests.scenarios.removals import claim_of
 from tests.scenarios.retention import held, put_and_release
 
 
@@ -139,5 +143,30 @@ def test_leave_waits_while_the_only_other_copy_is_on_an_offline_node() -> None:
         members.grid.start("cat")
         await members.grid.wait_connected()
         await ready(members, "ann")
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+def test_a_release_that_a_node_has_missed_does_not_keep_it_from_leaving(monkeypatch) -> None:
+    """A node that joins later can get a claim without its release. No other node takes those blocks any more."""
+
+    async def main(world: World) -> None:
+        members = Members(world, NAMES[:4], copies=2)
+        grid = members.grid
+        await grid.gather()
+        await grid.put("ann", {"film": world.rng.randbytes(60_000)})
+        ben, deliver = grid.members["ben"].device.node, PendingReleases._deliver_to
+        monkeypatch.setattr(
+            PendingReleases, "_deliver_to", lambda self, node: asyncio.sleep(0) if node == ben else deliver(self, node)
+        )
+        note = make_release(grid.members["ann"].keys.signing, grid.network, [await claim_of(grid, "ann", "film")])
+        await grid.run("ann", lambda client: client.link.ask(EndClaims(note.signed), Done))
+        await asyncio.sleep(30)
+        await ask(members, LeaveStep.BEGIN)
+        async with asyncio.timeout(REPAIRED_SECONDS):
+            while (reply := await ask(members)).moving:  # noqa: ASYNC110 (nodes tell nobody)
+                await asyncio.sleep(1)
+        assert judge_readiness(reply) is Readiness.READY
 
     simulate(main, 0)

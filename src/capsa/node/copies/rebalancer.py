@@ -41,6 +41,7 @@ from capsa.node.blocks.placement import Placement
 from capsa.node.blocks.sender import BackoffList
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.copy_sender import CopySender, Delivery
+from capsa.node.copies.releases import PendingReleases
 from capsa.node.copies.survey import Layout, Survey
 from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
@@ -105,6 +106,7 @@ class Rebalancer(Component):
         placement: Placement,
         survey: Survey,
         sender: CopySender,
+        releases: PendingReleases,
         pause: Pause,
     ) -> None:
         super().__init__(context)
@@ -113,6 +115,7 @@ class Rebalancer(Component):
         self._placement = placement
         self._survey = survey
         self._sender = sender
+        self._releases = releases
         self._pause = pause
         # The first pass comes early, because the node may have been restarted with a smaller capacity.
         first = min(self._timing.confirm_returned, self._timing.collect)
@@ -375,6 +378,7 @@ class Rebalancer(Component):
         Urgent uploads are not throttled, and also go to nodes that have refused blocks earlier in this pass.
         """
         failed, refusals = set[NodeId](), BackoffList() if is_urgent else self._refusals
+        has_asked_for_releases = False
         while True:
             found = await find()
             async with self._handing_over:
@@ -387,6 +391,11 @@ class Rebalancer(Component):
                         return
                 finally:
                     self._pending_deletion = frozenset()
+            if not has_asked_for_releases:
+                # This node may have missed a release, and a receiver that knows it would not keep the blocks.
+                has_asked_for_releases = True
+                if await self._releases.learn(part, {node: set(indexes) for node, indexes in planned.items()}):
+                    continue
             delivery = Delivery(part, share=1.0 if is_urgent else self._config.repair_share)
             await self._sender.send(delivery, planned, refusals)
             failed |= delivery.failed

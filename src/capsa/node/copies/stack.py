@@ -66,7 +66,7 @@ class ReplicationStack:
         self.auditor = Auditor(
             context, peers, placement, survey, self.replicator, inheritance, self.damage, self.releases
         )
-        self.rebalancer = Rebalancer(context, peers, placement, survey, copy_sender, self.pause)
+        self.rebalancer = Rebalancer(context, peers, placement, survey, copy_sender, self.releases, self.pause)
         self.offloader = Offloader(
             context, peers, placement, survey, fetcher, self.replicator, self.auditor, self.rebalancer
         )
