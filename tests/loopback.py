@@ -19,17 +19,32 @@ _SIOCSIFFLAGS, _IFF_UP = 0x8914, 1
 @contextmanager
 def loopback_alone():
     """Enter one; `OSError` without the right to, which root has."""
+    with _returning() as libc:
+        _check(libc.unshare(_CLONE_NEWNET))
+        with socket.socket() as any_socket:
+            fcntl.ioctl(any_socket, _SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", _IFF_UP))
+        yield
+
+
+@contextmanager
+def network_of(pid):
+    """Enter the network namespace of another process instead."""
+    with _returning() as libc, Path(f"/proc/{pid}/ns/net").open() as other:
+        _check(libc.setns(other.fileno(), _CLONE_NEWNET))
+        yield
+
+
+@contextmanager
+def _returning():
+    """Yield the C library, and return to the present network namespace afterwards."""
     libc = ctypes.CDLL(None, use_errno=True)
-
-    def check(result):
-        if result:
-            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-
-    with Path("/proc/self/ns/net").open() as before:
-        check(libc.unshare(_CLONE_NEWNET))
+    with Path("/proc/thread-self/ns/net").open() as before:
         try:
-            with socket.socket() as any_socket:
-                fcntl.ioctl(any_socket, _SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", _IFF_UP))
-            yield
+            yield libc
         finally:
-            check(libc.setns(before.fileno(), _CLONE_NEWNET))
+            _check(libc.setns(before.fileno(), _CLONE_NEWNET))
+
+
+def _check(result):
+    if result:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))

@@ -7,12 +7,15 @@ from __future__ import annotations
 
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from pathlib import Path
 from typing import Final
 
+from tests.loopback import network_of
 from tests.walks.machines import Machine
 
+GATEWAY_NAME: Final = "s3.example.net"
+"""The name by which servers know the gateway, where a test can run a load balancer."""
 _GATEWAY: Final = "192.168.1.1"
 _MASQUERADE: Final = """
 table ip home {
@@ -21,6 +24,7 @@ table ip home {
 }
 """
 """What any router at home does: what is inside goes out under its address, and nothing comes in unasked."""
+_WITH_NAMES: Final = 'mount --bind "$0" /etc/hosts && hostname "$1" && shift && exec "$@"'
 
 
 class Lan:
@@ -30,14 +34,32 @@ class Lan:
         self._folder = folder
         self._stack = stack
         self._hosts = 1
+        self.addresses: dict[str, str] = {}
+        """The address of each server, by its host name."""
+        self.names_file = folder / "hosts"
+        """What the servers have as /etc/hosts."""
         self._street = self._namespace("unshare", "--map-root-user", "--net")
         self._do(self._street, "ip link add street type bridge", "ip link set street up")
-        self._do(self._street, f"ip addr add {_GATEWAY}/24 dev street")
+        self._do(self._street, f"ip addr add {_GATEWAY}/24 dev street", "ip link set lo up")
 
     def machine(self, name: str, answers: Mapping[str, str]) -> Machine:
         """A machine with an address of its own, which all the others reach."""
         namespace = self._on_the_street("eth0")
         return Machine(self._folder / name, self._within(namespace), answers)
+
+    def server(self, name: str, answers: Mapping[str, str]) -> Machine:
+        """A machine with this host name. It can resolve the names of all servers, also of those set up later."""
+        with_names = ("unshare", "--mount", "--uts", "sh", "-c", _WITH_NAMES, str(self.names_file), name)
+        machine = Machine(self._folder / name, (*self._within(self._on_the_street("eth0")), *with_names), answers)
+        self.addresses[name] = f"192.168.1.{self._hosts}"
+        with self.names_file.open("a") as file:
+            file.write("" if file.tell() else f"127.0.0.1 localhost\n{_GATEWAY} {GATEWAY_NAME}\n")
+            file.write(f"{self.addresses[name]} {name}\n")
+        return machine
+
+    def entered(self) -> AbstractContextManager[None]:
+        """Move this thread, and the threads that it starts, to the gateway, which reaches all machines. Needs root."""
+        return network_of(self._street)
 
     def machine_behind_router(self, name: str, answers: Mapping[str, str]) -> Machine:
         """A machine that reaches all the others, and that none of them reaches."""
