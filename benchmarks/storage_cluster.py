@@ -24,7 +24,7 @@ def cluster(folder: Path, settings: str = "") -> Iterator[tuple[Node, ...]]:
         nodes = [stack.enter_context(node(first, *_SERVING))]
         first.run("kit", "--no-passphrase", "-o", kit)
         for home in others:
-            home.run("--quiet", "recover", "--kit", kit, "--name", home.name, "--replaces", "", "--no-passphrase")
+            home.run("--quiet", "join", "--kit", kit, "--name", home.name, "--no-passphrase")
             nodes.append(stack.enter_context(node(home, *_SERVING)))
         meet(tuple(nodes))
         yield tuple(nodes)
