@@ -16,6 +16,12 @@ from tests.walks.lan import Lan, lan
 
 _PATIENCE_SECONDS: Final = 120.0
 _ENVIRONMENT: Final = {"CAPSA_PASSPHRASE": ""}
+_PARTITION: Final = """
+table ip partition {
+    chain in { type filter hook input priority filter; ip saddr { OTHERS } drop; }
+    chain out { type filter hook output priority filter; ip daddr { OTHERS } drop; }
+}
+"""
 
 
 @dataclass
@@ -27,6 +33,8 @@ class Host:
     environment: Mapping[str, str] = field(default_factory=dict)
     options: tuple[str, ...] = ("--capacity", "1GB", "--http", "off")
     node: subprocess.Popen[bytes] | None = None
+    log: Path | None = None
+    """Where the node logs; by default, beside its home."""
 
     def run(self, *words: str | Path, stdin: str = "", home: Path | None = None) -> tuple[int, list[dict[str, Any]]]:
         """Run one command; its exit code and the documents it printed."""
@@ -47,7 +55,7 @@ class Host:
 
     def up(self, *options: str, home: Path | None = None) -> None:
         """Start the node, and wait until it is ready."""
-        with self.home.with_name(f"{self.home.name}.log").open("ab") as log:
+        with (self.log or self.home.with_name(f"{self.home.name}.log")).open("ab") as log:
             words = ("up", *self.options, *options)
             self.node = subprocess.Popen(self._command(home or self.home, *words), stdout=subprocess.PIPE, stderr=log)
         assert self.node.stdout is not None
@@ -62,6 +70,13 @@ class Host:
             assert self.node.stdout is not None
             self.node.stdout.close()
             self.node = None
+
+    def stop(self) -> None:
+        """Stop the node as a service manager does, with SIGTERM; it must exit with status 0."""
+        assert self.node is not None
+        self.node.terminate()
+        assert self.node.wait(_PATIENCE_SECONDS) == 0
+        self.down()
 
     def wait(self, question: str, holds: Callable[[dict[str, Any]], object]) -> dict[str, Any]:
         """Ask again and again until the answer is as wanted."""
@@ -87,6 +102,16 @@ class Host:
     def mend(self) -> None:
         """Put the cable back."""
         self._do("ip link set eth0 up", "ip route replace default via 192.168.1.1")
+
+    @contextmanager
+    def cut_off_from(self, addresses: Sequence[str]) -> Iterator[None]:
+        """Silently drop all packets between this machine and these addresses, until the context is left."""
+        rules = _PARTITION.replace("OTHERS", ", ".join(addresses))
+        subprocess.run([*self.within, "nft", "-f", "-"], input=rules, text=True, check=True)
+        try:
+            yield
+        finally:
+            self._do("nft delete table ip partition")
 
     def throttle(self, rate: str) -> None:
         """Let out no more than this rate, such as 2mbit."""

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from benchmarks import quorum
 from benchmarks.curves.points import Load, measure
 from benchmarks.goals import GOALS
 from benchmarks.upkeep.__main__ import compare
@@ -40,3 +41,10 @@ def test_a_point_of_a_curve_is_measured(room: Path) -> None:
 def test_puts_are_compared_with_and_without_upkeep(room: Path) -> None:
     ratios = compare(room, 4 * 1024**2, 20, repeat=1, idle_seconds=0)
     assert [len(of_turns) for of_turns in ratios.values()] == [1, 1]
+
+
+@pytest.mark.big
+def test_quorum_is_compared_with_the_default(room: Path) -> None:
+    ratios = quorum.measure(room, turns=1, seconds=0.5)
+    assert ratios.keys() == quorum.RATIOS_MIN.keys()
+    assert min(ratios.values()) > 0

@@ -1,0 +1,211 @@
+"""A cluster that is run by its guide gives busy S3 clients a right answer or an error, and grows with its hosts."""
+
+from __future__ import annotations
+
+import math
+import os
+import time
+from contextlib import contextmanager
+from dataclasses import replace
+
+import pytest
+
+from tests.big.histories import Kind, Outcome, Read, Write, find_violations
+from tests.big.s3_clients import BUCKET, Workload, working
+from tests.big.storage_cluster import BALANCER, storage_cluster
+from tests.releases.capsas import released, until
+from tests.walks.pages import example
+
+pytestmark = pytest.mark.big
+
+QUORUM = 'consistency = "quorum"'
+MIB = 1024 * 1024
+DISK_SIZE = 400 * MIB
+OBJECT_SIZE = 4 * MIB
+GROWTH_MIN = 1.7
+FULL_SECONDS = 60
+"""A cluster counts as full once it has refused all writes for this long."""
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    with storage_cluster(tmp_path) as made:
+        yield made
+
+
+@pytest.fixture
+def settings():
+    guide = example("settings of a cluster")
+    assert QUORUM in guide
+    return guide
+
+
+def serve(cluster):
+    """Put HAProxy in front of the hosts, and return a shared key for a new bucket."""
+    cluster.balance()
+    key = cluster.add_key("store1", "--shared")
+    cluster.client(BALANCER, key).s3.create_bucket(Bucket=BUCKET)
+    return key
+
+
+def audit(cluster, key):
+    """Read everything on every host, and check the whole history."""
+    for name in cluster.hosts:
+        cluster.client(name, key).audit()
+    check(cluster.record.history)
+
+
+def check(history):
+    assert find_violations(history) == []
+    # A failed deletion excuses the absence of its key for ever. Most objects must have no such excuse.
+    writes = [one for one in history if isinstance(one, Write)]
+    as_if_lost = [replace(one, value=None) for one in history if isinstance(one, Read) and one.final and one.value]
+    assert len(find_violations([*writes, *as_if_lost])) > len(as_if_lost) / 2
+
+
+@contextmanager
+def busy_clients(cluster, key):
+    """Keep clients working through the load balancer, and directly at store3. Yield the main workload."""
+    main = Workload("main/")
+    # The direct writes have their own keys, since each of their many failures weakens the check of its key.
+    direct = Workload("direct/")
+    jobs = [
+        *[(BALANCER, main.write_or_read)] * 4,
+        (BALANCER, direct.read),
+        ("store3", main.read),
+        ("store3", direct.write_or_read),
+    ]
+    with working([(cluster.client(endpoint, key), step) for endpoint, step in jobs]):
+        main.advance()
+        yield main
+
+
+def test_a_rolling_restart_fails_no_operation(cluster, settings):
+    cluster.found(settings)
+    key = serve(cluster)
+    workload = Workload("main/")
+    with working([(cluster.client(BALANCER, key), workload.write_or_read) for _ in range(6)]):
+        workload.advance()
+        for name in cluster.hosts:
+            cluster.restart(name)
+        workload.advance()
+    assert cluster.record.failures == []
+    audit(cluster, key)
+
+
+def test_a_rolling_upgrade_loses_nothing(cluster, settings):
+    cluster.found("", release=released("0.5.0").environment)
+    # Release 0.5.0 has neither shared keys nor quorum, so each host has its own clients, with their own folder.
+    keys = {name: cluster.add_key(name) for name in cluster.hosts}
+    workloads = {name: Workload(f"{name}/") for name in cluster.hosts}
+    auditors = [cluster.client(name, key) for name, key in keys.items()]
+    auditors[0].s3.create_bucket(Bucket=BUCKET)
+
+    def advance():
+        for workload in workloads.values():
+            workload.advance(20)
+
+    with working([(cluster.client(name, keys[name]), workloads[name].write_or_read) for name in 2 * [*keys]]):
+        advance()
+        for name in cluster.hosts:
+            cluster.upgrade(name)
+            advance()
+    until(lambda: len({frozenset(auditor.contents().items()) for auditor in auditors}) == 1, "equal listings")
+    for auditor in auditors:
+        auditor.audit()
+    check(cluster.record.history)
+
+    for name in cluster.hosts:
+        cluster.configure(name, settings)
+        cluster.restart(name)
+    audit(cluster, cluster.add_key("store1", "--shared", name="shared"))
+
+
+def test_no_answer_is_wrong_through_a_kill_a_partition_and_a_replacement(cluster, settings):
+    cluster.found(settings)
+    key = serve(cluster)
+    with busy_clients(cluster, key) as workload:
+        cluster.hosts["store2"].down()
+        workload.advance()
+        cluster.hosts["store2"].up()
+        cluster.wait_until_ready("store2")
+        workload.advance()
+
+        with cluster.cut_off("store3"):
+            cut_at = time.monotonic()
+            until(lambda: cluster.readiness("store3") == 503, "the cut-off host to be unready")
+            try_every_operation(cluster.client("store3", key))
+            workload.advance()
+            healed_at = time.monotonic()
+        cluster.wait_until_ready("store3")
+        workload.advance()
+
+        cluster.hosts["store1"].down()
+        workload.advance()
+        cluster.add("store4", settings, replaces="store1")
+        cluster.balance()
+        workload.advance()
+    during_cut = [one for one in cluster.record.history if cut_at < one.began and one.ended < healed_at]
+    answered = [one for one in during_cut if not isinstance(one, Write) or one.outcome is not Outcome.FAILED]
+    assert {one.endpoint for one in answered} == {BALANCER}
+    refused = [one for one in cluster.record.failures if cut_at < one.began and one.ended < healed_at]
+    assert {one.code for one in refused if one.endpoint == "store3"} == {"503"}
+    audit(cluster, key)
+
+    # The replacement is a full member: with one other host, it forms a majority.
+    cluster.hosts["store4"].ask("wait", "--timeout", "100s")
+    cluster.hosts.pop("store2").down()
+    audit(cluster, key)
+
+
+def try_every_operation(client):
+    client.put("direct/probe", b"probe")
+    client.delete("direct/probe")
+    client.get("direct/probe")
+    client.head("direct/probe")
+    client.list("main/")
+
+
+def test_without_quorum_the_checker_finds_a_stale_read_on_the_cut_off_host(cluster, settings):
+    cluster.found(settings.replace(QUORUM, ""))
+    with busy_clients(cluster, serve(cluster)) as workload, cluster.cut_off("store3"):
+        workload.advance(100)
+    found = {(violation.kind, violation.read.endpoint) for violation in find_violations(cluster.record.history)}
+    assert (Kind.STALE_READ, "store3") in found
+
+
+def test_three_added_hosts_let_a_full_cluster_hold_much_more(cluster, settings):
+    cluster.found(settings, disk_size=DISK_SIZE)
+    key = serve(cluster)
+    client = cluster.client(BALANCER, key)
+    in_three_hosts = fill(client)
+    assert in_three_hosts * OBJECT_SIZE > 0.8 * DISK_SIZE, "the hosts refuse writes long before they are full"
+    # A host answers 507 if it is full itself, and 503 if no other host has space for a copy.
+    assert {failure.code for failure in cluster.record.failures} <= {"503", "507"}
+
+    for name in ("store4", "store5", "store6"):
+        cluster.add(name, settings, disk_size=DISK_SIZE)
+        cluster.wait_until_ready(name)
+    cluster.balance()
+    # Writing stops at the goal, because a full cluster accepts its last objects with only two copies.
+    more = math.ceil(GROWTH_MIN * in_three_hosts) - in_three_hosts
+    assert fill(client, objects_max=more) == more
+
+    for host in cluster.hosts.values():
+        host.ask("wait", "--timeout", "100s")
+    # With three copies, every object survives the loss of two hosts, and four hosts are still a majority.
+    for name in ("store1", "store4"):
+        cluster.hosts.pop(name).down()
+    cluster.client("store6", key).audit()
+    check(cluster.record.history)
+
+
+def fill(client, objects_max=math.inf):
+    """Store objects until the cluster is full, or until there are so many more; return their number."""
+    stored = 0
+    last_success = time.monotonic()
+    while stored < objects_max and time.monotonic() < last_success + FULL_SECONDS:
+        if client.put(os.urandom(8).hex(), os.urandom(OBJECT_SIZE)):
+            stored += 1
+            last_success = time.monotonic()
+    return stored
