@@ -119,7 +119,8 @@ class Refiller(Component):
         await self._mark_missing_blocks()
         if await self.is_due():
             await self._refill()
-        self._worker.pause = self._timing.mend
+        if not (self._members.others() and await self._is_share_due()):
+            self._worker.pause = self._timing.mend
 
     async def _mark_missing_blocks(self) -> None:
         """After a recovery that may have forgotten blocks, mark as damaged those that belong here and are missing."""
@@ -171,7 +172,8 @@ class Refiller(Component):
             return True
         if not self._members.others():
             return False
-        if self._config.serving and await self._is_share_due():
+        # Garbage collection waits for a refill, so a share is not worth beginning one while no node answers.
+        if self._config.serving and self._links.within_reach() and await self._is_share_due():
             return True
         if stats.recovered and await self._on_disk(self._state.value, _RECOVERED) != _recovery_marker(stats):
             return True
