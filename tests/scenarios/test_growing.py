@@ -14,7 +14,7 @@ from capsa.api.members.revoke import revoke
 from capsa.client.scan.jobs import Job, PutOptions
 from capsa.core.claims import ClaimPart, is_page_claim
 from capsa.core.control.commands import Commit
-from capsa.core.control.status import Status, StatusReply
+from capsa.core.control.status import Peers, PeersReply, Status, StatusReply
 from capsa.core.health.files import Safety
 from capsa.core.ids import format_id
 from capsa.errors import NoSpaceError
@@ -266,6 +266,17 @@ def test_a_write_succeeds_although_the_blocks_that_it_shares_are_handed_over_mea
         await cluster.check_files("n1")
 
     in_cluster(story)
+
+
+@pytest.mark.full
+def test_the_copies_for_the_owners_other_hosts_do_not_lower_the_free_capacity_that_a_host_announces(in_cluster):
+    async def story(cluster, servers):
+        await cluster.put("n1", "a", size=30_720)
+        await servers.settle()
+        peers = await cluster.grid.run("n1", lambda client: client.link.ask(Peers(), PeersReply))
+        assert min(line.free for line in peers.nodes) > 60_000
+
+    in_cluster(story, capacity=64_000)
 
 
 # --- added hosts

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import Buffer, NodeId
@@ -28,6 +28,10 @@ from capsa.suppression import suppress_and_log
 
 if TYPE_CHECKING:
     from capsa.stores.bucket.store import BucketStore
+
+
+_ESTIMATE_DIVISOR: Final = 100
+"""The space that other owners use is measured once its estimate exceeds the capacity divided by this number."""
 
 
 class Storage:
@@ -200,4 +204,8 @@ class Storage:
         full = await self.is_full() or self.segments.failure is not None
         if full and self.bucket is not None:
             return 0, True
+        if self.guests.used * _ESTIMATE_DIVISOR > self.capacity:
+            # The estimate counts the copies for the owner's other computers too, which take none of the capacity.
+            with suppress_and_log(CapsaError, reason="The estimated usage is used."):
+                await self.guests.measure()
         return max(0, min(self.capacity - self.guests.used, self.store.free)), full
