@@ -228,6 +228,20 @@ def test_without_the_setting_a_lone_host_has_its_files_again(with_quorum):
 
 
 @pytest.mark.full
+def test_all_hosts_warn_of_a_host_without_the_setting(with_quorum):
+    async def story(servers, grid):
+        await servers.stop("n3")
+        grid.change("n3", needs_quorum=False)
+        servers.start("n3")
+        await servers.settle()
+        for home in servers.homes:
+            status = (await servers.command(home, partial(assess, patience=None))).health_status
+            assert "require a quorum, but not n3" in status.sentence
+
+    with_quorum(story)
+
+
+@pytest.mark.full
 def test_the_first_quorum_waits_for_a_host_that_may_have_earlier_writes(with_quorum):
     async def story(servers, grid):
         servers.split("n3")

@@ -60,6 +60,19 @@ def test_revoking_the_host_with_the_unreadable_catalog_makes_the_keys_work_again
     simulate(main, 0)
 
 
+def test_no_key_is_accepted_while_an_offline_node_may_have_a_revoked_hosts_removal():
+    async def main(world):
+        grid = await household(world)
+        await grid.run("ann", add)
+        await grid.run("laptop", remove)
+        for name in ("laptop", "ben"):
+            await grid.cut_power(name)
+        await revoke_laptop(grid)
+        assert isinstance(await grid.attempt("ann", read), IncompleteError)
+
+    simulate(main, 0)
+
+
 def test_a_host_that_has_seen_a_removal_refuses_the_key_even_by_a_catalog_without_it(tmp_path, monkeypatch):
     async def at_once(function, *arguments):
         return function(*arguments)

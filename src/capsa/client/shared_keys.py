@@ -34,10 +34,11 @@ async def read_shared_keys(contents: CurrentContents, identifier: str | None = N
 async def check_removals_readable(contents: CurrentContents) -> None:
     """Raise `IncompleteError` if an unreadable page of another host's catalog may contain the removal of a key.
 
-    Revoked hosts are left out, so that replacing a lost host ends the outage.
+    A revoked host is left out once every node has said that it lacks the page, so that replacing a lost host ends the
+    outage.
     """
-    for device, gap in contents.gaps.items():
-        if not gap.revoked and device in contents.newest:
+    for device, gap in contents.open_gaps().items():
+        if device in contents.newest:
             root = contents.root_of(contents.newest[device])
             if await contents.drive(_needs_any(_visit_keys(root), contents.missing_pages)):
                 raise incomplete([gap], "Shared access keys cannot be checked now")

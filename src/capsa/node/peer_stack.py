@@ -9,7 +9,7 @@ from typing import cast
 
 from capsa.core.gossip.quorum import QUORUM_MESSAGES
 from capsa.core.ids import NodeId
-from capsa.core.members.features import ABILITIES, METERED, RELAY
+from capsa.core.members.features import ABILITIES, METERED, NEEDS_QUORUM, RELAY
 from capsa.core.members.secrets import SECRET_MESSAGES
 from capsa.core.messages import PEER_MESSAGES, Hello, Message
 from capsa.core.peers.relays import RELAY_MESSAGES
@@ -63,7 +63,11 @@ class PeerStack:
         config, entropy = context.config, context.entropy
         self._clock = context.clock
         self._boot = boot
-        optional = {RELAY: bool(config.relay), METERED: context.storage.bucket is not None}
+        optional = {
+            RELAY: bool(config.relay),
+            METERED: context.storage.bucket is not None,
+            NEEDS_QUORUM: config.needs_quorum,
+        }
         self._abilities = (*ABILITIES, *(name for name, applies in optional.items() if applies))
         self._answer: Handler
         self._on_open: Callable[[Session], None]

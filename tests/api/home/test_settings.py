@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.api.home.folder import home_folder
-from capsa.api.home.settings import HomeSettings, add_folder, read_settings, write_settings
+from capsa.api.home.settings import HomeSettings, add_folder, read_settings, settings_or_defaults, write_settings
 from capsa.core.backup.records import FolderRecord
 from capsa.core.backup.settings import BackupSettings
 from capsa.core.files.mirror import MirrorLimit
@@ -312,3 +312,20 @@ def test_the_home_folder_of_an_unknown_user_is_one_sentence(tmp_path):
         read_settings(tmp_path)
     with pytest.raises(UsageError, match="unknown user"):
         home_folder("~capsa.log/home")
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ('consistency = "quorum"\ncapacty = 1', "quorum"),
+        ('consistancy = "quorum"', "quorum"),
+        ('Consistency = "quorom"', "quorum"),
+        ("consistency = quorum", "quorum"),
+        ('consistency = "eventual"  # not quorum\ncapacty = 1', None),
+        ('# consistency = "quorum"\ncapacty = 1', None),
+        ('zone = "the quorum room"\ncapacty = 1', None),
+    ],
+)
+def test_an_invalid_file_that_asks_for_a_quorum_keeps_that_setting(tmp_path, text, expected):
+    (tmp_path / "capsa.toml").write_text(text)
+    assert settings_or_defaults(tmp_path) == HomeSettings(consistency=expected)

@@ -7,6 +7,7 @@ from base64 import b64encode
 import pytest
 
 import capsa
+from capsa.api.home.settings import HomeSettings, write_settings
 from capsa.api.web.endpoint import read_token
 from tests.frontends.cli.inprocess import run, run_well
 from tests.frontends.cli.networks import until
@@ -127,7 +128,9 @@ def test_a_locked_host_is_not_ready_and_sends_shared_keys_elsewhere(tmp_path):
     assert not any(key["secret"].encode() in file.read_bytes() for file in home.rglob("*") if file.is_file())
     listing = run_well(home, "access", "list")
     assert not listing.documents and "Shared access keys" in listing.stderr
-    assert run(home, "access", "remove", "app").code == 9
+    assert "no local access keys" in listing.stderr
+    removal = run(home, "access", "remove", "app")
+    assert removal.code == 3 and "shared access keys were not looked at" in removal.last["message"]
     with up(home) as node:
         program = Program(home, node.s3, key=key)
         for command, status, text in (
@@ -199,3 +202,22 @@ def test_two_keys_that_got_one_name_on_separated_hosts_are_removed_by_their_ids(
         assert run(first.home, "access", "remove", "app").code == 2
         run_well(first.home, "access", "remove", keys[1]["id"])
         assert [second.program(key).ask("GET", "/").status for key in keys] == [200, 403]
+
+
+def test_without_a_quorum_only_a_known_key_learns_why_and_a_typing_error_keeps_the_setting(tmp_path):
+    with cluster(tmp_path, 2, copies=1) as (first, second):
+        key = shared_key(first)
+        for host in (first, second):
+            host.node.stop()
+        write_settings(first.home, HomeSettings(consistency="quorum"))
+        first.up()
+        assert not first.is_ready()
+        for answer in (
+            first.program({**key, "id": "CAPSXNOBODY"}).ask("GET", "/films/one"),
+            ask(first.node.http, FILE, authorization="Bearer wrong"),
+        ):
+            assert answer.status == 503
+            assert b"store2" not in answer.body
+        first.node.stop()
+        (first.home / "capsa.toml").write_text('consistency = "quorum"\noffload_when_ful = true\n')
+        assert run(first.home, "ls").code == 6

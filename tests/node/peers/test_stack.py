@@ -122,5 +122,8 @@ async def test_a_node_that_is_ending_is_no_node_to_wait_for(tmp_path: Path) -> N
     async with live(tmp_path, "ann") as network, network.client("ann") as ann:
         await ann.link.ask(c.Greet(), c.Greeted)
         network.shutdown("ann").ask(again=True)
-        with pytest.raises(UnreachableError):
-            await ann.link.ask(c.Greet(), c.Greeted)
+        async with network.client("ann") as newcomer:
+            with pytest.raises(UnreachableError):
+                await newcomer.link.ask(c.Greet(), c.Greeted)
+        # A gateway that finishes its requests keeps its connection.
+        assert (await ann.link.ask(c.Greet(), c.Greeted)).serving

@@ -178,7 +178,7 @@ async def _assess(connection: CommandContext, patience: float | None) -> Assessm
     findings += await connection.workers.run(Lane.DISK, check)
     findings += check_other_backups(home.root, heads, now, locked=locked)
     findings += check_warnings(home.root)
-    findings += check_quorum(status.quorum_fault)
+    findings += check_quorum(status.quorum_fault, [host.called for host in status.exempt_hosts])
     findings += await check_overlaps(connection, patience)
     peers = await ask_peers(link) if status.suspect or status.gone else ()
     silent = tuple(line for line in peers if line.state != "alive")

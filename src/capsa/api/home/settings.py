@@ -190,6 +190,8 @@ ABOUT: Final = {
 _OPTIONS: Final = tuple(name for name in ABOUT if name not in {"keep", "forget"})
 """The names of the settings that `write_settings` saves. `add_folder` writes the backup tables instead."""
 
+_QUORUM_LINE: Final = re.compile(r"""\W*consistency\b|[^=]*=\W*quorum\W*$""")
+
 
 class HomeSettings(Struct, frozen=True):
     """The parsed contents of `capsa.toml`. A field is None if the setting is absent.
@@ -508,12 +510,26 @@ def read_settings(root: Path) -> HomeSettings:
 
 
 def settings_or_defaults(root: Path) -> HomeSettings:
-    """Read the settings, falling back to the defaults if the file is invalid. `up` and `doctor` report such a file."""
+    """Read the settings, falling back to the defaults if the file is invalid. `up` and `doctor` report such a file.
+
+    A file that seems to ask for a quorum keeps that setting, so that a typing error causes no stale answers.
+    """
     try:
         return read_settings(root)
     except CapsaError as error:
         log_suppressed(error, reason="The defaults apply, and `capsa up` and `capsa doctor` report the file.")
-        return HomeSettings()
+        return HomeSettings(consistency="quorum" if _mentions_quorum(root / SETTINGS_FILE) else None)
+
+
+def _mentions_quorum(path: Path) -> bool:
+    """Whether a line of an invalid settings file names the consistency or a quorum, and not eventual consistency."""
+    try:
+        text = _read(path) or ""
+    except CapsaError as error:
+        log_suppressed(error, reason="Nothing is known of the settings, so the defaults apply.")
+        return False
+    lines = (line.partition("#")[0].casefold() for line in text.splitlines())
+    return any(_QUORUM_LINE.match(line) and "eventual" not in line for line in lines)
 
 
 def write_settings(root: Path, settings: HomeSettings) -> None:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from capsa.api.home.connection import CommandContext
 from capsa.client.link import ControlClient
 from capsa.core.control.commands import Done
 from capsa.core.gossip.quorum import CheckQuorum, OverrideQuorum
 from capsa.core.ids import NodeId
-from capsa.errors import NoQuorumError, UnknownKindError
+from capsa.errors import IncompleteError, NoQuorumError, UnknownKindError
 
 
 async def find_quorum_fault(link: ControlClient, *, without: Collection[NodeId] = ()) -> str:
@@ -26,10 +27,11 @@ async def find_quorum_fault(link: ControlClient, *, without: Collection[NodeId] 
     return ""
 
 
-async def override_majority(link: ControlClient) -> str:
-    """Let the unrevoked hosts form a quorum by themselves; return why they cannot, or an empty text if they do."""
+async def override_majority(connection: CommandContext) -> str:
+    """Let the unrevoked hosts form a quorum by themselves; return why reads still fail, or an empty text."""
     try:
-        await link.ask(OverrideQuorum(), Done)
-    except NoQuorumError as error:
+        await connection.link.ask(OverrideQuorum(), Done)
+        await connection.contents()
+    except (NoQuorumError, IncompleteError) as error:
         return error.message
     return ""

@@ -167,6 +167,10 @@ async def revoke(
     if stolen and not found.device:
         raise UsageError("Only a device can be stolen.", advise("Name one of yours: `capsa members` lists them."))
     is_own_host = plan.is_device and plan.owner == me
+    if override_quorum and not is_own_host:
+        raise UsageError(
+            "Only your own hosts form a quorum.", advise("Name a lost host of yours: `capsa members` lists them.")
+        )
     if plan.nodes and not (now or stolen):
         if is_own_host and not override_quorum:
             await _check_quorum_remains(connection, plan.nodes)
@@ -194,7 +198,7 @@ async def revoke(
         told = await publish(connection.link, plan.statements[start : start + PUBLISHED_MAX])
     secret = await rotate_after(connection, found.subject) if stolen else None
     if is_own_host:
-        fault = await (override_majority(connection.link) if override_quorum else find_quorum_fault(connection.link))
+        fault = await (override_majority(connection) if override_quorum else find_quorum_fault(connection.link))
         found = replace(found, quorum_fault=fault)
     with suppress_and_log(CapsaError, reason="The revocation is in effect, and the next put tries the salvage again."):
         await connection.files().recorder.salvage()

@@ -6,8 +6,8 @@ import asyncio
 import hmac
 import logging
 import os
-from collections.abc import Iterable
-from contextlib import suppress
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import Final, Self
 
@@ -92,7 +92,8 @@ class GatewayClient(AsyncClient):
         Raises `UnreachableError` if this host cannot read the shared keys now, so that the client tries another host.
         """
         if identifier.startswith(SHARED_ID_PREFIX) and self.access_keys.find(identifier) is None:
-            await (await self._look_for_shared_key()).load_shared_keys(self.access_keys, identifier)
+            with _without_reasons():
+                await (await self._look()).load_shared_keys(self.access_keys, identifier)
         return self.access_keys.find(identifier)
 
     async def find_key_by_secret(self, secret: bytes) -> AccessKey | None:
@@ -100,7 +101,7 @@ class GatewayClient(AsyncClient):
         keys = self.access_keys
         if (key := _with_secret([*keys.all(), *keys.known_shared()], secret)) is not None:
             return key
-        with suppress(LockedError):
+        with _without_reasons(), suppress(LockedError):
             await (await self._look()).load_shared_keys(keys)
         return _with_secret(keys.known_shared(), secret)
 
@@ -167,6 +168,16 @@ class GatewayClient(AsyncClient):
         if not must_borrow_keys(connection.home, None):
             return UnlockedKeys(keys)
         return UnlockedKeys(keys, bool(await ask_unlocked_seconds(connection.link)), _UNATTENDED_SECONDS)
+
+
+@contextmanager
+def _without_reasons() -> Iterator[None]:
+    """Replace any error by one that names no host and no cause, because the request is not authenticated yet."""
+    try:
+        yield
+    except CapsaError as error:
+        log_suppressed(error, reason="The client is told to use another host, and the health status has the cause.")
+        raise UnreachableError("This host cannot check shared access keys now.", "Use another host.") from None
 
 
 def _with_secret(keys: Iterable[AccessKey], secret: bytes) -> AccessKey | None:

@@ -27,6 +27,7 @@ from capsa.core.catalog.pages import Inner, Page, PageRef
 from capsa.core.control.catalog import DescribeDevice, DeviceReport
 from capsa.core.control.commands import Heads, HeadsReply
 from capsa.core.copies.grades import FileCount, LostCatalog
+from capsa.core.gossip.quorum import advise_on_eventual_consistency
 from capsa.core.ids import BlockId, NetworkId, NodeId
 from capsa.core.keys import OwnerKeys
 from capsa.core.members.choices import CopyRule
@@ -182,9 +183,14 @@ class CurrentContents(CatalogView):
 
     def check_current(self) -> None:
         """Raise `IncompleteError` if an earlier catalog stands in for one that may have an acknowledged write."""
-        if self.gaps or self.awaited:
-            gaps = {device: Gap(device, revoked=True) for device in sorted(self.awaited)} | self.gaps
-            raise incomplete(gaps.values(), "The result could be out of date")
+        if gaps := self.open_gaps():
+            error = incomplete(gaps.values(), "The result could be out of date")
+            error.advice += advise_on_eventual_consistency()
+            raise error
+
+    def open_gaps(self) -> dict[NodeId, Gap]:
+        """Return the reported gaps, and also those of revoked devices whose missing pages an offline node may have."""
+        return {device: Gap(device, revoked=True) for device in sorted(self.awaited)} | self.gaps
 
     async def read(self) -> CurrentContents:
         """Prepare the catalog for reading, and return `self`.

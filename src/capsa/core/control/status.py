@@ -190,6 +190,8 @@ class StatusReply(Message, frozen=True, array_like=True):
     """The connected nodes whose disks hang or crawl."""
     quorum_fault: Text = ""
     """Why the hosts that are online are no quorum; empty if they are one, or if the node requires none."""
+    exempt_hosts: NamedNodes = ()
+    """The owner's hosts that require no quorum although another host does, among this host and those connected."""
 
 
 class DescribeStanding(Message, frozen=True, array_like=True):

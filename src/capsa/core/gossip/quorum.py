@@ -12,7 +12,7 @@ from typing import Annotated, Final, TypeAlias
 
 from msgspec import Meta, Struct
 
-from capsa.advice import Advice, advise
+from capsa.advice import Advice, advise, at_terminal
 from capsa.core.catalog.heads import Head, SeenHead
 from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX, Blobs, Count, Id, Ids, Message
@@ -136,8 +136,13 @@ def describe_missing_quorum(silent: str, *, is_first: bool) -> str:
 
 def advise_on_missing_quorum() -> Advice:
     """Return what the owner can do if there is no quorum."""
-    return advise(
-        "Start or reconnect the other hosts. If they are lost, run `capsa revoke NAME --override-quorum` for each. "
-        'To use this host alone, set consistency = "eventual" in capsa.toml, and run `capsa restart`.',
+    restore = advise(
+        "Start or reconnect the other hosts. If they are lost, run `capsa revoke NAME --override-quorum` for each.",
         web="Start or reconnect the other hosts.",
     )
+    return restore + advise_on_eventual_consistency()
+
+
+def advise_on_eventual_consistency() -> Advice:
+    """Return how the owner gets at the files without a quorum."""
+    return at_terminal('To use what this host knows, set consistency = "eventual" in capsa.toml, and restart its node.')

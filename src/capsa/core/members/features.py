@@ -66,6 +66,9 @@ DISK_CHECKS: Final = "disk-checks"
 QUORUM: Final = "quorum"
 """The feature flag of nodes that exchange catalog heads for a quorum (`capsa.core.gossip.quorum`)."""
 
+NEEDS_QUORUM: Final = "needs-quorum"
+"""The feature flag of nodes with the setting `consistency = "quorum"`. It is not in `ABILITIES`."""
+
 ABILITIES: Final = (
     *FEATURES,
     REPAIR,

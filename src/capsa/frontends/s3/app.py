@@ -94,6 +94,7 @@ class S3App:
         if request.method == "OPTIONS":
             request.scope[OPERATION] = "Preflight"
             return cors.answer_preflight(request, await self._cors_rules(request))
+        # This loads a shared access key from the catalog, so that the check of the signature finds it.
         await self._gateway.find_key(claimed_key_id(request))
         try:
             key, signer = self._signatures.check(request, now)

@@ -120,6 +120,7 @@ class StatusHandlers(Component):
             bucket=await self._describe_bucket(failure),
             stalled=name_nodes(peers.members, peers.disks.stalled()),
             quorum_fault=fault.message if (fault := peers.quorum.find_fault()) else "",
+            exempt_hosts=name_nodes(peers.members, peers.quorum.find_exempt_hosts()),
         ), ()
 
     async def _without_space(self) -> set[NodeId]:

@@ -24,6 +24,7 @@ from capsa.core.gossip.quorum import (
     HostSet,
     OverrideQuorum,
     Sequences,
+    advise_on_eventual_consistency,
     advise_on_missing_quorum,
     covers,
     describe_missing_quorum,
@@ -31,7 +32,7 @@ from capsa.core.gossip.quorum import (
     is_quorum,
 )
 from capsa.core.ids import NodeId
-from capsa.core.members.features import QUORUM
+from capsa.core.members.features import NEEDS_QUORUM, QUORUM
 from capsa.core.messages import LIST_MAX, Sync
 from capsa.core.peers.failure_detector import NodeState
 from capsa.core.text.quantities import join
@@ -156,6 +157,13 @@ class Quorum(Component):
         answering = self._online_hosts(listed)
         return None if is_quorum(answering, listed, self._confirmed) else self._error(answering, listed)
 
+    def find_exempt_hosts(self) -> set[NodeId]:
+        """Return the hosts that require no quorum although another host does, among this host and those connected."""
+        hosts, sessions = self.other_hosts(), self._pool.sessions
+        requires = {node: supports(sessions[node], NEEDS_QUORUM) for node in hosts & sessions.keys()}
+        requires[self._config.node] = self._config.needs_quorum
+        return {node for node in requires if not requires[node]} if any(requires.values()) else set()
+
     # --- rounds
 
     async def _complete_round(self, *, needs_all: bool = False) -> HostSet:
@@ -223,6 +231,10 @@ class Quorum(Component):
         return online.intersection(listed.hosts) - outdated
 
     def _error(self, answering: Set[bytes], listed: HostSet) -> NoQuorumError:
+        if not self._members.admitted or self._pool.is_shut_out:
+            return NoQuorumError(
+                "There is no quorum: the other hosts do not accept this host.", advise_on_eventual_consistency()
+            )
         silent = name_nodes(self._members, (NodeId(host) for host in listed.hosts if host not in answering))
         names = sorted(one.called for one in silent)[:_NAMED_MAX]
         message = describe_missing_quorum(join(names) if names else "", is_first=not self._confirmed.hosts)

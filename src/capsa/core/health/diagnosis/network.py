@@ -345,9 +345,17 @@ def check_gaps(gaps: Sequence[Gap]) -> list[Finding]:
     return [Finding("file list", Level.ERROR, told.message, told.advice, {"devices": list(told.devices)})]
 
 
-def check_quorum(fault: str) -> list[Finding]:
-    """Report that reads and writes fail for lack of a quorum. `fault` says why, and is empty if there is a quorum."""
-    return [Finding("quorum", Level.ERROR, fault, advise_on_missing_quorum())] if fault else []
+def check_quorum(fault: str, exempt_hosts: Sequence[str]) -> list[Finding]:
+    """Report a missing quorum, and the hosts that require none although others do.
+
+    `fault` says why there is no quorum, and is empty if there is one.
+    """
+    findings = [Finding("quorum", Level.ERROR, fault, advise_on_missing_quorum())] if fault else []
+    if exempt_hosts:
+        message = f"Reads may be stale, because some of your hosts require a quorum, but not {listed(exempt_hosts)}."
+        advice = 'Set consistency = "quorum" in capsa.toml there, and restart the node.'
+        findings.append(Finding("consistency", Level.WARNING, message, advice))
+    return findings
 
 
 def check_floods(slowed: Sequence[str]) -> list[Finding]:

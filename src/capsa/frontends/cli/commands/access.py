@@ -155,21 +155,33 @@ async def _remove(home: DataDirectory, options: Namespace, screen: Screen) -> Ex
     try:
         removal = Spread(AccessKeys(home.root).remove(options.name), unconfirmed=())
     except NotFoundError:
-        async with connect_command(options, keys=True, members=True) as connection:
-            removal = await remove_shared_key(connection, options.name)
+        removal = await _remove_shared(options)
     screen.document({**_as_json(removal.key), "unconfirmed": removal.unconfirmed})
     screen.say(f"The access key {removal.key.name} is removed. The files that it stored are kept.")
     if removal.unconfirmed:
         screen.warn(safe_line(f"{describe_unconfirmed(removal)} Repeat this command to ask them again."))
         return Exit.FEWER_COPIES
-    if not removal.key.is_shared and any(key.is_called(options.name) for key in await _read_shared(home, screen)):
+    shared = None if removal.key.is_shared else await _read_shared(home, screen)
+    if any(key.is_called(options.name) for key in shared or ()):
         screen.warn("A shared access key has the same name, and is still valid. Repeat this command to remove it too.")
     return Exit.DONE
 
 
+async def _remove_shared(options: Namespace) -> Spread:
+    try:
+        async with connect_command(options, keys=True, members=True) as connection:
+            return await remove_shared_key(connection, options.name)
+    except LockedError as error:
+        raise NotFoundError(
+            f"No local access key has this name, and shared access keys were not looked at. {error.message}",
+            error.advice,
+        ) from None
+
+
 async def _list(home: DataDirectory, screen: Screen) -> None:
     keys, now = AccessKeys(home.root), SystemClock().now()
-    for key in (found := [*keys.all(), *await _read_shared(home, screen)]):
+    shared = await _read_shared(home, screen)
+    for key in (found := [*keys.all(), *(shared or ())]):
         screen.document(_as_json(key))
         screen.result(f"{key.id}  {key.name}: {_allowed(key, now)}")
         if keys.is_noted(key.id):
@@ -177,17 +189,18 @@ async def _list(home: DataDirectory, screen: Screen) -> None:
                 f"The removal of {key.name} was lost with a host, so other hosts may accept it. Remove it again."
             )
     if not found:
-        screen.note("There are no access keys. 'capsa access add' creates one.")
+        kind = "local access keys" if shared is None else "access keys"
+        screen.note(f"There are no {kind}. 'capsa access add' creates one.")
 
 
-async def _read_shared(home: DataDirectory, screen: Screen) -> list[AccessKey]:
-    """Return the shared access keys, or say why they cannot be read. This never asks for a passphrase."""
+async def _read_shared(home: DataDirectory, screen: Screen) -> list[AccessKey] | None:
+    """Return the shared access keys, or None after saying why they cannot be read. This asks for no passphrase."""
     try:
         async with connect_home(home.root, on_silent=report_unresponsive_node) as connection:
             return await list_shared_keys(replace(connection, opened=await open_unattended(connection)))
     except CapsaError as error:
         screen.note(f"Shared access keys, if you have any, were not looked at. {error.message}")
-        return []
+        return None
 
 
 def _show_new(home: DataDirectory, key: AccessKey, screen: Screen) -> None:

@@ -65,6 +65,9 @@ EXAMPLES: Final = (
     ("capsa revoke Ben", "end Ben's membership"),
     ("capsa revoke Ben --with-invitees", "revoke Ben and everybody who joined through Ben"),
 )
+_NOBODY_TOLD: Final = (
+    "No other node was reached. Keep 'capsa up' running until one is: only then does this take effect."
+)
 _WIDTH: Final = 79
 _NAMED_MAX: Final = 8
 _ADVICE: Final = (
@@ -76,6 +79,7 @@ _ADVICE: Final = (
     "leader revoke you, and join again with new recovery words. If you lead it, see 'capsa help succession'.",
     "- join the network with an unused invite that is stored there, until the invite expires. 'capsa members' shows "
     "who joined.",
+    "- use your shared access keys, if its capsa keys were unlocked. Remove them with 'capsa access remove'.",
     "- see the names and addresses of members, and the old network secret. A node answers a connection with that "
     "secret, and then closes it.",
     "A cap that is stored there lets any member who obtains it read its file, and the thief too if the file's blocks "
@@ -139,6 +143,8 @@ async def main(options: Namespace, screen: Screen) -> None:
                 done = await revoking(found.subject, shown=shown, now=now, lose=lose, progress=progress)
         if done.changed or not options.override_quorum:
             _show_result(done, screen)
+        if done.changed and not done.told and not options.override_quorum:
+            screen.note(_NOBODY_TOLD)
         if options.override_quorum and not done.quorum_fault:
             screen.say("The remaining hosts now form a quorum by themselves.")
         # This is a separate step, so that the revocation is reported even if the secret cannot be changed.
@@ -167,8 +173,6 @@ def _show_result(done: Revocation, screen: Screen) -> None:
         screen.say(f"Fetched the last copies of {show_size(done.fetched)} of your files to this computer.")
     told = f" {count_of(done.told, 'other node')} told; the rest learn it from them." if done.told else ""
     screen.say(paragraphs([f"Revoked {_who(done)}.{told}"]))
-    if not done.told:
-        screen.note("No other node was reached. Keep 'capsa up' running until one is: only then does this take effect.")
 
 
 def explain(found: Revocation, *, now: bool = False) -> str:
