@@ -337,9 +337,9 @@ class CatalogHandlers(Component):
             own=device in (self._config.node, chain.device, *chain.ended),
             revoked=self._members.is_revoked(self._config.owner, device) and self._members.admitted,
             earlier=tuple(head.signed for head in earlier),
-            merged=tuple(head.digest for head in earlier if self._members.has_merged(head)),
+            merged=tuple(head.digest for head in self._members.merged_among(earlier)),
             given_up=self._members.has_given_up(device),
-            newest_merged=any(self._members.has_merged(head) for head in newest_heads if head.device == device),
+            newest_merged=bool(self._members.merged_among(head for head in newest_heads if head.device == device)),
             acknowledged=any(head.digest in acknowledged for head in newest_heads if head.device == device),
         ), ()
 

@@ -241,10 +241,10 @@ class Members(Component):
         """Return a device's older catalog heads, newest first, back to the last one that was fully replicated."""
         return keep(head for head in self.gossip.heads() if head.chain == (self._config.owner, device))[1:]
 
-    def has_merged(self, head: Head) -> bool:
-        """Whether this node's catalog contains all entries of the catalog that another device's head points to."""
+    def merged_among(self, heads: Iterable[Head]) -> list[Head]:
+        """Return those of other devices' heads whose catalog entries are all contained in this node's catalog."""
         own = [one for one, _ in self.own_newest() if one.device == self.chain.own.device]
-        return any(self._folds.whole(one.digest, head) for one in own)
+        return [head for head in heads if any(self._folds.whole(one.digest, head) for one in own)]
 
     def has_given_up(self, device: NodeId) -> bool:
         """Whether this node has concluded that pages of another device's newest catalog are lost on all nodes."""
