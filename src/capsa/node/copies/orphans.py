@@ -227,9 +227,7 @@ class OrphanRepair(Component):
         released = {index for index, (_, _, item) in enumerate(part.blocks) if item.claim in ended}
         needs: dict[int, Need] = {}
         for index in (index for index in here if index not in released):
-            # Offline nodes that should hold the block are assumed to hold it, because they may only be switched off.
-            unasked = [node for node in layout.picks(index) if node not in layout.present]
-            holders = [me, *found.holders[index], *unasked]
+            holders = [me, *found.holders[index], *layout.assumed_holders(index)]
             counting = counting_holders(holders, layout.statuses, at_home=layout.home not in LONG_ABSENT)
             needs[index] = layout.need(index, layout.wanted(index), counting)
         planned, now = self._sender.choose(part, needs, self._refusals), self._clock.now()

@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Container, Iterable, Mapping, Sequenc
 from typing import Final, TypeVar
 
 from capsa.core.claims import ClaimPart
-from capsa.core.copies.holder_status import HolderStatus
+from capsa.core.copies.holder_status import LONG_ABSENT, HolderStatus
 from capsa.core.copies.plan import Need
 from capsa.core.copies.proofs import SAMPLE_SIZE, proves, sample_offset
 from capsa.core.copies.redundancy import CopyStatus, Redundancy
@@ -64,17 +64,18 @@ class Layout:
         statuses: Mapping[NodeId, HolderStatus],
         me: NodeId,
         preferring: Preference,
-        remaining_computers: Container[NodeId] = (),
+        computers: Container[NodeId] = (),
     ) -> None:
         """Prepare to compute which nodes should hold each block of a claim part (signed block list).
 
-        `preferring` ranks the candidate nodes for a block. `remaining_computers` are the computers that took over the
-        claim part from a revoked computer. They may hold its blocks regardless of that ranking.
+        `preferring` ranks the candidate nodes for a block. `computers` are other computers of the part's owner. They
+        may hold or lack its blocks regardless of that ranking, because they hand copies to each other, and take over
+        those of a revoked computer.
         """
         self.home = statuses.get(part.home, HolderStatus.LOST)
         self.present = {node for node, status in statuses.items() if status is HolderStatus.PRESENT}
         self.statuses = {**statuses, me: HolderStatus.PRESENT}
-        self._remaining_computers = [node for node in sorted(self.present) if node in remaining_computers]
+        self._computers = [node for node in sorted(statuses) if node in computers]
         self._part = part
         self._preferring = preferring
         self._orders: dict[BlockId, list[NodeId]] = {}
@@ -95,8 +96,12 @@ class Layout:
 
     def likely_holders(self, index: int, wanted: int) -> list[NodeId]:
         """Return the online nodes that probably hold a block, given its wanted number of holders."""
-        likely = [node for node in self.order(index)[: wanted + SPARE] if node in self.present]
-        return [*likely, *(node for node in self._remaining_computers if node not in likely)]
+        likely = dict.fromkeys((*self.order(index)[: wanted + SPARE], *self._computers))
+        return [node for node in likely if node in self.present]
+
+    def assumed_holders(self, index: int) -> list[NodeId]:
+        """Return the offline nodes that should hold a block. They count, because they may only be switched off."""
+        return [node for node in self.picks(index) if node not in self.present and node not in self._computers]
 
     def need(self, index: int, wanted: int, holders: set[NodeId]) -> Need:
         """Return a block's input for the copy planner: its wanted copies, current holders and ranked candidates."""
@@ -126,9 +131,11 @@ class Survey(Component):
             or (retained and status is HolderStatus.PRESENT and self._peers.features.lacks(node, RETENTION))
         }
         owner_of = self._peers.members.roster.owner_of
-        remaining_computers = () if owner_of(part.home) else {node for node in statuses if owner_of(node) == part.owner}
+        computers = {node for node in statuses if owner_of(node) == part.owner} - {part.home}
+        # Otherwise the node that stored the blocks has receipts, and looks after the copies on those computers.
+        is_unattended = retained or statuses.get(part.home, HolderStatus.LOST) in LONG_ABSENT
         preferring = self._placement.preferring(part.home, avoid | {me} if without_me else avoid)
-        return Layout(part, statuses, me, preferring, remaining_computers)
+        return Layout(part, statuses, me, preferring, computers if is_unattended else ())
 
     async def record(self, digest: bytes, answers: Mapping[NodeId, HeldBlocks]) -> dict[ClaimId, CopyStatus]:
         """Save which blocks of this node's claim part the holders confirmed; return its claims' new copy counts."""
