@@ -7,6 +7,7 @@ import random
 from functools import partial
 
 import pytest
+from msgspec.structs import replace
 
 from capsa.api.copies.verification import verify_copies
 from capsa.api.health.assessment import assess
@@ -89,9 +90,10 @@ class Cluster:
 
 @pytest.fixture
 def in_cluster(tmp_path):
-    def run(story, *, hosts=2, copies=1, zones=(), **settings):
+    def run(story, *, hosts=2, copies=1, zones=(), repairs_soon=False, **settings):
         async def main(world):
-            servers = Servers(world, [f"n{number + 1}" for number in range(len(zones) or hosts)], copies, tmp_path)
+            homes = [f"n{number + 1}" for number in range(len(zones) or hosts)]
+            servers = Servers(world, homes, copies, tmp_path, repairs_soon=repairs_soon)
             cluster = Cluster(servers, copies)
             for home, zone in zip(servers.homes, zones or [""] * hosts, strict=True):
                 usual = {"offload_when_full": True, "capacity": SMALL_CAPACITY, "zone": zone}
@@ -220,6 +222,67 @@ def test_the_files_of_a_replaced_host_move_on_without_losing_a_copy(in_cluster):
         await cluster.check_files("n2")
 
     in_cluster(story)
+
+
+@pytest.mark.full
+def test_the_files_of_a_replaced_host_are_not_reported_as_lost_after_their_holders_have_moved_them(in_cluster):
+    async def story(cluster, servers):
+        await cluster.put("n1", "a", size=8_192)
+        await cluster.add()
+        await cluster.add()
+        cluster.crowd("n1", "n2")
+        await asyncio.sleep(60)
+        await servers.cut_power("n1")
+        await servers.command("n2", partial(revoke, name=format_id(cluster.grid.members["n1"].device.node), now=True))
+        await servers.settle()
+        await cluster.add()
+        await cluster.add()
+        cluster.crowd("n3", "n4")
+        await asyncio.sleep(100)
+        assert cluster.holders() == {"n5 n6"}
+        await cluster.check_files("n2")
+        assert (await cluster.health("n2")).safety is Safety.SAFE
+
+    in_cluster(story)
+
+
+@pytest.mark.full
+def test_blocks_that_were_handed_over_get_no_surplus_copies_when_their_writer_is_lost(in_cluster):
+    async def story(cluster, servers):
+        await cluster.put("n1", "a", size=30_720)
+        await cluster.add()
+        await cluster.add()
+        cluster.crowd("n1", "n2", "n3", "n4", "n5")
+        await asyncio.sleep(90)
+        assert cluster.holders() == {"n6 n7"}
+        await servers.cut_power("n1")
+        await asyncio.sleep(100)
+        assert cluster.holders() == {"n6 n7"}
+
+    in_cluster(story, hosts=5, repairs_soon=True)
+
+
+@pytest.mark.safety
+def test_an_offline_host_that_has_handed_its_blocks_over_does_not_count_when_their_writer_is_lost(in_cluster):
+    async def story(cluster, servers):
+        for home in servers.homes:
+            await servers.stop(home)
+            timing = replace(cluster.grid.members[home].config.timing, repair_after=100.0)
+            cluster.grid.change(home, timing=timing)
+            servers.start(home)
+        await servers.settle()
+        await cluster.put("n1", "a", size=16_384)
+        cluster.crowd("n2")
+        await asyncio.sleep(30)
+        assert not cluster.held_by("n2")
+        await servers.cut_power("n1")
+        cluster.watch.stored["n1"].clear()
+        await asyncio.sleep(80)
+        await servers.stop("n2")
+        await asyncio.sleep(70)
+        assert cluster.holders() == {"n3 n4"}
+
+    in_cluster(story, hosts=4)
 
 
 @pytest.mark.full

@@ -178,6 +178,7 @@ class Verifier(Component):
 
         This does not affect `Reputations`, because a node that lost its disk would fail many audits at once.
         """
+        await self._damage.record_missing(found.lacking_among([block.id for block in blocks]), asking)
         answers: defaultdict[bytes, dict[NodeId, HeldBlocks]] = defaultdict(dict)
         for node, lacking in found.lacking.items():
             asked, held = defaultdict[bytes, int](int), defaultdict[bytes, int](int)
@@ -190,7 +191,6 @@ class Verifier(Component):
         for digest, some in answers.items():
             await self._survey.record(digest, some)
         self._replicator.check(answers)
-        await self._damage.record_missing(found.lacking_among([block.id for block in blocks]), asking)
         return list(dict.fromkeys(block.part for block in blocks if block.copies.under_replicated))
 
     # --- what another device stored

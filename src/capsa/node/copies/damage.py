@@ -19,6 +19,7 @@ from capsa.core.messages import LIST_MAX
 from capsa.errors import DiskError
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.census import Census
+from capsa.node.copies.inheritance import Inheritance
 from capsa.node.copies.replicator import Replicator
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.copies import HeldBlocks, PendingQuery
@@ -27,11 +28,15 @@ from capsa.node.state.copies import HeldBlocks, PendingQuery
 class KnownDamage(Component):
     """Records the blocks that holders have lost, and excludes lost and damaged copies from the copy counts."""
 
-    def __init__(self, context: NodeContext, peers: PeerStack, replicator: Replicator, census: Census) -> None:
+    def __init__(
+        self, context: NodeContext, peers: PeerStack, replicator: Replicator, census: Census, inheritance: Inheritance
+    ) -> None:
         super().__init__(context)
         self._segments = context.storage.segments
         self._copies = self._state.copies
         self._liveness = peers.liveness
+        self._members = peers.members
+        self._inheritance = inheritance
         self._replicator = replicator
         self._census = census
 
@@ -49,6 +54,10 @@ class KnownDamage(Component):
             held = await self._on_disk(self._copies.held, part.digest)
             lost = {node: held.get(node, 0) & bits for node, bits in missing.items()}
             if answers := {node: HeldBlocks(bits, 0, asking) for node, bits in lost.items() if bits}:
+                if self._members.is_inherited(part):
+                    # Holders move a revoked computer's blocks without telling this node. The new holders are recorded
+                    # first, or the blocks would count as lost in between.
+                    await self._inheritance.recount(part)
                 await self._on_disk(self._copies.note, part.digest, answers, self._liveness.holders(), 0.0)
                 self._replicator.check([part.digest])
 

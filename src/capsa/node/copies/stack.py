@@ -61,7 +61,7 @@ class ReplicationStack:
         self.sums = InventorySums(context)
         self.census = Census(context, peers, placement, self.releases)
         self.last_count = LastFileCount(context, peers, self.census, self.inheritance_search)
-        self.damage = KnownDamage(context, peers, self.replicator, self.census)
+        self.damage = KnownDamage(context, peers, self.replicator, self.census, inheritance)
         fetcher.on_lacking = self.damage.record_missing
         self.auditor = Auditor(
             context, peers, placement, survey, self.replicator, inheritance, self.damage, self.releases
