@@ -119,7 +119,7 @@ class Refiller(Component):
         await self._mark_missing_blocks()
         if await self.is_due():
             await self._refill()
-        if not (self._members.others() and await self._is_share_due()):
+        if not (self._members.others() and await self._is_share_untried()):
             self._worker.pause = self._timing.mend
 
     async def _mark_missing_blocks(self) -> None:
@@ -173,7 +173,7 @@ class Refiller(Component):
         if not self._members.others():
             return False
         # Garbage collection waits for a refill, so a share is not worth beginning one while no node answers.
-        if self._config.serving and self._links.within_reach() and await self._is_share_due():
+        if self._config.serving and self._links.within_reach() and await self._is_share_untried():
             return True
         if stats.recovered and await self._on_disk(self._state.value, _RECOVERED) != _recovery_marker(stats):
             return True
@@ -192,8 +192,15 @@ class Refiller(Component):
         return any(map(left_out.count, due))
 
     async def _is_share_due(self) -> bool:
-        """Whether this node is new, although its store is not empty, because a command such as `recover` ran first."""
+        """Whether this new node has yet to fetch its share, although its store is not empty.
+
+        That is so if a command such as `recover` ran first, or if some blocks of the share were unreachable.
+        """
         return bool(await self._on_disk(self._state.value, SHARE_DUE))
+
+    async def _is_share_untried(self) -> bool:
+        """Whether the share is due, and no refill has ended since the start. Later attempts go by `_LEFT_OUT`."""
+        return self._left_out_at == -math.inf and await self._is_share_due()
 
     async def _refill(self) -> None:
         if not await self._on_disk(self._state.value, REFILLING):
@@ -219,8 +226,14 @@ class Refiller(Component):
             await asyncio.sleep(pause)
         await self._take_uncounted()
         if not self._opened or await self._is_share_due():
-            await self._take_watched()
-            await self._on_disk(self._state.change_values, {}, [SHARE_DUE])
+            if await self._take_watched():
+                await self._on_disk(self._state.change_values, {}, [SHARE_DUE])
+            else:
+                await self._on_disk(self._state.set_value, SHARE_DUE, b"yes")
+                left_out |= asked
+                # A node that has gone offline during this refill is asked again as soon as it returns.
+                asked &= self._reachable_nodes()
+                self._asked &= self._reachable_nodes()
         if self._full_stores:
             _log.warning("some blocks that belong here were not fetched: there is too little space")
             left_out |= asked
@@ -251,18 +264,23 @@ class Refiller(Component):
                         raise
                     log_suppressed(error, reason="The part's copies are tracked, although its download has failed.")
 
-    async def _take_watched(self) -> None:
-        """Fetch this node's share of the claim parts that it already had, because it counts the owner's copies."""
+    async def _take_watched(self) -> bool:
+        """Fetch this node's share of the claim parts that it already had, because it counts the owner's copies.
+
+        Returns False if some blocks are unreachable for now.
+        """
+        whole = True
         parts = await self._on_disk(self._state.copies.unknown, await self._store.parts(self._config.owner))
         for digest in parts:
             await self._pause.wait_until_resumed()
             if (part := await self._storage.readable_part(digest)) is not None and not self._members.is_own(part):
                 ended = set(await self._storage.segments.released_in(digest))
                 try:
-                    await self._keep(part, self._storage.guests, ended, lost=False)
+                    whole &= await self._keep(part, self._storage.guests, ended, lost=False)
                 except NoSpaceError:
                     # These copies are surplus, so the rest of the share is simply left with its present holders.
-                    return
+                    return True
+        return whole
 
     async def _forget_lost(self) -> None:
         """Stop tracking the copies for this node's lost block lists (claim parts) that no other node could supply.
