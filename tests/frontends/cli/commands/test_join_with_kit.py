@@ -46,6 +46,7 @@ def test_nobody_is_asked_to_replace_a_host_that_is_off(tmp_path: Path, first: No
     run_well(tmp_path / "store2", "join", "--kit", "-", "--name", "store2", stdin=Path(kit).read_bytes())
     with AtTerminal(tmp_path / "store3", "join", "--kit", kit, "--name", "store3", "--no-passphrase") as terminal:
         terminal.expect("This computer has joined.")
+        terminal.expect("Keep it somewhere else")
         assert terminal.end() == 0
 
 

@@ -85,7 +85,7 @@ def add_options(parser: ArgumentParser) -> None:
 def main(options: Namespace, screen: Screen) -> None:
     """Create a data directory and join a network, or with `--again` rejoin with the existing keys."""
     if options.kit is not None:
-        run(_add_computer(_prepare_with_kit(options, screen), screen))
+        run(_add_computer(_prepare_with_kit(options, screen), screen, has_kit_file=options.kit != STDIN))
         return
     if options.again:
         run(_join_again(options, _invite_text(options), screen))
@@ -123,11 +123,13 @@ def _prepare_with_kit(options: Namespace, screen: Screen) -> Recovery:
     return prepare_recovery(options, screen, *read_kit(kit, options.invite))
 
 
-async def _add_computer(recovery: Recovery, screen: Screen) -> None:
+async def _add_computer(recovery: Recovery, screen: Screen, *, has_kit_file: bool) -> None:
     async with recovery as (_, home):
         show_recovered(home, screen, with_ids=True)
         screen.document(recovered_as_json(home))
-    screen.say(advise("\nThis computer has joined. Delete the kit's file, and start the node with `capsa up`.").text)
+    screen.say(advise("\nThis computer has joined. Start the node with `capsa up`.").text)
+    if has_kit_file:
+        screen.say("The kit contains your keys. Keep it somewhere else, and do not leave a copy on this computer.")
 
 
 async def _join_again(options: Namespace, invite: str, screen: Screen) -> None:
