@@ -19,8 +19,11 @@ from capsa.core.control.status import Peers, PeersReply, Status, StatusReply
 from capsa.core.health.files import Safety
 from capsa.core.ids import format_id
 from capsa.errors import NoSpaceError
+from capsa.node.blocks.arrivals import IncomingBlocks
 from capsa.node.control.puts import PutHandlers
+from capsa.node.copies.rebalancer import Rebalancer
 from capsa.node.store.refill import Refiller
+from capsa.runtime import loop_time
 from capsa.stores.segments import SegmentStore
 from capsa.testing.swarm.servers.cluster import SMALL_CAPACITY, Servers
 from capsa.testing.swarm.servers.deletions import DeletionWatch
@@ -307,6 +310,52 @@ def test_a_write_to_a_full_disk_waits_for_space_if_some_can_be_freed(in_cluster,
 
 
 @pytest.mark.full
+def test_a_write_that_exceeds_a_quota_on_a_roomy_disk_fails_after_one_more_attempt(in_cluster, monkeypatch):
+    async def story(cluster, servers):
+        async def keep(*arguments, **options):
+            attempts.append(loop_time())
+            raise NoSpaceError("The quota is used up.")
+
+        async def put(connection):
+            return [one async for one in connection.files().put([Job("a", partial(Content, bytes(30_720)), 30_720)])]
+
+        attempts = []
+        monkeypatch.setattr(IncomingBlocks, "keep", keep)
+        with pytest.raises(NoSpaceError, match="quota"):
+            await servers.command("n1", put)
+        assert len(attempts) == 2
+
+    in_cluster(story)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("relief", ["a host is added", "the writer returns"])
+def test_a_full_host_that_can_free_nothing_tries_ever_more_rarely_until_a_host_appears(in_cluster, monkeypatch, relief):
+    async def story(cluster, servers):
+        async def hand_over(*arguments, hand_over=Rebalancer.hand_over):
+            attempts.append(loop_time())
+            await hand_over(*arguments)
+
+        await cluster.put("n1", "a")
+        if relief == "the writer returns":
+            await cluster.add()
+            await servers.stop("n1")
+        attempts = []
+        monkeypatch.setattr(Rebalancer, "hand_over", hand_over)
+        cluster.crowd("n2")
+        await asyncio.sleep(300)
+        assert 2 < len(attempts) < 8
+        if relief == "the writer returns":
+            servers.start("n1")
+        else:
+            await cluster.add()
+        await servers.settle()
+        assert not cluster.held_by("n2")
+
+    in_cluster(story)
+
+
+@pytest.mark.full
 def test_a_write_succeeds_although_the_blocks_that_it_shares_are_handed_over_meanwhile(in_cluster, monkeypatch):
     async def story(cluster, servers):
         async def commit_late(handlers, *arguments, commit=PutHandlers._commit):
@@ -363,6 +412,25 @@ def test_an_added_host_takes_its_share_and_no_more_although_a_command_ran_there_
         assert 0.25 < len(cluster.held_by(added)) / len(cluster.blocks) < 0.75
 
     in_cluster(story, offload_when_full=False)
+
+
+@pytest.mark.full
+def test_an_added_host_fetches_the_rest_of_its_share_when_the_holders_return(in_cluster):
+    async def story(cluster, servers):
+        await cluster.put("n1", "a", size=30_720)
+        added = await cluster.add(serving=False)
+        await cluster.health(added)
+        for home in (added, "n1", "n2"):
+            await servers.stop(home)
+        cluster.grid.change(added, serving=True)
+        servers.start(added)
+        await asyncio.sleep(70)
+        before = cluster.held_by(added)
+        servers.start("n1")
+        await asyncio.sleep(100)
+        assert len(cluster.held_by(added)) > len(before) + 1
+
+    in_cluster(story, hosts=3, offload_when_full=False)
 
 
 # --- zones

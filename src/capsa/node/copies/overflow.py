@@ -43,6 +43,7 @@ _STEP_PARTS_MAX: Final = 256
 _GAP_DIVISOR: Final = 20
 """A host is emptier if its free space exceeds this host's by `Margin.CROWDED` divided by this: by 1% of the disk."""
 _REST_SECONDS_MAX: Final = 24 * 3600.0
+_BACKOFF_SECONDS_MAX: Final = 900.0
 
 
 class Overflow(Component):
@@ -61,6 +62,7 @@ class Overflow(Component):
         self._store = context.storage.store
         self._members = peers.members
         self._listeners = peers.listeners
+        self._liveness = peers.liveness
         self._sender = sender
         self._pause = pause
         self._offloader = offloader
@@ -75,8 +77,16 @@ class Overflow(Component):
         """How long the current pass has worked so far."""
         self._tried = set[NodeId]()
         """The hosts that were emptier when the current or the last pass began."""
+        self._present = set[NodeId]()
+        """The nodes that were online when the current or the last pass began."""
         self._rest_until = -math.inf
-        """When to try again after a pass that freed nothing, unless a further host has become emptier."""
+        """When to try again after a pass that freed nothing, unless a further host is online or has become emptier."""
+        self._rest_for_writes_until = -math.inf
+        """When a write that meets a full disk may cut that rest short."""
+        self._backoff_seconds = self._timing.replicate
+        """The least length of the next rest. It doubles for as long as the passes free nothing."""
+        self._steps = 0
+        """How often this job has tried to free space."""
         self._announced: dict[NodeId, int] = {}
         self._stepped = Signal()
 
@@ -96,14 +106,19 @@ class Overflow(Component):
         """
         give_up_at = loop_time() + self._timing.transfer
         while True:
+            steps = self._steps
             try:
                 return await write()
             except NoSpaceError:
                 if not await self._wait_for_step(give_up_at):
                     raise
+            if self._steps == steps:
+                # The disk is not crowded. Either space has just become free, or another limit applies, such as a quota.
+                return await write()
 
     async def _wait_for_step(self, give_up_at: float) -> bool:
         """Wait for the next attempt to free space; return False if none is to come before that event loop time."""
+        self._rest_until = min(self._rest_until, self._rest_for_writes_until)
         if not self.is_on or self._is_resting() or await self._is_hindered():
             return False
         self._worker.wake()
@@ -118,9 +133,13 @@ class Overflow(Component):
             while await self._is_short_of(margin) and not self._is_resting() and not await self._is_hindered():
                 margin = Margin.ROOMY
                 await self._step()
-                self._stepped.fire()
+                self._note_step()
         finally:
             self._stepped.fire()
+
+    def _note_step(self) -> None:
+        self._steps += 1
+        self._stepped.fire()
 
     async def _is_short_of(self, margin: Margin) -> bool:
         """Measure and announce the free space, and return whether it is below a margin."""
@@ -138,7 +157,11 @@ class Overflow(Component):
         return is_unusable or self._pause.is_on or await self._on_disk(self._state.value, REFILLING) == EMPTIED
 
     def _is_resting(self) -> bool:
-        return loop_time() < self._rest_until and self._emptier(self._store.free) <= self._tried
+        return loop_time() < self._rest_until and not self._has_new_host()
+
+    def _has_new_host(self) -> bool:
+        """Whether a host has come online or has become emptier since the current or the last pass began."""
+        return bool(set(self._liveness.present()) - self._present or self._emptier(self._store.free) - self._tried)
 
     def _announced_free(self) -> dict[NodeId, int]:
         records = {node: self._members.record(node) for node in self._members.other_computers()}
@@ -161,16 +184,23 @@ class Overflow(Component):
                 freed += await self._hand_over(part, self._emptier(free + freed, sum(part.sizes.values())))
         while await self._storage.segments.compact_tightly():
             await self._store.look()
-            self._stepped.fire()
+            self._note_step()
         self._freed_in_pass += freed
         self._busy_seconds += loop_time() - began
         if freed:
             _log.info("this disk is nearly full: %d bytes were deleted here, as other hosts hold them", freed)
         if not self._queue and not self._freed_in_pass:
-            pause = min(pause_after_count(self._busy_seconds), _REST_SECONDS_MAX)
-            self._rest_until = loop_time() + max(pause, self._timing.replicate)
+            self._begin_rest()
+
+    def _begin_rest(self) -> None:
+        pause = min(pause_after_count(self._busy_seconds), _REST_SECONDS_MAX)
+        self._rest_for_writes_until = loop_time() + max(pause, self._timing.replicate)
+        self._rest_until = loop_time() + max(pause, self._backoff_seconds)
+        self._backoff_seconds = min(2 * self._backoff_seconds, _BACKOFF_SECONDS_MAX)
 
     async def _begin_pass(self) -> None:
+        if self._freed_in_pass or self._has_new_host():
+            self._backoff_seconds = self._timing.replicate
         self._queue.extend(await self._storage.segments.parts_by_arrival(self._config.owner))
         # Hosts that run full together begin at different places, because two that move the same block both give way.
         self._queue.rotate(int.from_bytes(self._entropy.take(8), "big") % max(1, len(self._queue)))
@@ -178,6 +208,7 @@ class Overflow(Component):
         self._busy_seconds = 0.0
         self._rest_until = -math.inf
         self._tried = self._emptier(self._store.free)
+        self._present = set(self._liveness.present())
 
     async def _hand_over(self, part: ClaimPart, receivers: Set[NodeId]) -> int:
         """Move a claim part's blocks to `receivers`, or delete those that are surplus; return the bytes deleted."""
