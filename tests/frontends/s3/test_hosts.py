@@ -130,7 +130,7 @@ def test_a_locked_host_is_not_ready_and_sends_shared_keys_elsewhere(tmp_path):
     assert not listing.documents and "Shared access keys" in listing.stderr
     assert "no local access keys" in listing.stderr
     removal = run(home, "access", "remove", "app")
-    assert removal.code == 3 and "shared access keys were not looked at" in removal.last["message"]
+    assert removal.code == 3 and "shared access keys were not looked at" in str(removal.last)
     with up(home) as node:
         program = Program(home, node.s3, key=key)
         for command, status, text in (
