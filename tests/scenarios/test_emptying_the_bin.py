@@ -13,7 +13,7 @@ from tests.scenarios.household import LARGE, Household
 @pytest.mark.safety
 def test_the_bin_is_not_emptied_while_a_put_is_running(tmp_path):
     async def empty_during_a_put(home):
-        await home.link.ask(OpenPuts((bytes(32),), (bytes(range(16)),)), PutsOpened)
+        await home.link.ask(OpenPuts((b"n" * 32,), (bytes(range(16)),)), PutsOpened)
         with pytest.raises(BusyError, match="while files are being stored"):
             await home.link.ask(EmptyBin(), BinEmptied)
 

@@ -163,7 +163,7 @@ def test_it_is_not_green_while_a_put_is_under_way(story):
         await ann.put("ann", "a")
 
         async def begin(client):
-            await client.link.ask(OpenPuts((bytes(32),), (bytes(16),)), PutsOpened)
+            await client.link.ask(OpenPuts((b"n" * 32,), (bytes(16),)), PutsOpened)
             return await ann.ask("ann"), await ann.ask("ann", locked=True)
 
         assert {one.sentence for one in await ann.grid.run("ann", begin)} == {"Files are being stored."}
@@ -343,7 +343,7 @@ def test_open_keys_have_figures_while_no_count_is_due(story):
         await ann.put("ann", "b")
 
         async def begin(client):
-            await client.link.ask(OpenPuts((bytes(32),), (bytes(16),)), PutsOpened)
+            await client.link.ask(OpenPuts((b"n" * 32,), (bytes(16),)), PutsOpened)
             return await ann.ask("ann")
 
         health = await ann.grid.run("ann", begin)

@@ -175,6 +175,21 @@ def test_added_hosts_do_not_outvote_the_hosts_that_have_a_write(with_quorum):
 
 
 @pytest.mark.full
+def test_a_host_that_has_met_nobody_is_no_quorum_by_itself(with_quorum):
+    async def story(servers, grid):
+        await grid.put("n1", {"a": b"a"})
+        servers.split(added := servers.add_host(via="n1"))
+        await servers.settle()
+        with pytest.raises(NoQuorumError, match="has not learned yet"):
+            await listed(servers, added)
+        servers.split()
+        await servers.catch_up()
+        assert await listed(servers, added) == ["a"]
+
+    with_quorum(story)
+
+
+@pytest.mark.full
 def test_every_host_can_be_replaced_in_turn(with_quorum):
     async def story(servers, grid):
         await grid.put("n1", {"a": b"a"})

@@ -11,7 +11,6 @@ from typing import Final, TypeAlias
 
 from capsa.advice import advise
 from capsa.api.home.folder import DataDirectory
-from capsa.api.home.settings import SHUTDOWN_SECONDS, settings_or_defaults
 from capsa.client.link import ControlClient
 from capsa.core.control.commands import COMMAND_MESSAGES, End, Greet, Greeted
 from capsa.errors import (
@@ -193,6 +192,9 @@ async def _join_starting(home: DataDirectory, on_silent: OnSilent) -> Session | 
 
 async def _request_stop(home: DataDirectory, session: Session, *, again: bool) -> None:
     """Ask the node to stop, or to restart if `again` is true, and wait until it closes the session."""
+    # This import is deferred because most commands never read the settings.
+    from capsa.api.home.settings import SHUTDOWN_SECONDS, settings_or_defaults
+
     patience = END_SECONDS + (settings_or_defaults(home.root).shutdown_timeout or SHUTDOWN_SECONDS)
     try:
         async with asyncio.timeout(patience):

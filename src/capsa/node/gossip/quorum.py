@@ -153,6 +153,8 @@ class Quorum(Component):
         """
         if not self._config.needs_quorum:
             return None
+        if self._is_unacquainted():
+            return _unacquainted()
         listed = self._list_hosts().without(without)
         answering = self._online_hosts(listed)
         return None if is_quorum(answering, listed, self._confirmed) else self._error(answering, listed)
@@ -169,6 +171,8 @@ class Quorum(Component):
     async def _complete_round(self, *, needs_all: bool = False) -> HostSet:
         """Exchange heads with a quorum, and return the hosts that were listed meanwhile; or raise `NoQuorumError`."""
         await self._gossiper.catch_up()
+        if self._is_unacquainted():
+            raise _unacquainted()
         listed = self._list_hosts()
         # Hosts that seem offline are dialled too, but then a request gets its error soon.
         is_hopeful = not needs_all and is_quorum(self._online_hosts(listed), listed, self._confirmed)
@@ -310,6 +314,15 @@ class Quorum(Component):
         hosts = sorted(node for node, record in records.items() if record.values.owner == self._config.owner)
         return HostSet(tuple(hosts), len(self._members.revoked_devices()))
 
+    def _is_unacquainted(self) -> bool:
+        """Whether this node has joined a network, but knows nothing of it, as after the loss of `state.db`.
+
+        It would take itself for the owner's only host.
+        """
+        members = self._members
+        knows_others = self._confirmed.hosts or members.others() or members.revoked_devices()
+        return not knows_others and bool(members.bootstrap())
+
     async def _confirm(self, hosts: HostSet) -> None:
         """Count on these hosts alone from now on, because a majority of them has the heads of the former hosts."""
         if hosts == self._confirmed or self._confirmed.follows(hosts):
@@ -337,3 +350,10 @@ class Quorum(Component):
         # This round tells the other hosts, or fails if the hosts have changed again meanwhile.
         await self._complete_round()
         return Done(), ()
+
+
+def _unacquainted() -> NoQuorumError:
+    return NoQuorumError(
+        "There is no quorum: this host has not learned yet which other hosts exist.",
+        "Start or reconnect the other hosts." + advise_on_eventual_consistency(),
+    )

@@ -48,6 +48,7 @@ class QuorumTrial:
         self._servers = servers
         self._done = done
         self._rng = servers.world.rng
+        self._first_hosts = servers.homes
         self._hosts = list(servers.homes)
         """The hosts that are not revoked. Clients use the revoked hosts too."""
         self._registers = {path: Register() for path in _PATHS}
@@ -90,7 +91,8 @@ class QuorumTrial:
             case QuorumEvent.HANG if is_running:
                 servers.hang_disk(home)
             case QuorumEvent.ADD:
-                self._hosts.append(servers.add_host(via=home))
+                # A real host joins with the kit of a host that knows the network.
+                self._hosts.append(servers.add_host(via=self._rng.choice(self._first_hosts)))
                 servers.split(*servers.cut_off)
             case QuorumEvent.REVOKE if len(self._hosts) == len(servers.homes):
                 await self._revoke(home)
