@@ -64,7 +64,7 @@ class SimulatedHttp(_SimulatedWeb):
 _names = count()
 
 
-@pytest.mark.gate
+@pytest.mark.full
 @pytest.mark.parametrize("web", [SimulatedWebSockets, SimulatedHttp])
 @pytest.mark.parametrize("offset", few(range(3)))
 def test_every_invariant_holds_when_nodes_use_a_web_transport(
