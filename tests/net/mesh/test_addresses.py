@@ -67,6 +67,27 @@ async def test_a_peer_of_an_earlier_release_is_not_sent_a_new_record(hosts, monk
             assert recorded(hub, late) == [(late.id, ())]
 
 
+@pytest.mark.full
+async def test_a_peer_learns_new_addresses_from_the_reply_to_its_own(hosts, monkeypatch):
+    """The peer that replies does not send its record again."""
+    async with (
+        Peer(SECRET, listen="tcp://127.0.0.1:0") as hub,
+        Peer(SECRET, listen=ALL, bootstrap=hub.addresses) as late,
+    ):
+        await hub.wait_for_peers()
+        await late.wait_for_peers()
+        monkeypatch.setattr(late._membership, "_watch", lambda *arguments, **options: None)
+        hosts.append("127.0.0.1")
+
+        async def has_changed():
+            return bool(late.addresses)
+
+        await until(has_changed)
+        [member] = hub._membership.members.values()
+        await hub._membership._tell_addresses(member, await hub._membership.session_with(member), member.told)
+        assert recorded(hub, late) == [(late.id, late.addresses)]
+
+
 def recorded(peer, other):
     """Return what a peer would pass on about another one."""
     members = peer._membership.members.values()

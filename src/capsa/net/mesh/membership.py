@@ -258,7 +258,10 @@ class Membership(TaskOwner):
 
     async def _tell_addresses(self, member: Member, session: Session, own: PeerRecord) -> None:
         try:
-            await session.call(Introduce(own.signed), timeout=_ANSWER_SECONDS)
+            reply = (await session.call(Introduce(own.signed), timeout=_ANSWER_SECONDS)).body
+            # The member's addresses may have changed too, and it does not repeat what its reply has said.
+            if isinstance(reply, Introduce) and self.members.get(member.record.node) is member:
+                self._admit(session, reply)
         except CapsaError as error:
             log_suppressed(error, reason="The record is sent again at the next tick.")
             member.told = None
