@@ -12,12 +12,16 @@ from capsa.api.files.remove import remove
 from capsa.api.health.assessment import assess
 from capsa.api.members.revoke import revoke
 from capsa.client.link import ControlClient
+from capsa.client.members import publish as publish_statements
 from capsa.client.scan.jobs import PutOptions
 from capsa.core.health.files import Safety
 from capsa.core.ids import format_id
+from capsa.core.members.statements import revoke as revoke_statement
+from capsa.core.signatures import decode_signed
 from capsa.errors import IncompleteError, NoQuorumError, RefusedError
 from capsa.node.gossip.quorum import Quorum
 from capsa.testing.swarm.servers.cluster import Servers
+from capsa.testing.world.sources import START
 from capsa.testing.world.world import simulate
 
 NEW_VERSION = PutOptions(new_version=True)
@@ -182,6 +186,15 @@ def test_a_host_that_has_met_nobody_is_no_quorum_by_itself(with_quorum):
         await servers.settle()
         with pytest.raises(NoQuorumError, match="has not learned yet"):
             await listed(servers, added)
+        # A handshake can bring a revocation without any node record.
+        revocation = revoke_statement(
+            grid.members["n1"].keys.signing, grid.network, subject=grid.members["n3"].device.node, created=int(START)
+        )
+        credentials = [decode_signed(one) for one in grid.members["n3"].config.credentials]
+        await grid.run(added, lambda client: publish_statements(client.link, [*credentials, revocation]))
+        with pytest.raises(NoQuorumError, match="has not learned yet"):
+            await listed(servers, added)
+        await grid.cut_power("n3")
         servers.split()
         await servers.catch_up()
         assert await listed(servers, added) == ["a"]

@@ -171,7 +171,7 @@ class Quorum(Component):
     async def _complete_round(self, *, needs_all: bool = False) -> HostSet:
         """Exchange heads with a quorum, and return the hosts that were listed meanwhile; or raise `NoQuorumError`."""
         await self._gossiper.catch_up()
-        if self._is_unacquainted():
+        if self._is_unacquainted() and not needs_all:
             raise _unacquainted()
         listed = self._list_hosts()
         # Hosts that seem offline are dialled too, but then a request gets its error soon.
@@ -315,13 +315,11 @@ class Quorum(Component):
         return HostSet(tuple(hosts), len(self._members.revoked_devices()))
 
     def _is_unacquainted(self) -> bool:
-        """Whether this node has joined a network, but knows nothing of it, as after the loss of `state.db`.
+        """Whether this node has joined a network, but knows none of its nodes, as after the loss of `state.db`.
 
         It would take itself for the owner's only host.
         """
-        members = self._members
-        knows_others = self._confirmed.hosts or members.others() or members.revoked_devices()
-        return not knows_others and bool(members.bootstrap())
+        return self._confirmed == NO_HOSTS and not self._members.others() and bool(self._members.bootstrap())
 
     async def _confirm(self, hosts: HostSet) -> None:
         """Count on these hosts alone from now on, because a majority of them has the heads of the former hosts."""
@@ -355,5 +353,5 @@ class Quorum(Component):
 def _unacquainted() -> NoQuorumError:
     return NoQuorumError(
         "There is no quorum: this host has not learned yet which other hosts exist.",
-        "Start or reconnect the other hosts." + advise_on_eventual_consistency(),
+        advise_on_missing_quorum(),
     )

@@ -48,7 +48,8 @@ class QuorumTrial:
         self._servers = servers
         self._done = done
         self._rng = servers.world.rng
-        self._first_hosts = servers.homes
+        self._introducer = servers.homes[0]
+        """The host whose address added hosts know. It is never revoked, so that they can find the network."""
         self._hosts = list(servers.homes)
         """The hosts that are not revoked. Clients use the revoked hosts too."""
         self._registers = {path: Register() for path in _PATHS}
@@ -91,10 +92,9 @@ class QuorumTrial:
             case QuorumEvent.HANG if is_running:
                 servers.hang_disk(home)
             case QuorumEvent.ADD:
-                # A real host joins with the kit of a host that knows the network.
-                self._hosts.append(servers.add_host(via=self._rng.choice(self._first_hosts)))
+                self._hosts.append(servers.add_host(via=self._introducer))
                 servers.split(*servers.cut_off)
-            case QuorumEvent.REVOKE if len(self._hosts) == len(servers.homes):
+            case QuorumEvent.REVOKE if home != self._introducer and len(self._hosts) == len(servers.homes):
                 await self._revoke(home)
 
     async def _revoke(self, home: str) -> None:
