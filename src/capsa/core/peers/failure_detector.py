@@ -424,7 +424,10 @@ class FailureDetector:
         return quiet and now - entry.pinged_at >= interval
 
     def _is_long_gone(self, entry: _Node, now: float) -> bool:
-        """Whether a node is gone, and has not just stopped. If it only restarts, it may be unable to dial this node."""
+        """Whether a node is gone, and has not announced its stop just now.
+
+        A node that has just stopped may be restarting. It is still pinged, because it may be unable to dial this node.
+        """
         has_just_stopped = entry.has_stopped and now - entry.silent_since < self._settings.gone_after_s
         return entry.state is NodeState.GONE and not has_just_stopped
 

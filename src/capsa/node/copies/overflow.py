@@ -76,7 +76,7 @@ class Overflow(Component):
         self._busy_seconds = 0.0
         """How long the current pass has worked so far."""
         self._tried = set[NodeId]()
-        """The hosts that were emptier when the current or the last pass began."""
+        """The hosts that had more free space than this one when it last began to hand data over."""
         self._present = set[NodeId]()
         """The nodes that were online when the current or the last pass began."""
         self._rest_until = -math.inf

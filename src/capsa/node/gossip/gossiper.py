@@ -306,9 +306,9 @@ class Gossiper(Component):
             group.create_task(self._exchange_with_new(group))
             group.create_task(self._exchange_with_random())
             group.create_task(self._saver.run())
-            group.create_task(self._stream_forwarder.run())
             group.create_task(self._pass_on_news(group))
             group.create_task(self._dial_bootstrap(group))
+            await self._stream_forwarder.run()
 
     def _on_tick(self) -> None:
         """Check whether the initial sync is complete, and disconnect revoked nodes.
