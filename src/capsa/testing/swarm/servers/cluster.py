@@ -27,6 +27,7 @@ from capsa.core.health.files import Safety
 from capsa.core.health.totals import total_short
 from capsa.errors import CapsaError
 from capsa.runtime import Lane, concurrently, loop_time
+from capsa.testing.swarm.violations import bound_seconds
 from capsa.testing.world.homes import connect, create_data_directory
 from capsa.testing.world.machines import Machines
 from capsa.testing.world.members import TIMING, Grid, SimulatedClient
@@ -53,6 +54,8 @@ _DISK_DETECTION_SECONDS: Final = _QUICK.slow_disk + 2 * _QUICK.hung_disk
 """How long a write may wait for a bad disk that its node does not know of yet."""
 _SILENCE_DETECTION_SECONDS: Final = _SETTLING_SECONDS + 2 * _QUICK.ask
 """How long after a power failure a write may still wait for the silent node: until it is gone, and a dial has ended."""
+DIAL_SECONDS: Final = 2 * _QUICK.ask
+"""How long a search for a block waits for an offline node."""
 _DISK_LANES: Final = (Lane.DISK, Lane.READ, Lane.CARE)
 _CRAWLING_SECONDS: Final = (1.2, 4.0)
 """The range of the time for one job of a crawling disk."""
@@ -121,6 +124,8 @@ class Servers(Machines):
             world.network.set_link(*pair, _LOCAL_NETWORK)
         self.bytes_per_second = _BYTES_PER_SECOND
         """The bandwidth of the slowest connection."""
+        self.backlog_size = 0
+        """The bytes of all copies that the writes have left to be made later."""
         self._folders = {home: create_data_directory(self.grid, home, scratch / home) for home in homes}
         self._scratch = scratch
         self.cut_off = frozenset[str]()
@@ -245,7 +250,7 @@ class Servers(Machines):
             await connection.contents()
             await ask_summary(connection.link)
 
-        await self.settle()
+        await asyncio.sleep(max(_SETTLING_SECONDS, bound_seconds(self.backlog_size, self.bytes_per_second)))
         await concurrently(self.command(home, look) for group in self.groups for home in group)
         await asyncio.sleep(_QUICK.confirm_returned)
 
