@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
+from contextlib import asynccontextmanager
 from datetime import UTC, datetime
 from unittest.mock import AsyncMock
 
@@ -20,7 +22,7 @@ from capsa.api.results import Copies
 from capsa.client.scan.jobs import PutOptions
 from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.control.status import Status, StatusReply
-from capsa.core.health.files import Safety
+from capsa.core.health.files import Safety, Situation, judge_files
 from capsa.node.copies.audit import Auditor
 from capsa.node.copies.replicator import Replicator
 from capsa.node.store.refill import Refiller
@@ -229,5 +231,54 @@ def test_holders_that_were_off_do_not_vouch_for_a_catalog_that_may_have_expired(
             [message] = await servers.command(home, go_back)
             assert "may have expired" in message
             await grid.cut_power(home)
+
+    in_cluster(story)
+
+
+@asynccontextmanager
+async def writing_without_a_pause(grid, home):
+    """Keep storing small files on a node while the block runs."""
+    is_done = False
+
+    async def write():
+        for number in itertools.count():
+            if is_done:
+                return
+            await grid.put(home, {f"stream/{number}": b"%d" % number})
+
+    async with asyncio.TaskGroup() as group:
+        group.create_task(write())
+        yield
+        is_done = True
+
+
+async def judge(connection):
+    return judge_files((await assess(connection, None)).facts)
+
+
+@pytest.mark.gate
+def test_the_status_names_the_cause_of_missing_copies_while_another_node_is_written_to(in_cluster):
+    async def story(servers, grid):
+        await servers.stop("n3")
+        await grid.put("n1", {"a": b"a"})
+        await servers.catch_up()
+        async with writing_without_a_pause(grid, "n1"):
+            situations = [(await servers.command("n2", judge)).situation for _ in range(5)]
+        assert situations == [Situation.AWAITING_HOLDERS] * 5
+
+    in_cluster(story)
+
+
+@pytest.mark.full
+def test_writes_on_another_node_raise_no_alarm_and_do_not_keep_wait_from_ending(in_cluster):
+    async def story(servers, grid):
+        await grid.put("n1", {"a": b"a"})
+        await servers.catch_up()
+        async with writing_without_a_pause(grid, "n1"):
+            judgments = [await servers.command("n2", judge) for _ in range(20)]
+            missing = await servers.command("n2", lambda connection: wait_for_copies(connection, [], 10))
+        assert {judgment.safety for judgment in judgments} <= {Safety.WORKING, Safety.SAFE}
+        assert Situation.STORING_ELSEWHERE in {judgment.situation for judgment in judgments}
+        assert missing == 0
 
     in_cluster(story)

@@ -123,6 +123,11 @@ CASES = [
     (facts(None, unchecked=True, locked=True), "working",
      "The files from your other computers have not been counted since they changed.", UNLOCK),
     (facts(count(safe=3), searching=True), "working", "The other computers are being asked for your files.", ""),
+    # another computer keeps writing, which hides no fault in what it wrote before
+    (facts(count(safe=3), searching=True, lag_milliseconds=900), "working",
+     "The copies of the newest files from your other computers are being counted.", ""),
+    (facts(None, worst=Grade.UNKNOWN, locked=True, searching=True, lag_milliseconds=900), "risk",
+     "Some data is on no computer that answers; whether files need it is not known.", UNLOCK),
     # a claim that no file needs stays excused, until other claims lack copies
     (facts(count(safe=3, marks=OLD), worst=Grade.UNKNOWN), "safe", "Your files are safe at Ben's and Cleo's.", ""),
     (facts(count(safe=3, marks=CountFingerprint(b"heads")), worst=Grade.SHORT), "working",

@@ -72,6 +72,7 @@ async def wait_for_copies(
     if (left := await _wait_for_targets(connection, waiting, timeout, on_targets, on_failure)) is not None:
         return left
     short, may_disregard = 0, not paths and connection.opened is not None
+    began = loop_time()
     async for last in status_polls(timeout):
         found = await find_copies(link, waiting, home=home)
         for copies in found:
@@ -92,7 +93,7 @@ async def wait_for_copies(
             may_disregard = False
         short = len(waiting) if paths else max(int(is_fetching_claims), (await ask_status(link)).underreplicated)
         if not (short or paths or unless_full):
-            short = await _count_short_elsewhere(connection)
+            short = await _count_short_elsewhere(connection, began)
         if not short or (unless_full and (status := await ask_status(link)).refusing and not status.repair_size):
             break
         if on_wait is not None and not work.inheriting:
@@ -115,18 +116,22 @@ async def _find_awaited_computers(link: ControlClient) -> list[str]:
     return [computer.called for computer in link.gaps.silent] if is_stuck else []
 
 
-async def _count_short_elsewhere(connection: CommandContext) -> int:
+async def _count_short_elsewhere(connection: CommandContext, began: float) -> int:
     """Count the under-replicated claims (sets of blocks to keep) of the owner's other computers.
 
-    Returns 0 if nothing needs these claims, as when an interrupted upload has left them behind.
+    The count includes at least the claims that existed at the loop time `began`. Returns 0 if nothing needs these
+    claims, as when an interrupted upload has left them behind.
     """
     try:
         summary = await ask_summary(connection.link)
     except UnknownKindError:  # a node of an older capsa still runs
         return 0
-    if summary.searching:
+    if not summary.covers_data_of(seconds_ago=loop_time() - began):
         # The node is still searching for these claims, so assume that some lack copies.
         return 1
+    if summary.searching:
+        # The catalog keeps changing, so it cannot show that a claim is not needed.
+        return sum(line.claims for line in summary.watched_short)
     if summary.watched_short and summary.is_count_due and connection.opened is not None:
         # Check whether the claims are needed, because they may be left over from an interrupted put.
         await count_needed(connection)

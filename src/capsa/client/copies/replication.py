@@ -36,6 +36,7 @@ from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.errors import UnknownKindError
+from capsa.runtime import loop_time
 
 _CENSUS_LOOKS: Final = 30
 _CENSUS_PAUSE_SECONDS: Final = 1.0
@@ -48,9 +49,11 @@ async def ask_summary(link: ControlClient) -> GradeSummary:
 
 async def wait_for_census(link: ControlClient) -> None:
     """Wait a bounded time until the node has asked the members what they store for the owner's other computers."""
+    began = loop_time()
     with suppress(UnknownKindError):
         for _ in range(_CENSUS_LOOKS):
-            if not (await ask_summary(link)).searching:
+            summary = await ask_summary(link)
+            if summary.covers_data_of(seconds_ago=loop_time() - began):
                 return
             await asyncio.sleep(_CENSUS_PAUSE_SECONDS)
 

@@ -367,6 +367,18 @@ class GradeSummary(Message, frozen=True, array_like=True):
     """The offline nodes that hold data of the owner's other computers, and whose copies do not count as lost yet."""
     lacks_zones: bool = False
     """Whether some blocks have all their copies, but in fewer zones than placement gives them."""
+    lag_milliseconds: Count | None = None
+    """The age of the figures, if the node is `searching` only for what the other computers have stored since then."""
+
+    def covers_data_of(self, *, seconds_ago: float) -> bool:
+        """Whether the figures include all the data that the node knew of at that time.
+
+        While another computer is written to without a pause, the node never stops `searching`. So a command that waits
+        for figures asks for those of the time at which it began.
+        """
+        if self.lag_milliseconds is None:
+            return not self.searching
+        return self.lag_milliseconds <= seconds_ago * 1000
 
     @property
     def targets(self) -> TargetCoverage:

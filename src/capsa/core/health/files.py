@@ -53,6 +53,8 @@ class Situation(Enum):
     """The other members reject this node, so they only seem to be offline."""
     SEARCHING = auto()
     """The files' safety is not known yet: members are being asked what they store for the owner's other computers."""
+    STORING_ELSEWHERE = auto()
+    """No copy is known to be missing, but the members were last asked before another computer's latest writes."""
     UNCOUNTED = auto()
     """The files of the owner's other computers have changed since their copies were last counted."""
     HOLDERS_OFFLINE = auto()
@@ -173,7 +175,8 @@ def _judge(facts: FileFacts, grade: Grade, count: FileCount | None, places: Sequ
     lacks_copies = grade >= Grade.SHORT and summary.wanted > 0
     if facts.status.shut_out:
         return FileJudgment(Safety.WORKING, Situation.SHUT_OUT, is_problem=True)
-    if summary.searching and facts.status.alive and not (count and grade >= Grade.UNKNOWN):
+    is_lagging = summary.lag_milliseconds is not None
+    if summary.searching and facts.status.alive and not is_lagging and not (count and grade >= Grade.UNKNOWN):
         return FileJudgment(Safety.WORKING, Situation.SEARCHING, lacks_copies)
     if grade >= Grade.UNKNOWN:
         return _judge_missing(facts, grade, count)
@@ -190,6 +193,8 @@ def _judge(facts: FileFacts, grade: Grade, count: FileCount | None, places: Sequ
         return _judge_lacking_holders(facts)
     if summary.uploading:
         return FileJudgment(Safety.WORKING, Situation.STORING)
+    if is_lagging and facts.status.alive and grade is Grade.SAFE:
+        return FileJudgment(Safety.WORKING, Situation.STORING_ELSEWHERE)
     if summary.unchecked:
         return FileJudgment(Safety.WORKING, Situation.UNCOUNTED)
     if summary.targets.replace_members:

@@ -90,6 +90,8 @@ class _Describer:
                 return Wording("This computer cannot tell whether your files are safe at the others.")
             case Situation.SEARCHING:
                 return Wording("The other computers are being asked for your files.")
+            case Situation.STORING_ELSEWHERE:
+                return Wording("The copies of the newest files from your other computers are being counted.")
             case Situation.UNCOUNTED:
                 sentence = "The files from your other computers have not been counted since they changed."
                 return Wording(sentence, self._advise_counting())

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
@@ -89,18 +90,29 @@ class GradeHandlers(Component):
         if message.at_once:
             return await self._find_summary(), ()
         count = self._provisional_count or (await self._last_count.recall()).count
-        recent = await self._census.catch_up(doubtful=count is not None and count.worst >= Grade.UNKNOWN)
-        recent &= await self._auditor.catch_up()
-        recent &= await self._zones.catch_up()
+        is_census_current = await self._census.catch_up(doubtful=count is not None and count.worst >= Grade.UNKNOWN)
+        is_rest_current = await self._auditor.catch_up()
+        is_rest_current &= await self._zones.catch_up()
         # A computer that has answered has all claim parts that its catalog needs, so its head counts as checked. This
         # is skipped for a catalog without files, which must not be reported as a healthy backup.
         if _hash([head.digest for head in self._members.own_heads()]) not in self._census.empty_catalogs.values():
             await self._last_count.remember(checked={head for head in self._census.heard.values() if head})
+        # The lag is read first, so that a poll that ends meanwhile makes the figures newer than they are said to be.
+        lag = None if is_census_current else self._census.lag()
         summary = await self._find_summary()
-        short = await self._census.count_short() if recent else ()
+        if summary.searching or not is_rest_current:
+            lag = None
+        is_current = is_census_current and is_rest_current
+        short = await self._census.count_short() if is_current or lag is not None else ()
         blocks = self._census.count_offline()
         away = tuple(replace(line, blocks=blocks[NodeId(line.node)]) for line in self._liveness.away(blocks)[:LIST_MAX])
-        return replace(summary, searching=summary.searching or not recent, watched_short=short, watched_away=away), ()
+        return replace(
+            summary,
+            searching=summary.searching or not is_current,
+            lag_milliseconds=None if lag is None else math.ceil(lag * 1000),
+            watched_short=short,
+            watched_away=away,
+        ), ()
 
     async def _count_watched(self, session: Session, message: CountWatched, payload: memoryview) -> Answer:
         is_recent = await self._census.catch_up(doubtful=False)

@@ -128,6 +128,8 @@ class Census(Component):
         """The nodes that were online at the start of the last poll."""
         self._missed: list[NodeId] = []
         """The nodes that were offline at the start of the last poll."""
+        self._began_at = -math.inf
+        """When the last finished poll began."""
         self._looked_at = self._asked_all_at = self._rest_until = self._fault_summary_until = -math.inf
         self._fault_summary = (False, False)
         self.heard: dict[NodeId, bytes | None] = {}
@@ -224,7 +226,18 @@ class Census(Component):
         return self._tried - self.heard.keys()
 
     def _is_recent(self) -> bool:
-        return self._heads == self.other_heads() and loop_time() < self._looked_at + 2 * self._timing.confirm
+        return self._heads == self.other_heads() and self.lag() is not None
+
+    def lag(self) -> float | None:
+        """Return the seconds since the last poll began. Its results cover everything that was stored before.
+
+        They never cover the newest catalog of a computer that is written to without a pause. Returns None if the
+        results are too old to be used, or lack a whole computer.
+        """
+        is_expired = loop_time() >= self._looked_at + 2 * self._timing.confirm
+        if is_expired or self._heads.keys() != self.other_heads().keys():
+            return None
+        return loop_time() - self._began_at
 
     def other_heads(self) -> dict[NodeId, bytes]:
         """Return the digest of the newest catalog head (root pointer) of each of the owner's other computers.
@@ -467,6 +480,7 @@ class Census(Component):
             await self._learn_releases(changed & {fault.part for fault in self.faults()}, sorted(heard))
             self.heard = {node: heads.get(node) for node in heard}
             self._heads, self._tried, self._looked_at = heads, there, loop_time()
+            self._began_at = began
             self._missed, self._fault_summary_until = absent, -math.inf
             self._asked_all_at = began if everything else self._asked_all_at
             self._rest_until = loop_time() + min(pause_after_count(loop_time() - began), self._timing.confirm_returned)
