@@ -13,8 +13,8 @@ from typing import Final, cast
 import uvicorn
 from starlette.types import ASGIApp
 
-from capsa.frontends.http.draining import Draining
 from capsa.frontends.http.protocol import HEAD_SECONDS, BoundedProtocol
+from capsa.frontends.http.readiness import Draining
 from capsa.platform.sockets import serve_socket
 from capsa.runtime import loop_time
 

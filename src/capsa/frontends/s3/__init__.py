@@ -7,6 +7,6 @@
   preconditions.
 - `messages`, `metadata` and `documents` read and write headers and XML.
 - `errors` maps capsa's errors to S3's.
-- `scraping` serves the node's metrics on the same port.
+- `metrics_route` serves the node's metrics on the same port.
 - `setup` generates the configuration for S3 clients.
 """

@@ -22,15 +22,15 @@ from capsa.core.access import DeniedError
 from capsa.core.catalog.labels import CorsRule
 from capsa.core.ids import Buffer
 from capsa.errors import CapsaError
-from capsa.frontends.http.draining import READINESS_PATH, readiness_response
+from capsa.frontends.http.readiness import READINESS_PATH, readiness_response
 from capsa.frontends.http.serving import answer
 from capsa.frontends.request_metrics import OPERATION, OTHER, requests_of_node
 from capsa.frontends.s3 import buckets, cors, listings, locks, multipart, objects, tags
 from capsa.frontends.s3.documents import DECLARATION, error_document
 from capsa.frontends.s3.errors import S3Error, as_s3_error
 from capsa.frontends.s3.messages import Request, Response
+from capsa.frontends.s3.metrics_route import with_metrics
 from capsa.frontends.s3.operations import Call, Table
-from capsa.frontends.s3.scraping import with_metrics
 from capsa.frontends.s3.signatures import Signatures, claimed_key_id
 from capsa.suppression import suppress_and_log
 

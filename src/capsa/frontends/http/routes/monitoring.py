@@ -15,8 +15,8 @@ from capsa.api.health.figures import Figures
 from capsa.core.health.files import Safety
 from capsa.core.health.readiness import EXPELLED
 from capsa.errors import CapsaError, UnreachableError
-from capsa.frontends.http.draining import READINESS_PATH, readiness_response
 from capsa.frontends.http.operations import Call, Routes
+from capsa.frontends.http.readiness import READINESS_PATH, readiness_response
 from capsa.frontends.request_metrics import BOUNDS_SECONDS, RequestMetrics
 
 _HEALTH_SECONDS: Final = 5
