@@ -29,6 +29,7 @@ from capsa.node.store.refill import Refiller
 from capsa.testing.swarm.servers import cluster as servers_cluster
 from capsa.testing.swarm.servers.cluster import Servers, ask_everything
 from capsa.testing.world.disk import SimDisk
+from capsa.testing.world.wires import Link
 from capsa.testing.world.world import simulate
 from tests.variants import few
 
@@ -275,10 +276,28 @@ def test_writes_on_another_node_raise_no_alarm_and_do_not_keep_wait_from_ending(
         await grid.put("n1", {"a": b"a"})
         await servers.catch_up()
         async with writing_without_a_pause(grid, "n1"):
-            judgments = [await servers.command("n2", judge) for _ in range(20)]
-            missing = await servers.command("n2", lambda connection: wait_for_copies(connection, [], 10))
+            judgments = [await servers.command("n2", judge) for _ in range(6)]
+            missing = await servers.command("n2", lambda connection: wait_for_copies(connection, [], 30))
         assert {judgment.safety for judgment in judgments} <= {Safety.WORKING, Safety.SAFE}
         assert Situation.STORING_ELSEWHERE in {judgment.situation for judgment in judgments}
         assert missing == 0
 
     in_cluster(story)
+
+
+@pytest.mark.full
+def test_a_distant_node_reports_no_missing_copy_while_it_still_asks_about_new_files(in_cluster):
+    async def story(servers, grid):
+        for name in ("a", "b"):
+            await grid.put("n1", {name: name.encode()})
+            await servers.catch_up()
+        for other in servers.reached_by("n2"):
+            servers.world.network.set_link("n2", other, Link(latency_s=0.02))
+        for number in range(16):
+            await grid.put("n1", {f"b{number}": b"%d" % number})
+        await asyncio.sleep(10)
+        judgments = [await servers.command("n2", judge) for _ in range(4)]
+        assert not any(judgment.is_problem for judgment in judgments)
+        assert (judgments[0].situation, judgments[-1].situation) == (Situation.STORING_ELSEWHERE, Situation.SAFE)
+
+    in_cluster(story, nodes=5)

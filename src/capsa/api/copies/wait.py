@@ -119,14 +119,15 @@ async def _find_awaited_computers(link: ControlClient) -> list[str]:
 async def _count_short_elsewhere(connection: CommandContext, began: float) -> int:
     """Count the under-replicated claims (sets of blocks to keep) of the owner's other computers.
 
-    The count includes at least the claims that existed at the loop time `began`. Returns 0 if nothing needs these
-    claims, as when an interrupted upload has left them behind.
+    The count includes at least the claims that existed at the loop time `began`. Returns 0 if the catalog is at
+    rest and needs none of these claims, as when an interrupted upload has left them behind.
     """
+    waited = loop_time() - began
     try:
         summary = await ask_summary(connection.link)
     except UnknownKindError:  # a node of an older capsa still runs
         return 0
-    if not summary.covers_data_of(seconds_ago=loop_time() - began):
+    if not summary.covers_data_of(seconds_ago=waited):
         # The node is still searching for these claims, so assume that some lack copies.
         return 1
     if summary.searching:

@@ -52,8 +52,8 @@ async def wait_for_census(link: ControlClient) -> None:
     began = loop_time()
     with suppress(UnknownKindError):
         for _ in range(_CENSUS_LOOKS):
-            summary = await ask_summary(link)
-            if summary.covers_data_of(seconds_ago=loop_time() - began):
+            waited = loop_time() - began
+            if (await ask_summary(link)).covers_data_of(seconds_ago=waited):
                 return
             await asyncio.sleep(_CENSUS_PAUSE_SECONDS)
 

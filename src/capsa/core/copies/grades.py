@@ -368,7 +368,10 @@ class GradeSummary(Message, frozen=True, array_like=True):
     lacks_zones: bool = False
     """Whether some blocks have all their copies, but in fewer zones than placement gives them."""
     lag_milliseconds: Count | None = None
-    """The age of the figures, if the node is `searching` only for what the other computers have stored since then."""
+    """Set if the node is `searching` only for the newest data of the owner's other computers.
+
+    The figures then cover what they had stored this many milliseconds ago.
+    """
 
     def covers_data_of(self, *, seconds_ago: float) -> bool:
         """Whether the figures include all the data that the node knew of at that time.

@@ -24,7 +24,7 @@ from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.control.catalog import CatalogHandlers
-from capsa.node.copies.census import Fault, WatchedCopies
+from capsa.node.copies.census import Fault, Poll, WatchedCopies
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
 from capsa.node.members.node_lists import name_nodes
@@ -97,19 +97,17 @@ class GradeHandlers(Component):
         # is skipped for a catalog without files, which must not be reported as a healthy backup.
         if _hash([head.digest for head in self._members.own_heads()]) not in self._census.empty_catalogs.values():
             await self._last_count.remember(checked={head for head in self._census.heard.values() if head})
-        # The lag is read first, so that a poll that ends meanwhile makes the figures newer than they are said to be.
-        lag = None if is_census_current else self._census.lag()
-        summary = await self._find_summary()
-        if summary.searching or not is_rest_current:
-            lag = None
+        as_of = self._census.settled_poll() if is_rest_current and not is_census_current else None
+        summary = await self._find_summary(as_of)
         is_current = is_census_current and is_rest_current
-        short = await self._census.count_short() if is_current or lag is not None else ()
+        short = await self._census.count_short(as_of) if is_current or as_of else ()
+        lag = math.ceil(1000 * (loop_time() - as_of.began_at)) if as_of and not summary.searching else None
         blocks = self._census.count_offline()
         away = tuple(replace(line, blocks=blocks[NodeId(line.node)]) for line in self._liveness.away(blocks)[:LIST_MAX])
         return replace(
             summary,
             searching=summary.searching or not is_current,
-            lag_milliseconds=None if lag is None else math.ceil(lag * 1000),
+            lag_milliseconds=lag,
             watched_short=short,
             watched_away=away,
         ), ()
@@ -133,8 +131,8 @@ class GradeHandlers(Component):
             safe_on_targets=safe,
         ), ()
 
-    async def _find_summary(self) -> g.GradeSummary:
-        kept, statuses, faults = await self._last_count.recall(), self._liveness.holders(), self._census.faults()
+    async def _find_summary(self, as_of: Poll | None = None) -> g.GradeSummary:
+        kept, statuses, faults = await self._last_count.recall(), self._liveness.holders(), self._census.faults(as_of)
         heads, others = self._members.own_heads(), self._census.other_heads().values()
         short = await self._on_disk(self._copies.under_replicated_lines, self._storage.own_rule)
         short += [(status.durable, status.wanted) for status in await self._damage.summarize()]

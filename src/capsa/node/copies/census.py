@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import AsyncIterator, Hashable, Mapping, Sequence, Set
 from contextlib import asynccontextmanager
 from itertools import product
@@ -58,6 +58,7 @@ _MEMBER_SECONDS: Final = 600.0
 """The timeout for all queries to one node together, since a faulty node could send an endless listing."""
 _LACKING: Final = (Grade.SHORT, Grade.ALONE)
 _IGNORED_PARTS_MAX: Final = 1 << 18
+_POLLS_KEPT: Final = 2
 _RANGES: Final = """
 CREATE TABLE ranges(claim BLOB, part BLOB, first INTEGER, blocks INTEGER, copies INTEGER, PRIMARY KEY(claim, part))
     WITHOUT ROWID;
@@ -96,6 +97,19 @@ class WatchedCopies(Struct, frozen=True):
     """The holders that do not answer, and whose copies count."""
 
 
+class Poll(Struct, frozen=True):
+    """What one round of queries to the holders has covered."""
+
+    began_at: float
+    """The loop time of its start."""
+    computers: frozenset[NodeId]
+    """The owner's other computers that had a catalog."""
+    heard: frozenset[NodeId]
+    """The nodes that answered."""
+    parts: frozenset[bytes]
+    """The digests of the claim parts that were known."""
+
+
 class Census(Component):
     """Monitors, on demand, the copies of claims that the owner's other computers stored.
 
@@ -128,8 +142,8 @@ class Census(Component):
         """The nodes that were online at the start of the last poll."""
         self._missed: list[NodeId] = []
         """The nodes that were offline at the start of the last poll."""
-        self._began_at = -math.inf
-        """When the last finished poll began."""
+        self._polls = deque[Poll](maxlen=_POLLS_KEPT)
+        """The last finished polls, the oldest first."""
         self._looked_at = self._asked_all_at = self._rest_until = self._fault_summary_until = -math.inf
         self._fault_summary = (False, False)
         self.heard: dict[NodeId, bytes | None] = {}
@@ -226,18 +240,21 @@ class Census(Component):
         return self._tried - self.heard.keys()
 
     def _is_recent(self) -> bool:
-        return self._heads == self.other_heads() and self.lag() is not None
+        return self._heads == self.other_heads() and not self._has_expired()
 
-    def lag(self) -> float | None:
-        """Return the seconds since the last poll began. Its results cover everything that was stored before.
+    def _has_expired(self) -> bool:
+        return loop_time() >= self._looked_at + 2 * self._timing.confirm
 
-        They never cover the newest catalog of a computer that is written to without a pause. Returns None if the
-        results are too old to be used, or lack a whole computer.
+    def settled_poll(self) -> Poll | None:
+        """Return the poll before the last one, unless it missed a computer or node that is known now.
+
+        No poll covers the newest catalog of a computer that is written to without a pause, and each finds claim parts
+        whose first copies are still being made. The parts of the returned poll have been counted again since.
         """
-        is_expired = loop_time() >= self._looked_at + 2 * self._timing.confirm
-        if is_expired or self._heads.keys() != self.other_heads().keys():
+        if len(self._polls) < _POLLS_KEPT or self._has_expired():
             return None
-        return loop_time() - self._began_at
+        earlier, last = self._polls
+        return earlier if earlier.computers == self.other_heads().keys() and earlier.heard >= last.heard else None
 
     def other_heads(self) -> dict[NodeId, bytes]:
         """Return the digest of the newest catalog head (root pointer) of each of the owner's other computers.
@@ -259,14 +276,16 @@ class Census(Component):
     def __len__(self) -> int:
         return len(self._parts)
 
-    def faults(self) -> list[Fault]:
-        """Return the groups of monitored claims that are not safely replicated.
+    def faults(self, as_of: Poll | None = None) -> list[Fault]:
+        """Return the groups of monitored claims that are not safely replicated, or only those that a poll knew.
 
         The claims of one claim part that want the same number of copies are graded together.
         """
         statuses, faults, rule = self._peers.liveness.holders(), [], self._storage.copy_rule(self._config.owner)
         me, computers = self._config.node, self._peers.members.other_computers()
         for digest, part in sorted(self._parts.items()):
+            if as_of is not None and digest not in as_of.parts:
+                continue
             groups = (group for copies, bits in part.claimed.items() for group in part.groups(bits, rule.goal(copies)))
             for claimed, together in groups:
                 held = {node: bits | ~claimed for node, bits in part.holders(statuses).items()}
@@ -296,11 +315,14 @@ class Census(Component):
                 found.add(digest)
         return found
 
-    async def count_short(self) -> tuple[ShortLine, ...]:
-        """Return how many claims of the owner's other computers lack copies. Only changed parts are counted again."""
+    async def count_short(self, as_of: Poll | None) -> tuple[ShortLine, ...]:
+        """Return how many claims of the owner's other computers lack copies, of all or of those that a poll knew.
+
+        Only changed parts are counted again.
+        """
         async with self._counting:
             computers, faulty = self._peers.members.other_computers(), dict[bytes, list[Fault]]()
-            for fault in self.faults():
+            for fault in self.faults(as_of):
                 if fault.grade > Grade.ASLEEP and fault.home in computers:
                     faulty.setdefault(fault.part, []).append(fault)
             for digest in sorted(faulty.keys() | self._short.keys()):
@@ -480,7 +502,7 @@ class Census(Component):
             await self._learn_releases(changed & {fault.part for fault in self.faults()}, sorted(heard))
             self.heard = {node: heads.get(node) for node in heard}
             self._heads, self._tried, self._looked_at = heads, there, loop_time()
-            self._began_at = began
+            self._polls.append(Poll(began, frozenset(heads), frozenset(heard), frozenset(here)))
             self._missed, self._fault_summary_until = absent, -math.inf
             self._asked_all_at = began if everything else self._asked_all_at
             self._rest_until = loop_time() + min(pause_after_count(loop_time() - began), self._timing.confirm_returned)

@@ -172,7 +172,7 @@ class Refiller(Component):
             return True
         if not self._members.others():
             return False
-        # Garbage collection waits for a refill, so a share is not worth beginning one while no node answers.
+        # Garbage collection waits for a refill, so none is started for the share while no node answers.
         if self._config.serving and self._links.within_reach() and await self._is_share_untried():
             return True
         if stats.recovered and await self._on_disk(self._state.value, _RECOVERED) != _recovery_marker(stats):

@@ -251,6 +251,8 @@ class Servers(Machines):
             await ask_summary(connection.link)
 
         await asyncio.sleep(max(_SETTLING_SECONDS, bound_seconds(self.backlog_size, self.bytes_per_second)))
+        if self.groups == [list(self.homes)]:
+            self.backlog_size = 0
         await concurrently(self.command(home, look) for group in self.groups for home in group)
         await asyncio.sleep(_QUICK.confirm_returned)
 
