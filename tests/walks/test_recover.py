@@ -5,11 +5,12 @@ from __future__ import annotations
 import re
 import shutil
 import tempfile
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
 from tests.node.network import noise
+from tests.releases.capsas import until
 from tests.walks.households import YES, found_network, type_lines, wait_for_peers, with_values
 from tests.walks.lan import lan
 from tests.walks.machines import Machine
@@ -114,7 +115,9 @@ def test_the_files_return_after_ransomware_forgot_all_snapshots(walker, street, 
     back_up_to_ben(walker, street)
     documents = walker.machines["ann"].folder / "Documents"
     intact = shutil.copytree(documents, tmp_path / "intact")
-    before = datetime.now(UTC).isoformat()
+    before = datetime.now(UTC).replace(microsecond=0)
+    # A time that is given to `--at` includes its whole second, so the attack must begin in a later one.
+    until(lambda: datetime.now(UTC) >= before + timedelta(seconds=1), "the next second")
     [snapshot] = re.findall(r"^[0-9a-f]{8}", type_lines(walker, "ann", "capsa snapshots"), re.MULTILINE)
     for number, file in enumerate(documents.iterdir()):
         file.write_bytes(noise(9000 + number))
@@ -124,7 +127,7 @@ def test_the_files_return_after_ransomware_forgot_all_snapshots(walker, street, 
     laptop = buy(walker, street, "new laptop", replaces="1")
     walker.walk([RECOVER])
     start_unlocked(walker)
-    walker.walk(with_values(walk("ransomware"), {"2026-12-14 18:00": before}))
+    walker.walk(with_values(walk("ransomware"), {"2026-12-14 18:00": before.isoformat()}))
     assert same_tree(intact, laptop / "Documents")
     assert "03:00" in type_lines(walker, "new laptop", "capsa backup --list")
 
