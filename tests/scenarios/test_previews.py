@@ -12,7 +12,10 @@ from capsa.api.copies.eviction import evict
 from capsa.api.copies.holders import describe
 from capsa.api.copies.what_if import predict
 from capsa.api.files.bin import empty_bin
+from capsa.api.home.running_node import attempts
+from capsa.api.members.loss import try_predict_loss
 from capsa.api.members.network import ask_balance
+from capsa.api.members.replacement import replace_computer
 from capsa.api.members.revoke import revoke
 from capsa.api.search.usage import measure
 from capsa.api.snapshots.create import make_snapshot
@@ -24,6 +27,7 @@ from capsa.frontends.cli.commands.revoke import explain
 from capsa.frontends.cli.losses import warnings_of
 from capsa.node.peer_handlers import PeerHandlers
 from capsa.node.store.owner_limits import Balances
+from capsa.testing.world.wires import Link
 from tests.scenarios.friends import LARGE, QUICK, among
 
 __all__ = ["among"]
@@ -345,6 +349,30 @@ def test_a_revocation_tells_of_offloaded_files_for_which_too_few_computers_stay(
         assert not (await net.at("ann", predict, ["ann"])).offloaded_short
         loss = (await net.at("ann", revoke, "cat")).loss
         assert loss.safe and loss.offloaded_short == short == sum("offload --undo" in one for one in warnings_of(loss))
+
+
+def test_a_replacement_does_not_warn_of_the_copies_that_it_downloads_itself(among, monkeypatch):
+    async def predict_during_the_download(connection, nodes):
+        async for _ in attempts(None, 0.1):
+            if (film := await describe(connection, "film")).copies.durable:
+                break
+        assert (film.offloaded, film.copies.durable) == (True, 2)
+        return await try_predict_loss(connection, nodes)
+
+    monkeypatch.setattr("capsa.api.members.replacement.try_predict_loss", predict_during_the_download)
+
+    @among("ann ben cat", copies=2)
+    async def story(net):
+        await net.put("ann", "film")
+        await net.switch_off("ann")
+        await net.add("laptop", of="ann")
+        for other in ("ben", "cat"):
+            net.world.network.set_link("laptop", other, Link(latency_s=0.02, bandwidth_bytes_per_s=50_000))
+        replacement = await net.at("laptop", replace_computer, "ann")
+        assert warnings_of(replacement.revocation.loss) == []
+        await asyncio.sleep(300)
+        film = await net.at("laptop", describe, "film")
+        assert (film.offloaded, film.copies.durable) == (False, 3)
 
 
 def test_an_eviction_says_that_it_stands_still_until_another_node_takes_the_copies(among):

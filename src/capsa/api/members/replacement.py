@@ -135,6 +135,9 @@ async def replace_computer(connection: CommandContext, name: str) -> Replacement
             notes += warn_of_lost_catalogs(await find_lost_catalogs(connection))
     # The prediction comes last, because it may take long.
     loss = await try_predict_loss(connection, {old}) if revocation.changed else None
+    if loss is not None:
+        # The node is downloading the inherited files for which the other computers are too few.
+        loss = replace(loss, offloaded_short=0)
     return Replacement(lost.node, lost.name, replace(revocation, loss=loss), notes)
 
 
