@@ -120,7 +120,6 @@ class ReplicationStack:
             group.create_task(self.releases.run())
             group.create_task(self.inheritance_search.run())
             group.create_task(self.census.run())
-            group.create_task(self.zones.run())
             if self.overflow.is_on:
                 group.create_task(self.overflow.run())
             if self._serving:
@@ -132,3 +131,4 @@ class ReplicationStack:
                 group.create_task(self.offloader.run())
                 group.create_task(self.pause.run(self._resume))
                 group.create_task(self.pause.watch())
+            await self.zones.run()
