@@ -28,6 +28,8 @@ from capsa.node.copies.replicator import Replicator
 from capsa.node.store.refill import Refiller
 from capsa.testing.swarm.servers import cluster as servers_cluster
 from capsa.testing.swarm.servers.cluster import Servers, ask_everything
+from capsa.testing.swarm.servers.plans import draw_servers
+from capsa.testing.swarm.servers.simulation import run_servers
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.wires import Link
 from capsa.testing.world.world import simulate
@@ -301,3 +303,8 @@ def test_a_distant_node_reports_no_missing_copy_while_it_still_asks_about_new_fi
         assert (judgments[0].situation, judgments[-1].situation) == (Situation.STORING_ELSEWHERE, Situation.SAFE)
 
     in_cluster(story, nodes=5)
+
+
+@pytest.mark.full
+def test_a_write_does_not_wait_for_the_offline_holders_of_the_previous_version():
+    assert not run_servers(draw_servers(961170)).invariant

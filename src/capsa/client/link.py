@@ -98,16 +98,19 @@ class ControlClient:
         """
         return _expected(await self._call_patiently(session, message, ()), answer)
 
-    async def fetch(self, block: BlockId, size: int = 0, /, *, keep: bool = False) -> memoryview:
+    async def fetch(
+        self, block: BlockId, size: int = 0, /, *, keep: bool = False, skips_gone: bool = False
+    ) -> memoryview:
         """Return a block's bytes, which the node gets from its store or another node, and verifies against the id.
 
-        `size` is the approximate size, if known. With `keep`, the node caches the block locally for a while.
+        `size` is the approximate size, if known. With `keep`, the node caches the block locally for a while. With
+        `skips_gone`, it does not wait for the nodes that count as gone.
         """
-        fetch = partial(self._fetch, block, size, keep=keep)
+        fetch = partial(self._fetch, Fetch(block, keep, size, skips_gone))
         return await (fetch() if keep else self._packs.fetch(block, fetch))
 
-    async def _fetch(self, block: BlockId, size: int, *, keep: bool) -> memoryview:
-        return (await self.outages.repeat(partial(self.call, Fetch(block, keep, size), Got)))[1]
+    async def _fetch(self, request: Fetch) -> memoryview:
+        return (await self.outages.repeat(partial(self.call, request, Got)))[1]
 
     async def gather_blocks(self, blocks: Iterable[bytes]) -> Gathered:
         """Have the node download and cache small blocks that it lacks; the reply lists those that it did not get."""

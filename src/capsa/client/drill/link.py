@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from capsa.client.link import ControlClient
 from capsa.core.catalog.heads import Head, keep
 from capsa.core.control.catalog import DescribeDevice, DeviceReport, FetchFromTarget, FetchRemoteBlock, Gather, Gathered
-from capsa.core.control.commands import Heads
+from capsa.core.control.commands import Fetch, Heads
 from capsa.core.ids import BlockId, Buffer
 from capsa.core.messages import Got, Message
 from capsa.errors import LostConnectionError, NotFoundError, UnreachableError
@@ -61,12 +61,13 @@ class DrillLink(ControlClient):
             return cast(M, replace(reply, own=False, earlier=tuple(head.signed for head in earlier)))
         return reply
 
-    async def _fetch(self, block: BlockId, size: int, *, keep: bool) -> memoryview:
+    async def _fetch(self, request: Fetch) -> memoryview:
+        block, size = BlockId(request.id), request.size
         if self._at_home or block in (self._proven or ()):
             return await self._link.fetch(block, size)
-        request = FetchFromTarget(self._target, block) if self._target else FetchRemoteBlock(block, size)
+        remote = FetchFromTarget(self._target, block) if self._target else FetchRemoteBlock(block, size)
         async with self._turn():
-            _, found, _ = await self._link.call(request, Got)
+            _, found, _ = await self._link.call(remote, Got)
         if self._proven is not None:
             self._proven.add(block)
         return found

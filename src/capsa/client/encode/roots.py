@@ -62,14 +62,14 @@ class RootReader:
             left = [version for version in left if version.root not in blocks]
         return roots
 
-    async def fetch(self, version: VersionEntry) -> Root:
+    async def fetch(self, version: VersionEntry, *, skips_gone: bool = False) -> Root:
         """Fetch the root of a file version's Merkle tree from any node, and decrypt it.
 
         Raises the errors of `ControlClient.fetch`.
         """
-        return self._parse(version, await self._link.fetch(BlockId(version.root)))
+        return self._parse(version, await self._link.fetch(BlockId(version.root), skips_gone=skips_gone))
 
-    async def search(self, versions: Sequence[VersionEntry]) -> dict[bytes, Root]:
+    async def search(self, versions: Sequence[VersionEntry], *, skips_gone: bool = False) -> dict[bytes, Root]:
         """Return the roots of file versions' Merkle trees by claim id, asking all nodes for those not at hand.
 
         Roots that are not found are omitted. The search stops as soon as a whole batch of requests fails.
@@ -78,7 +78,7 @@ class RootReader:
 
         async def add(version: VersionEntry) -> None:
             with suppress_and_log(CapsaError, reason="The caller sees which root pages are missing from the result."):
-                roots[version.claim] = await self.fetch(version)
+                roots[version.claim] = await self.fetch(version, skips_gone=skips_gone)
 
         for some in batched([one for one in versions if one.claim not in roots], _SEARCHED_AT_ONCE):
             async with asyncio.TaskGroup() as group:
@@ -99,7 +99,9 @@ class RootReader:
         left = [one for one in versions if one.key not in known]
         found: set[str] = set()
         for some in batched(left, size_max=ROOTS_SIZE, size=lambda one: min(one.size, INLINE_SIZE_MAX)):
-            found |= await self._workers.run(Lane.SEAL, self._private_of, some, await self.search(some))
+            # A write must not wait for a node that is known to be offline.
+            roots = await self.search(some, skips_gone=True)
+            found |= await self._workers.run(Lane.SEAL, self._private_of, some, roots)
         await self._journal.remember_private([one for one in left if one.key in found])
         return known | found
 

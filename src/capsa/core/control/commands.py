@@ -357,6 +357,8 @@ class Fetch(Message, frozen=True, array_like=True):
 
     Large blocks are fetched a few at a time, so small blocks need not wait.
     """
+    skips_gone: bool = False
+    """Whether to leave out the nodes that count as gone, instead of waiting for a dial to each."""
 
 
 class FetchSeveral(Message, frozen=True, array_like=True):

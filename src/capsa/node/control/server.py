@@ -255,9 +255,10 @@ class CommandHandlers(Component):
         return Waits(is_transferring, targets.silent), ()
 
     async def _fetch(self, session: Session, message: c.Fetch, payload: memoryview) -> Answer:
+        block, among = BlockId(message.id), self._peers.links.reachable() if message.skips_gone else None
         async with self._pacer.fetching(message.size):
             try:
-                return Got(), (await self._fetcher.fetch(BlockId(message.id), keep=message.keep, size=message.size),)
+                return Got(), (await self._fetcher.fetch(block, keep=message.keep, size=message.size, among=among),)
             except NotFoundError as error:
                 raise (self._targets.explain_missing(error) if self._targets else error) from None
             except (DiskError, UnreachableError) as error:

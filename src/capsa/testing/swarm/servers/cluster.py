@@ -54,8 +54,6 @@ _DISK_DETECTION_SECONDS: Final = _QUICK.slow_disk + 2 * _QUICK.hung_disk
 """How long a write may wait for a bad disk that its node does not know of yet."""
 _SILENCE_DETECTION_SECONDS: Final = _SETTLING_SECONDS + 2 * _QUICK.ask
 """How long after a power failure a write may still wait for the silent node: until it is gone, and a dial has ended."""
-DIAL_SECONDS: Final = 2 * _QUICK.ask
-"""How long a search for a block waits for an offline node."""
 _DISK_LANES: Final = (Lane.DISK, Lane.READ, Lane.CARE)
 _CRAWLING_SECONDS: Final = (1.2, 4.0)
 """The range of the time for one job of a crawling disk."""

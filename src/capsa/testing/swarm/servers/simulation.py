@@ -17,14 +17,12 @@ from capsa.api.files.remove import remove
 from capsa.api.home.connection import CommandContext
 from capsa.api.results import File
 from capsa.client.scan.jobs import Job, PutOptions
-from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.status import Holders, HoldersReply
 from capsa.core.health.files import Safety
 from capsa.errors import IncompleteError, NotFoundError, UnreachableError
-from capsa.runtime import loop_time
 from capsa.testing.swarm.coverage import Coverage
 from capsa.testing.swarm.results import RunResult, run_simulation
-from capsa.testing.swarm.servers.cluster import DIAL_SECONDS, TICK_SECONDS, Answers, Servers, ask_everything
+from capsa.testing.swarm.servers.cluster import TICK_SECONDS, Answers, Servers, ask_everything
 from capsa.testing.swarm.servers.growth import GrowthTrial
 from capsa.testing.swarm.servers.plans import Action, ActionKind, ServersPlan
 from capsa.testing.swarm.servers.quorum import QuorumTrial
@@ -123,16 +121,15 @@ class ServersSimulation:
     async def _change(self, action: Action, connection: CommandContext) -> None:
         contents = await connection.contents()
         if action.kind is ActionKind.PUT:
-            view = await contents.look_up(action.path)
-            self._seen.update(one.id for one in view.versions)
-            await self._put(action, connection, view.current)
+            self._seen.update(one.id for one in (await contents.look_up(action.path)).versions)
+            await self._put(action, connection)
         elif action.kind is ActionKind.REMOVE:
             await remove(connection, action.path, version=None, recursive=False, expected=None)
         elif action.kind is ActionKind.ACKNOWLEDGE:
             self._seen.update([one.id async for view in contents.scan() for one in view.versions[1:]])
             await acknowledge_conflicts(connection)
 
-    async def _put(self, action: Action, connection: CommandContext, previous: VersionEntry | None) -> None:
+    async def _put(self, action: Action, connection: CommandContext) -> None:
         """Store a version. If a healthy node is within reach, demand a remote copy as S3 does, and a prompt end."""
         servers, home, rng = self._servers, action.home, self._servers.world.rng
         data = rng.randbytes(_LARGE_SIZE if action.is_large else rng.choice(_SIZES))
@@ -144,13 +141,8 @@ class ServersSimulation:
         bound = bound_seconds(copies * len(data), servers.bytes_per_second, detection_seconds=detection_seconds)
         files, options = connection.files(), PutOptions(new_version=True, needs_holder=copies > 0)
         files.catalog.needs_holder = options.needs_holder
-        began = loop_time()
-        async with ending_within(bound + DIAL_SECONDS if is_bounded else None, f"a write on {home}"):
+        async with ending_within(bound if is_bounded else None, f"a write on {home}"):
             [stored] = [one async for one in files.put([job], options)]
-        # A write reads the previous version's root page, and dials the offline nodes if no other node has it.
-        is_late = is_bounded and loop_time() - began > bound
-        if is_late and not await self._lacks_healthy_holder(previous, connection):
-            violated(Invariant.LIVENESS, f"a write on {home} has not ended after {bound:.1f} s")
         servers.backlog_size += (1 + self._plan.copies - stored.durable) * len(data)
         if stored.error is not None:
             violated(Invariant.CAN_PUT, f"{home}: {stored.error.message}")
@@ -171,15 +163,11 @@ class ServersSimulation:
             contents.check_whole("A write reads every catalog")
         except IncompleteError:
             return True
-        return await self._lacks_healthy_holder((await contents.look_up(action.path)).current, connection)
-
-    async def _lacks_healthy_holder(self, version: VersionEntry | None, connection: CommandContext) -> bool:
-        """Whether there is a version whose root page no reachable node with a healthy disk has."""
-        if version is None:
+        if (current := (await contents.look_up(action.path)).current) is None:
             return False
         servers = self._servers
         healthy = {servers.grid.members[home].device.node for home in servers.homes if home not in servers.sick}
-        reply = await connection.link.ask(Holders((version.cap.root,)), HoldersReply)
+        reply = await connection.link.ask(Holders((current.cap.root,)), HoldersReply)
         return healthy.isdisjoint(line.node for line in reply.nodes)
 
     async def _check_fresh(self, action: Action, written: Set[bytes], connection: CommandContext) -> None:
