@@ -9,7 +9,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Container, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -71,6 +71,12 @@ class Cpu:
         """As it is told, for `size` bytes."""
         total, system = ((seconds * 1e9 / size) for seconds in (self.total, self.system))
         return {"cpu_seconds_per_gb": round(total, 2), "of_these_in_kernel": round(system, 2)}
+
+
+def cpu_seconds_of(pids: Iterable[int]) -> float:
+    """Return the CPU time of running processes so far. Unlike `Cpu.of`, it is precise enough for a single request."""
+    # Python lacks clock_getcpuclockid(3), so this computes the id of a process's clock as the C library does.
+    return sum(time.clock_gettime(~pid << 3 | 2) for pid in pids)
 
 
 @dataclass(frozen=True, slots=True)

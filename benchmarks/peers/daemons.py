@@ -43,11 +43,15 @@ class Daemons:
                 raise FailedError(f"{name} cannot be started: {error.strerror}.") from None
         self._running[name] = process
 
+    def pids(self) -> list[int]:
+        """Return their process ids; `FailedError` if one has ended."""
+        self.check()
+        return [process.pid for process in self._running.values()]
+
     @property
     def cpu(self) -> Cpu:
         """What all of them have used so far."""
-        self.check()
-        return sum((Cpu.of(process.pid) for process in self._running.values()), Cpu())
+        return sum(map(Cpu.of, self.pids()), Cpu())
 
     def wait(self, ready: Callable[[], bool]) -> None:
         """Look again and again until something is as it should be; `FailedError` if one of them ends meanwhile."""

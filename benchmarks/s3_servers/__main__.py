@@ -25,7 +25,7 @@ from benchmarks.s3_servers.systems import System
 from capsa.api import Client, NewFile
 from capsa.core.batches import batched
 
-SECTIONS = ("small", "large", "removed", "crowd", "million")
+SECTIONS = ("large", "removed", "crowd", "million")
 _SMALL = 4000
 _PART = 8 * 1024 * 1024
 _PARTS_AT_ONCE = 10
@@ -52,9 +52,9 @@ async def _put_small(line: Line, key: str) -> None:
 async def _rate(
     system: System, what: str, lines: int, items: Iterator[T], do: Callable[[Line, T], Awaitable[object]]
 ) -> None:
-    cpu, began = system.cpu(), time.perf_counter()
+    cpu, began = system.cpu_seconds(), time.perf_counter()
     done = await spread(system.endpoint, lines, items, do)
-    seconds, used = time.perf_counter() - began, (system.cpu() - cpu).total
+    seconds, used = time.perf_counter() - began, system.cpu_seconds() - cpu
     _tell(system, f"{what}, {lines} at once", f"{done / seconds:,.1f} a second, {1000 * used / done:.2f} CPU-ms")
 
 
@@ -90,17 +90,6 @@ async def _read(system: System, keys: Sequence[str], seconds: float, among: str)
 
 async def _list(line: Line, folder: str) -> bytes:
     return await line.ask("GET", "", query={"list-type": "2", "prefix": f"{folder}/"})
-
-
-async def small(servers: Sequence[System], options: argparse.Namespace) -> None:
-    """Requests for 4 KB."""
-    names = _names("small")
-    await _fill(servers[0], keys := [next(names) for _ in range(options.keys)])
-    for system in servers:
-        await _read(system, keys, options.seconds, f"{len(keys):,}")
-    for lines in (1, 16, 128):
-        for system in servers:
-            await _rate(system, "PUT", lines, _for(2 * options.seconds, names), _put_small)
 
 
 async def million(servers: Sequence[System], options: argparse.Namespace) -> None:
@@ -140,9 +129,9 @@ async def removed(servers: Sequence[System], options: argparse.Namespace) -> Non
 async def _settle(system: System) -> None:
     """Wait until the nodes have done what was left to do."""
     while True:
-        before = system.cpu()
+        before = system.cpu_seconds()
         await asyncio.sleep(1)
-        if (system.cpu() - before).total < 0.05:
+        if system.cpu_seconds() - before < 0.05:
             return
 
 
@@ -197,9 +186,9 @@ async def large(servers: Sequence[System], options: argparse.Namespace) -> None:
             ground.make_file(source, size)
         os.sync()
         await _settle(system)
-        cpu, began = system.cpu(), time.perf_counter()
+        cpu, began = system.cpu_seconds(), time.perf_counter()
         await do()
-        seconds, used = time.perf_counter() - began, (system.cpu() - cpu).total
+        seconds, used = time.perf_counter() - began, system.cpu_seconds() - cpu
         _tell(system, f"{size / 2**30:g} GiB {name}", f"{size / seconds / 1e6:.0f} MB/s, {used:.1f} CPU-s in the nodes")
         if name.startswith("back"):
             ground.check_whole(source, target)
@@ -226,23 +215,21 @@ def main() -> None:
         prog="python -m benchmarks.s3_servers", description="Compare S3 with other systems."
     )
     parser.add_argument("sections", nargs="*", metavar="SECTION", help=f"of {', '.join(SECTIONS)} (all but the last)")
-    parser.add_argument("--only", action="append", help="a system: capsa, before, Garage or SeaweedFS")
-    parser.add_argument("--before", type=Path, metavar="PROGRAM", help="an earlier capsa, whose HTTP API is measured")
-    parser.add_argument("--keys", type=int, default=10_000, help="keys that are there, and read (10,000)")
+    parser.add_argument("--only", action="append", help="a system: capsa, Garage or SeaweedFS")
+    parser.add_argument("--keys", type=int, default=10_000, help="keys that the section million reads")
     parser.add_argument("--many", type=int, default=1_000_000, help="keys of the section million")
     parser.add_argument("--removed", type=int, default=100_000, help="keys of the section removed")
     parser.add_argument("--size", type=int, default=2**30, help="bytes of the large object")
-    parser.add_argument("--seconds", type=float, default=3.0, help="for each rate of reads; twice that for writes")
+    parser.add_argument("--seconds", type=float, default=3.0, help="for each rate of requests (3)")
     parser.add_argument("--tools", type=Path, default=Path("/var/tmp/capsa-peers"), help="where others are installed")
     parser.add_argument("--folder", type=Path, default=Path("/var/tmp"), help="on the disk to measure (/var/tmp)")
     options = parser.parse_args()
     starts: dict[str, tuple[Callable[[Path], AbstractContextManager[Sequence[System]]], Sequence[str]]] = {
         "capsa": (systems.capsa, SECTIONS),
-        "before": (partial(systems.capsa, before=options.before), ("small", "million") if options.before else ()),
-        "Garage": (partial(systems.of_garage, tools=options.tools), ("small", "large")),
-        "SeaweedFS": (partial(systems.of_seaweedfs, tools=options.tools), ("small", "large")),
+        "Garage": (partial(systems.of_garage, tools=options.tools), ("large",)),
+        "SeaweedFS": (partial(systems.of_seaweedfs, tools=options.tools), ("large",)),
     }
-    sections = {"small": small, "large": large, "removed": removed, "crowd": crowd, "million": million}
+    sections = {"large": large, "removed": removed, "crowd": crowd, "million": million}
     with telling_failures(), tempfile.TemporaryDirectory(prefix="capsa-bench-", dir=options.folder) as room:
         ground.check(options.folder, 12 * options.size)
         options.room = Path(room)

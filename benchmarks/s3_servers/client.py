@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import hmac
 import re
+import socket
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from contextlib import asynccontextmanager
@@ -20,6 +21,7 @@ BUCKET = "bench"
 _LENGTH = re.compile(rb"\r\ncontent-length: *(\d+)", re.IGNORECASE)
 _ETAG = re.compile(rb"\r\netag: *([^\r]+)", re.IGNORECASE)
 _BUFFER = 4 * 1024 * 1024
+_PIECE = 1024 * 1024
 T = TypeVar("T")
 
 
@@ -90,24 +92,33 @@ class Line:
         self, method: str, key: str, body: bytes = b"", query: Mapping[str, str] | None = None, headers: str = ""
     ) -> bytes:
         """Return the body of the answer; `FailedError` unless it is a success."""
+        return b"".join(await self.ask_in_pieces(method, key, body, query, headers))
+
+    async def ask_in_pieces(
+        self, method: str, key: str, body: bytes = b"", query: Mapping[str, str] | None = None, headers: str = ""
+    ) -> list[bytes]:
+        """Like `ask`, but without joining the pieces of a large answer, which would take longer than receiving them."""
         head = f"{self._endpoint.head(method, key, query or {})}{headers}content-length:{len(body)}\r\n\r\n".encode()
-        for data in (head + body,) if len(body) < _BUFFER else (head, body):
-            self._writer.write(data)
-        await self._writer.drain()
+        self._writer.write(head + body[:_PIECE])
+        for start in range(_PIECE, len(body), _PIECE):
+            await self._writer.drain()
+            self._writer.write(body[start : start + _PIECE])
         self._head = await self._reader.readuntil(b"\r\n\r\n")
-        answer = b"" if method == "HEAD" or self._head[9:12] == b"204" else await self._body()
+        # A server that sends the head and the body apart must not wait 40 ms for a delayed acknowledgement.
+        self._writer.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 1)
+        answer = [] if method == "HEAD" or self._head[9:12] == b"204" else await self._body()
         if self._head[9:10] != b"2":
-            raise FailedError(f"{method} {key}: {self._head[:30]!r} {answer[:300]!r}")
+            raise FailedError(f"{method} {key}: {self._head[:30]!r} {b''.join(answer)[:300]!r}")
         return answer
 
-    async def _body(self) -> bytes:
+    async def _body(self) -> list[bytes]:
         if length := _LENGTH.search(self._head):
-            return await self._reader.readexactly(int(length[1]))
+            return [await self._reader.readexactly(min(left, _PIECE)) for left in range(int(length[1]), 0, -_PIECE)]
         chunks = []
         while size := int(await self._reader.readline(), 16):
             chunks.append((await self._reader.readexactly(size + 2))[:-2])
         await self._reader.readline()
-        return b"".join(chunks)
+        return chunks
 
 
 @asynccontextmanager

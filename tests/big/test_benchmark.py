@@ -12,6 +12,9 @@ import pytest
 from benchmarks import quorum
 from benchmarks.curves.points import Load, measure
 from benchmarks.goals import GOALS
+from benchmarks.objects import goals, sections
+from benchmarks.objects.clients import Clients
+from benchmarks.objects.lab import lab
 from benchmarks.upkeep.__main__ import compare
 
 ROOT = Path(__file__).parents[2]
@@ -48,3 +51,18 @@ def test_quorum_is_compared_with_the_default(room: Path) -> None:
     ratios = quorum.measure(room, turns=1, seconds=0.5)
     assert ratios.keys() == quorum.RATIOS_MIN.keys()
     assert min(ratios.values()) > 0
+
+
+@pytest.mark.big
+def test_every_row_that_a_goal_for_single_objects_names_is_measured(room: Path, monkeypatch) -> None:
+    monkeypatch.setattr(sections, "_LOOK_SECONDS", 0.1)
+    monkeypatch.setattr(sections, "_AUDIT_BEGUN_SECONDS", 0.1)
+    monkeypatch.setattr(sections, "_AUDIT_LOOKS_MAX", 1)
+    with lab(room / "data") as cluster:
+        clients = Clients(cluster.serve_s3("capsa"), room / "data")
+        rows = dict(sections.requests(clients, scale=0.005))
+        for section in (sections.capsa_requests, sections.sizes, sections.growth):
+            rows |= section(clients, cluster, scale=0.005)
+    for goal in goals.GOALS:
+        assert rows[goal.row][goal.unit] > 0
+        assert rows[goal.other_row or goal.row][goal.unit] > 0
