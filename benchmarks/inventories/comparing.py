@@ -12,17 +12,18 @@ from typing import Any, Final, cast
 
 import apsw
 
-from benchmarks.inventories.filling import NETWORK, OWNER
+from benchmarks.inventories.filling import OWNER
 from benchmarks.telling import mb, tell
 from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
-from capsa.core.claims import ClaimPart
-from capsa.core.ids import ClaimId, NodeId
+from capsa.core.ids import NodeId
 from capsa.core.messages import PEER_MESSAGES, GetSums, Message
 from capsa.core.wire.envelope import Codec, Type
 from capsa.core.wire.frames import HEADER_SIZE
 from capsa.core.wire.records import RECORD_OVERHEAD
-from capsa.node.copies.inventories import InventoryComparer, InventorySums
+from capsa.node.copies.inventories import ExpectedBlocks, InventoryComparer, InventorySums
 from capsa.node.settings import Timing
+from capsa.node.state.block_prefixes import PrefixCache
+from capsa.node.state.database import Database
 from capsa.stores.disk import SystemDisk
 from capsa.stores.segments import SegmentStore
 
@@ -55,19 +56,16 @@ class _Home:
     """The claim parts of a home, all of whose blocks the holder should have."""
 
     def __init__(self, connection: apsw.Connection) -> None:
-        self._db = connection
+        self._prefixes = PrefixCache(Database(connection))
         self.parts = [row[0] for row in connection.execute("SELECT digest FROM parts")]
         self.different: list[bytes] = []
 
-    async def readable_part(self, digest: bytes) -> ClaimPart:
-        ((signed,),) = self._db.execute("SELECT signed FROM parts WHERE digest = ?", (digest,))
-        return ClaimPart.parse(signed, NETWORK)
+    async def released_by_part(self, digests: Sequence[bytes]) -> dict[bytes, tuple[()]]:
+        return dict.fromkeys(digests, ())
 
-    async def released_in(self, digest: bytes) -> list[ClaimId]:
-        return []
-
-    async def expected(self, part: ClaimPart) -> range:
-        return range(len(part.blocks))
+    async def expected(self, digests: Sequence[bytes]) -> dict[bytes, ExpectedBlocks]:
+        found = self._prefixes.find(digests)
+        return {digest: ExpectedBlocks(prefixes, (1 << prefixes.count) - 1) for digest, prefixes in found.items()}
 
     async def check(self, different: Sequence[bytes]) -> bool:
         self.different += different
@@ -76,7 +74,7 @@ class _Home:
 
 def _context(store: Any) -> Any:
     """Return as much of a node's context as sums need."""
-    storage = SimpleNamespace(state=None, segments=store, readable_part=getattr(store, "readable_part", None))
+    storage = SimpleNamespace(state=None, segments=store)
     config = SimpleNamespace(timing=Timing())
     return SimpleNamespace(config=config, storage=storage, workers=None, clock=None, entropy=None)
 
@@ -93,7 +91,7 @@ async def _compare(folder: Path, blocks: int) -> None:
     await segments.open()
     before = _memory("VmRSS")
     holder = InventorySums(_context(segments), rate=math.inf)
-    line, home = _Line(holder), _Home(disk.database("parts.db", durable=False))
+    line, home = _Line(holder), _Home(disk.database("state.db", durable=False))
     comparing = InventoryComparer(
         _context(home),
         cast(Any, SimpleNamespace(links=line, features=line)),

@@ -13,6 +13,7 @@ from benchmarks.store.filling import Progress
 from capsa.core.claims import ClaimItem, ClaimPart, make_part
 from capsa.core.ids import ID_SIZE, BlockId, ClaimId, NetworkId, NodeId, OwnerId
 from capsa.core.keys import Ed25519Key
+from capsa.node.state.tables import State
 from capsa.stores.disk import SystemDisk
 from capsa.stores.tables.schema import SCHEMA, VERSION
 
@@ -36,27 +37,25 @@ def _parts(blocks: int) -> Iterator[tuple[int, ClaimPart]]:
 
 
 def fill(folder: Path, blocks: int) -> None:
-    """Make `store/index.db` of a holder, and `parts.db` with the signed claim parts that the home reads."""
+    """Make `store/index.db` of a holder, and `state.db` with the block prefixes that the owner's node reads."""
     (folder / "store").mkdir()
     disk = SystemDisk(folder)
-    index, bodies = disk.database("store/index.db", durable=False), disk.database("parts.db", durable=False)
+    index = disk.database("store/index.db", durable=False)
+    state = State(disk.database("state.db", durable=False))
     index.execute(SCHEMA)
     index.pragma("user_version", VERSION)
     index.execute("INSERT INTO owners VALUES (1, ?, 0, 0, 0, 0)", (OWNER,))
-    bodies.execute("CREATE TABLE parts (digest BLOB PRIMARY KEY, signed BLOB NOT NULL)")
     progress = Progress("fill", blocks)
-    for connection in (index, bodies):
-        connection.execute("BEGIN")
+    index.execute("BEGIN")
     for number, part in _parts(blocks):
         _put(index, number, part)
-        bodies.execute("INSERT INTO parts VALUES (?, ?)", (part.digest, part.signed))
+        state.copies.expect(part, {})
         progress.at(number * PER_PART)
         if number % _COMMIT_PARTS == 0:
-            for connection in (index, bodies):
-                connection.execute("COMMIT; BEGIN")
-    for connection in (index, bodies):
-        connection.execute("COMMIT")
-        connection.close()
+            index.execute("COMMIT; BEGIN")
+    index.execute("COMMIT")
+    index.close()
+    state.close()
 
 
 def _put(index: apsw.Connection, number: int, part: ClaimPart) -> None:

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import closing
 
 import pytest
 from msgspec.structs import replace
 
 from capsa.core.control.status import Holders, HoldersReply
 from capsa.core.ids import BlockId
-from capsa.node.copies import orphans
+from capsa.node.copies import audit, orphans
+from capsa.node.storage import Storage
 from capsa.testing.world.inspection import forget_block
 from capsa.testing.world.members import TIMING, Grid
 from capsa.testing.world.world import World, simulate
@@ -71,3 +73,60 @@ def test_other_holders_find_it_once_the_home_is_gone(seed: int, monkeypatch: pyt
         assert await holds(grid, "ben", block)
 
     simulate(main, seed)
+
+
+async def restart_ann(grid: Grid, statement: str = "") -> None:
+    """Restart the owner's node, after running a statement on its `state.db`, and wait for its audits."""
+    await grid.host("ann").stop()
+    with closing(grid.host("ann").disk.database("state.db", durable=True)) as connection:
+        connection.execute(statement)
+    grid.start("ann")
+    await asyncio.sleep(CONFIRM / 2)
+
+
+@pytest.mark.gate
+@pytest.mark.parametrize(
+    "damage",
+    [
+        "DROP TABLE block_prefixes",
+        "UPDATE block_prefixes SET prefixes = x'c1'",
+        "UPDATE block_prefixes SET digest = x'00', prefixes = x'9190'",
+    ],
+    ids=["as an earlier release leaves it", "unreadable", "of other claim parts"],
+)
+def test_an_audit_reads_claim_parts_only_to_rebuild_a_damaged_cache_and_finds_a_lost_block(damage, monkeypatch):
+    monkeypatch.setattr(audit, "_SAMPLED", 0)
+    monkeypatch.setattr(orphans, "_SAMPLED", 0)
+    read = []
+    readable_part = Storage.readable_part
+
+    async def counting(storage, digest):
+        if storage._config.name == "ann":
+            read.append(digest)
+        return await readable_part(storage, digest)
+
+    monkeypatch.setattr(Storage, "readable_part", counting)
+
+    async def count_reads_after_restart(grid, statement=""):
+        read.clear()
+        await restart_ann(grid, statement)
+        return len(set(read))
+
+    async def main(world):
+        grid = Grid(world, NAMES, copies=2)
+        for name in NAMES:
+            grid.change(name, timing=QUICK)
+        await grid.gather()
+        for number in range(10):
+            await grid.put("ann", {str(number): world.rng.randbytes(9_000)})
+        await grid.wait_replicated("ann", within=CONFIRM)
+        assert await count_reads_after_restart(grid) == 0
+        assert await count_reads_after_restart(grid, damage) >= 10
+        assert await count_reads_after_restart(grid) == 0
+        await grid.host("ben").stop()
+        block = await forget_block(grid, "ben", index=3)
+        grid.start("ben")
+        await asyncio.sleep(CONFIRM)
+        assert await holds(grid, "ben", block)
+
+    simulate(main, 0)

@@ -521,6 +521,10 @@ class SegmentStore:
         """Return the released claims of the claim part with the given digest."""
         return await self._read(self._reading.index.released_in, part)
 
+    async def released_by_part(self, parts: Sequence[bytes]) -> dict[bytes, set[ClaimId]]:
+        """Return the released claims of each stored claim part among those with the given digests."""
+        return await self._read(self._reading.index.released_by_part, parts)
+
     async def parts_sharing(self, part: bytes, blocks: Sequence[BlockId]) -> list[bytes]:
         """Return the digests of the same owner's other claim parts that have unreleased claims on any of the blocks."""
         return await self._read(self._reading.index.parts_sharing, part, blocks)

@@ -9,11 +9,11 @@ from typing import Any, cast
 
 import pytest
 
-from capsa.core.claims import ClaimPart
+from capsa.core.copies.inventories import BlockPrefixes
 from capsa.core.ids import ClaimId, NodeId
 from capsa.core.messages import GetPartSums, GetSums, Message, PartSums, Pong, Sums
 from capsa.errors import ProtocolError
-from capsa.node.copies.inventories import InventoryComparer, InventorySums
+from capsa.node.copies.inventories import ExpectedBlocks, InventoryComparer, InventorySums
 from capsa.node.settings import Timing
 from capsa.stores.segments import SegmentStore
 from capsa.testing.store_cast import NETWORK, claim_id, claim_part, ids_of, make_blocks, release_of, running
@@ -33,7 +33,7 @@ class Pair:
         peers: Any = SimpleNamespace(links=self, features=self)
         self.holder = InventorySums(stub_context(config, segments=segments), rate=math.inf)
         self._comparing = InventoryComparer(
-            stub_context(config, store=self, segments=self), peers, rate=math.inf, seen_max=seen_max
+            stub_context(config, segments=self), peers, rate=math.inf, seen_max=seen_max
         )
         self.answers: dict[type[Message], Message] = {}
         """What the holder answers in place of the truth."""
@@ -45,8 +45,10 @@ class Pair:
         """Compare, once the holder has added up; the parts that were checked."""
         checked: list[bytes] = []
 
-        async def expected(part: ClaimPart) -> range:
-            return range(len(part.blocks))
+        async def expected(digests: Sequence[bytes]) -> dict[bytes, ExpectedBlocks]:
+            return {
+                part.digest: ExpectedBlocks(BlockPrefixes.of(part), 0b11111) for part in PARTS if part.digest in digests
+            }
 
         async def check(parts: Sequence[bytes]) -> bool:
             checked.extend(parts)
@@ -69,11 +71,8 @@ class Pair:
     def can(self, node: NodeId, feature: str) -> bool:
         return True
 
-    async def part(self, digest: bytes) -> bytes:
-        return next(part.signed for part in PARTS if part.digest == digest)
-
-    async def released_in(self, digest: bytes) -> list[ClaimId]:
-        return self.released
+    async def released_by_part(self, digests: Sequence[bytes]) -> dict[bytes, list[ClaimId]]:
+        return dict.fromkeys(digests, self.released)
 
 
 async def filled() -> SegmentStore:
@@ -107,12 +106,12 @@ async def test_a_comparison_during_which_the_holder_returns_is_made_again(monkey
     async with running(store):
         pair = Pair(store)
 
-        async def return_meanwhile(digest: bytes) -> list[ClaimId]:
+        async def return_meanwhile(digests: Sequence[bytes]) -> dict[bytes, tuple[()]]:
             pair._comparing.forget(HOLDER, PARTS[0].owner)
-            return []
+            return dict.fromkeys(digests, ())
 
         with monkeypatch.context() as patch:
-            patch.setattr(pair, "released_in", return_meanwhile)
+            patch.setattr(pair, "released_by_part", return_meanwhile)
             await pair.compare()
         await pair.compare()
         assert len(pair.asked) > 1

@@ -218,3 +218,16 @@ def test_a_loss_is_recorded_although_the_first_transaction_met_a_full_disk(reope
             copies.lose(BEN, {part.digest: 3}, asking, [part.digest], BOTH)
         copies.lose(BEN, {part.digest: 3}, asking, [part.digest], BOTH)
     assert copies.held(part.digest) == {}
+
+
+@pytest.mark.parametrize("ending", ["released", "lost"])
+def test_cached_block_prefixes_are_deleted_with_their_claim_part(reopen: Reopen, ending: str) -> None:
+    copies = reopen()
+    part = part_of((FILM, 3))
+    copies.expect(part, BOTH)
+    assert copies.prefixes.find([part.digest])[part.digest].count == 3
+    if ending == "released":
+        copies.end([FILM])
+    else:
+        copies.forget([part.digest])
+    assert copies.database.rows("SELECT * FROM block_prefixes") == []

@@ -8,11 +8,14 @@ has (`capsa.core.copies.proofs`).
 from __future__ import annotations
 
 import struct
-from collections.abc import Collection
+from collections.abc import Collection, Container
 from typing import Final
 
 from blake3 import blake3
+from msgspec import Struct
 
+from capsa.core.claims import ClaimPart
+from capsa.core.ids import ClaimId
 from capsa.errors import ProtocolError
 
 GROUPS: Final = 256
@@ -26,6 +29,36 @@ _MODULUS: Final = 1 << 8 * SUM_SIZE
 def sum_of(ids: Collection[bytes]) -> int:
     """Return an order-independent checksum of block ids: the sum of their first `ADDED_SIZE` bytes."""
     return sum(struct.unpack(f"<{len(ids)}Q", b"".join([block[:ADDED_SIZE] for block in ids]))) % _MODULUS
+
+
+class BlockPrefixes(Struct, frozen=True, array_like=True):
+    """As much of a claim part (signed block list) as is needed to compute the checksum of any holder's blocks."""
+
+    claims: tuple[tuple[ClaimId, bytes], ...]
+    """For each claim, in the claim part's order: its id, and the first `ADDED_SIZE` bytes of each block id."""
+
+    @classmethod
+    def of(cls, part: ClaimPart) -> BlockPrefixes:
+        """Extract the prefixes from a claim part."""
+        return cls(tuple((item.claim, b"".join([block[:ADDED_SIZE] for block in item.ids])) for item in part.items))
+
+    @property
+    def count(self) -> int:
+        """The number of blocks in the claim part."""
+        return sum(len(packed) for _, packed in self.claims) // ADDED_SIZE
+
+    def checksum(self, held: int, released: Container[ClaimId]) -> int:
+        """Return the checksum that a holder should report, given a bitmask of the blocks that it holds.
+
+        The blocks of released claims are left out, and a block that a claim lists several times counts once for it.
+        """
+        total = 0
+        for claim, packed in self.claims:
+            prefixes = struct.unpack_from(f"<{len(packed) // ADDED_SIZE}Q", packed)
+            if claim not in released:
+                total += sum({prefix for index, prefix in enumerate(prefixes) if held >> index & 1})
+            held >>= len(prefixes)
+        return total % _MODULUS
 
 
 def pack_sums(sums: Collection[int]) -> bytes:

@@ -18,6 +18,7 @@ from weakref import WeakValueDictionary
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
 from capsa.core.copies.holder_status import LONG_ABSENT, HolderStatus, bits_of, indexes_of
+from capsa.core.copies.inventories import BlockPrefixes
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.members.choices import CopyRule
 from capsa.core.members.features import METERED
@@ -26,7 +27,7 @@ from capsa.node.blocks.placement import Placement
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.damage import KnownDamage
 from capsa.node.copies.inheritance import Inheritance
-from capsa.node.copies.inventories import InventoryComparer, list_parts
+from capsa.node.copies.inventories import ExpectedBlocks, InventoryComparer, list_parts
 from capsa.node.copies.releases import PendingReleases
 from capsa.node.copies.replicator import Replicator
 from capsa.node.copies.survey import SPARE, Survey
@@ -53,6 +54,8 @@ Such a holder finds lost objects itself, by listing the bucket.
 """
 _TRIES_MAX: Final = 100
 """How many times to ask for inventory checksums while a node that has just started is still computing them."""
+_COMPARING_RATE: Final = 30_000
+"""The maximum blocks per second for computing the checksums expected of the holders, from cached block prefixes."""
 _RENEWED_AT_ONCE: Final = 16
 _AT_ONCE: Final = 64
 """The number of claim parts recounted in one transaction. Puts can proceed between the transactions."""
@@ -82,7 +85,7 @@ class Auditor(Component):
         self._inheritance = inheritance
         self._damage = damage
         self._releases = releases
-        self._comparer = InventoryComparer(context, peers)
+        self._comparer = InventoryComparer(context, peers, rate=_COMPARING_RATE)
         self._begun = False
         self._rule: CopyRule | None = None
         """The replication setting for which all copy counts are up to date; None until a recount has finished."""
@@ -395,8 +398,9 @@ class Auditor(Component):
         """Find a holder's lost blocks by comparing inventory checksums. Such admitted losses do not fail an audit."""
         known = {part.digest: part for part in parts}
 
-        async def expected(part: ClaimPart) -> list[int]:
-            return indexes_of(known[part.digest].held)
+        async def expected(digests: Sequence[bytes]) -> dict[bytes, ExpectedBlocks]:
+            found = await self._prefixes_of(digests)
+            return {digest: ExpectedBlocks(prefixes, known[digest].held) for digest, prefixes in found.items()}
 
         async def check(different: Sequence[bytes]) -> bool:
             await self._prove(node, [known[digest] for digest in different])
@@ -408,6 +412,17 @@ class Auditor(Component):
             if await self._comparer.compare(node, self._config.owner, list(known), expected, check):
                 return
             await asyncio.sleep(self._timing.confirm_returned)
+
+    async def _prefixes_of(self, digests: Sequence[bytes]) -> dict[bytes, BlockPrefixes]:
+        """Return the cached block prefixes of claim parts, and rebuild the missing ones from readable claim parts."""
+        cached = await self._on_disk(self._copies.prefixes.find, digests)
+        parts = [await self._storage.readable_part(digest) for digest in digests if digest not in cached]
+        rebuilt = {part.digest: BlockPrefixes.of(part) for part in parts if part is not None}
+        # A cache must not use up the space that is reserved for a full disk.
+        if rebuilt and not await self._storage.is_full():
+            with suppress_and_log(CapsaError, reason="The next comparison reads these claim parts again."):
+                await self._on_disk(self._copies.prefixes.add, rebuilt)
+        return cached | rebuilt
 
     def _sample(self, parts: Sequence[PartHolding], count: int) -> list[PartHolding]:
         """Choose the blocks that a holder must prove in an audit: up to `count` in each of `count` claim parts.

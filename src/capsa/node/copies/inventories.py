@@ -9,13 +9,23 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import Counter, defaultdict
-from collections.abc import AsyncIterator, Awaitable, Callable, Container, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Container, Mapping, Sequence
 from itertools import pairwise
 from typing import Final, TypeAlias
 
+from msgspec import Struct
+
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
-from capsa.core.copies.inventories import GroupSums, changed_groups, group_of, pack_sums, root_of, sum_of, unpack_sums
+from capsa.core.copies.inventories import (
+    BlockPrefixes,
+    GroupSums,
+    changed_groups,
+    group_of,
+    pack_sums,
+    root_of,
+    unpack_sums,
+)
 from capsa.core.ids import NetworkId, NodeId, OwnerId
 from capsa.core.members.features import SUMS
 from capsa.core.messages import LIST_MAX, SUMMED_MAX, GetPart, GetPartSums, GetSums, Inventory, Parts, PartSums, Sums
@@ -38,8 +48,18 @@ SEEN_MAX: Final = 4096
 _DAMAGED_MAX: Final = 64
 """How many listed claim parts a node may fail to send before the download of its claim parts is aborted."""
 
-Expected: TypeAlias = Callable[[ClaimPart], Awaitable[Iterable[int] | None]]
-"""A callback that returns the indexes of a claim part's blocks that a node should hold, or None to skip the part."""
+
+class ExpectedBlocks(Struct, frozen=True):
+    """The blocks of one claim part that a node should hold."""
+
+    prefixes: BlockPrefixes
+    """The prefixes of all block ids in the claim part."""
+    held: int
+    """A bitmask of the blocks that the node should hold, by their index in the claim part."""
+
+
+Expected: TypeAlias = Callable[[Sequence[bytes]], Awaitable[Mapping[bytes, ExpectedBlocks]]]
+"""A callback that returns what a node should hold of each claim part, by digest. Those that it omits are skipped."""
 Check: TypeAlias = Callable[[Sequence[bytes]], Awaitable[bool]]
 """A callback that investigates the claim parts whose checksums differ, and returns whether all are resolved."""
 
@@ -198,24 +218,23 @@ class InventoryComparer(Component):
 
     async def _different(self, node: NodeId, parts: Sequence[bytes], expected: Expected) -> list[bytes]:
         """Return the claim parts, of at most `SUMMED_MAX`, whose checksum on a node differs from the expected one."""
-        wanted = {digest: found for digest in parts if (found := await self._sum(digest, expected)) is not None}
-        if not wanted:
+        if not (wanted := await self._expected_sums(parts, expected)):
             return []
         if not isinstance(reply := await self._links.ask(node, GetPartSums(tuple(wanted))), PartSums):
             raise ProtocolError("A node sent an unexpected answer when asked for the sums of claims.")
         held = unpack_sums(reply.sums, len(wanted))
         return [digest for digest, found in zip(wanted, held, strict=True) if found != wanted[digest]]
 
-    async def _sum(self, digest: bytes, expected: Expected) -> int | None:
-        """Return the inventory checksum that a holder should report for a claim part, or None to skip the part."""
-        if (part := await self._storage.readable_part(digest)) is None:
-            # An unreadable claim part cannot be compared until it has been fetched again from other nodes.
-            return None
+    async def _expected_sums(self, parts: Sequence[bytes], expected: Expected) -> dict[bytes, int]:
+        """Return the inventory checksums that a holder should report for those claim parts that can be compared."""
+        holdings = await expected(parts)
         async with self._pausing:
-            await asyncio.sleep((len(part.blocks) + _PART_COST) / self._rate)
-        indexes = await expected(part)
-        if indexes is None:
-            return None
-        released = set(await self._storage.segments.released_in(digest))
-        held = {(part.blocks[index][0], part.blocks[index][2].claim) for index in indexes}
-        return sum_of([block for block, claim in held if claim not in released])
+            blocks = sum(holding.prefixes.count for holding in holdings.values())
+            await asyncio.sleep((blocks + _PART_COST * len(parts)) / self._rate)
+        # A claim part that the store has lost cannot be compared until it has been fetched again from other nodes.
+        released = await self._storage.segments.released_by_part(list(holdings))
+        return {
+            digest: holding.prefixes.checksum(holding.held, released[digest])
+            for digest, holding in holdings.items()
+            if digest in released
+        }

@@ -24,6 +24,7 @@ from msgspec import Struct
 
 from capsa.core.claims import ClaimPart
 from capsa.core.copies.holder_status import LONG_ABSENT, HolderStatus, bits_of, counting_holders
+from capsa.core.copies.inventories import BlockPrefixes
 from capsa.core.copies.plan import Need, Plan, sum_once
 from capsa.core.ids import ID_SIZE, BlockId, NodeId, OwnerId
 from capsa.core.members.features import GROWTH, REPAIR
@@ -31,7 +32,7 @@ from capsa.errors import CapsaError, NoSpaceError, ProtocolError, RefusedError
 from capsa.node.blocks.sender import BackoffList
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.copy_sender import CopyProgress, CopySender, Delivery
-from capsa.node.copies.inventories import InventoryComparer
+from capsa.node.copies.inventories import ExpectedBlocks, InventoryComparer
 from capsa.node.copies.releases import PendingReleases
 from capsa.node.copies.survey import Findings, Survey, iterate_cooperatively
 from capsa.node.peer_stack import PeerStack
@@ -187,15 +188,21 @@ class OrphanRepair(Component):
         await self._give_parts(node, parts)
         return await self._repair(parts)
 
-    async def _expected_on(self, node: NodeId, part: ClaimPart) -> list[int] | None:
-        """Return the indexes of the blocks in the signed block list `part` that placement assigns to a node.
+    async def _expected_on(self, node: NodeId, digests: Sequence[bytes]) -> dict[bytes, ExpectedBlocks]:
+        """Return the blocks of each claim part (signed block list) that placement assigns to a node.
 
-        Returns None unless the owner's node is gone, since that node otherwise checks the copies itself.
+        A claim part is left out unless the owner's node is gone, since that node otherwise checks the copies itself.
         """
-        layout = self._survey.layout(part)
-        if self._peers.members.is_own(part) or layout.home not in LONG_ABSENT:
-            return None
-        return [index async for index in iterate_cooperatively(range(len(part.ids))) if node in layout.picks(index)]
+        expected = {}
+        for digest in digests:
+            if (part := await self._storage.readable_part(digest)) is None:
+                continue
+            layout = self._survey.layout(part)
+            if not self._peers.members.is_own(part) and layout.home in LONG_ABSENT:
+                indexes = iterate_cooperatively(range(len(part.ids)))
+                assigned = [index async for index in indexes if node in layout.picks(index)]
+                expected[digest] = ExpectedBlocks(BlockPrefixes.of(part), bits_of(assigned))
+        return expected
 
     # --- which of their blocks lack copies
 

@@ -22,9 +22,11 @@ from msgspec.structs import replace
 
 from capsa.core.claims import PAGE_MARK, ClaimPart
 from capsa.core.copies.holder_status import SILENT, ClaimRange, HolderStatus, count_copies
+from capsa.core.copies.inventories import BlockPrefixes
 from capsa.core.copies.redundancy import CopyStatus, worst
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId, NodeId
 from capsa.core.members.choices import CopyRule
+from capsa.node.state.block_prefixes import PrefixCache
 from capsa.node.state.database import Database, durably
 
 COPIES: Final = """
@@ -133,6 +135,7 @@ class CopyRecords:
 
     def __init__(self, database: Database) -> None:
         self.database = database
+        self.prefixes = PrefixCache(database)
         self._asking: set[PendingQuery] = set()
         self._rule = CopyRule()
         self.on_changed: Callable[[bytes], None] = lambda digest: None
@@ -157,6 +160,7 @@ class CopyRecords:
         The released claims in `without` are skipped. A claim part that is already tracked keeps its recorded copies.
         """
         self.database.rows("INSERT OR IGNORE INTO parts(digest) VALUES(?)", part.digest)
+        self.prefixes.add({part.digest: BlockPrefixes.of(part)})
         number, lines, first = self._number(part.digest), [], 0
         for item in part.items:
             if item.claim not in without:
@@ -203,9 +207,9 @@ class CopyRecords:
         """Stop tracking copies for the given claim parts (signed lists of blocks), which the local store has lost."""
         for digest in digests:
             number = self._number(digest)
-            for table in ("claims", "receipts", "offloaded"):
+            for table in ("claims", "offloaded"):
                 self.database.rows(f"DELETE FROM {table} WHERE part=?", number)
-            self.database.rows("DELETE FROM parts WHERE number=?", number)
+            self._delete_part(number)
             self.database.rows("DELETE FROM short WHERE part=?", digest)
             self.on_changed(digest)
 
@@ -222,8 +226,12 @@ class CopyRecords:
             self.database.among(f"DELETE FROM {table} WHERE claim IN carray(?1)", claims)
         for (number,) in ended:
             if not self.database.rows("SELECT 1 FROM claims WHERE part=? LIMIT 1", number):
-                self.database.rows("DELETE FROM receipts WHERE part=?", number)
-                self.database.rows("DELETE FROM parts WHERE number=?", number)
+                self._delete_part(int(str(number)))
+
+    def _delete_part(self, number: int) -> None:
+        self.database.rows("DELETE FROM receipts WHERE part=?", number)
+        self.database.rows("DELETE FROM parts WHERE number=?", number)
+        self.prefixes.remove(number)
 
     # --- how many copies are wanted
 

@@ -219,6 +219,12 @@ class Queries:
             AND items.item < parts.item + parts.items WHERE digest = ? AND released <> 0"""
         return [ClaimId(row[0]) for row in self._db.execute(sql, (digest,))]
 
+    def released_by_part(self, digests: Sequence[bytes]) -> dict[bytes, set[ClaimId]]:
+        """Like `released_in`, for several claim parts. Those that are not stored are left out."""
+        sql = "SELECT digest FROM carray(?) AS asked CROSS JOIN parts ON digest = asked.value WHERE segment <> 0"
+        stored = self._column(sql, apsw.carray(tuple(digests))) if digests else []
+        return {digest: set(self.released_in(digest)) for digest in stored}
+
     def parts_sharing(self, digest: bytes, blocks: Sequence[BlockId]) -> list[bytes]:
         """Return the digests of the other claim parts (signed lists of blocks to keep) that pin any of the blocks.
 
