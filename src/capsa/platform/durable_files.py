@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import mmap
 import os
+import re
 import stat
 import struct
 import sys
@@ -34,6 +35,12 @@ _RWF_DONTCACHE: Final = 0x80
 _UNSUPPORTED: Final = (errno.EOPNOTSUPP, errno.ENOTSUP, errno.EINVAL, errno.ENOSYS)
 _NO_FOLDER_SYNC: Final = (*_UNSUPPORTED, errno.ENOENT)
 """The errors with which network drives refuse to sync a folder. Some SMB mounts of macOS answer ENOENT."""
+_SYNCFS_REPORTS_SINCE: Final = (5, 17)
+"""The first Linux whose syncfs(2) reports a failure to write metadata. Failed writes of data are reported since 5.8."""
+_MEMORY_STATUS: Final = Path("/proc/meminfo")
+_UNWRITTEN: Final = re.compile(rb"^(?:Dirty|Writeback): +(\d+) kB", re.MULTILINE)
+_UNWRITTEN_KIB_MAX: Final = 64 * 1024
+"""The most unwritten data of all programs for which a sync of a whole file system may have to wait."""
 _FULL_SYNC: Final = 51
 """F_FULLFSYNC of macOS, which flushes the drive's cache. A plain fsync does not do that there."""
 _PREALLOCATE: Final = 42
@@ -146,6 +153,46 @@ def sync_entries(folder: int) -> None:
             os.sync()
         else:
             raise
+
+
+def may_sync_file_system() -> bool:
+    """Whether `sync_file_system` reports errors on this system, and would not wait long for other programs' data."""
+    if sys.platform != "linux":
+        return False
+    else:
+        version = re.match(r"(\d+)\.(\d+)", os.uname().release)
+        if version is None or (int(version[1]), int(version[2])) < _SYNCFS_REPORTS_SINCE:
+            return False
+        try:
+            unwritten = _UNWRITTEN.findall(_MEMORY_STATUS.read_bytes())
+        except OSError:
+            return False
+        return bool(unwritten) and sum(map(int, unwritten)) <= _UNWRITTEN_KIB_MAX
+
+
+def sync_file_system(descriptor: int) -> bool:
+    """Make all files and names on the file system of an open file survive power loss, with syncfs(2).
+
+    Returns False, with nothing synced, if the call is not available. Raises `OSError` if any write to that file system
+    has failed since the file was opened, even a write of another program. So the file must have been opened before the
+    writes that matter.
+
+    Ask `may_sync_file_system` first, and use this only on ext4, XFS and tmpfs. FUSE does not pass the call on to most
+    of its servers, and network file systems need not make their servers sync.
+    """
+    if sys.platform != "linux":
+        return False
+    else:
+        failure = _syncfs(descriptor)
+        # A sandbox may forbid the call.
+        if failure in (errno.ENOSYS, errno.EPERM):
+            return False
+        if failure:
+            raise OSError(failure, os.strerror(failure))
+        # ext4 without a journal writes its metadata only after syncfs has flushed the drive's cache. This flushes the
+        # cache again, and also fails if the file system has been shut down, which syncfs does not always report.
+        os.fsync(descriptor)
+        return True
 
 
 def start_writeback(descriptor: int, size: int = 0) -> None:
@@ -348,6 +395,15 @@ if sys.platform != "win32":
             if error.errno not in _NO_FULL_SYNC:
                 raise
             os.fsync(descriptor)
+
+    def _syncfs(descriptor: int) -> int:
+        """Call syncfs(2), which Python lacks, and return its error number; 0 if it has succeeded."""
+        import ctypes
+
+        call = getattr(ctypes.CDLL(None, use_errno=True), "syncfs", None)
+        if call is None:
+            return errno.ENOSYS
+        return (ctypes.get_errno() or errno.EIO) if call(descriptor) else 0
 
     def _split(buffers: Sequence[Buffer], size: int) -> tuple[Sequence[Buffer], Sequence[Buffer]]:
         """Split a sequence of buffers into its first `size` bytes and the remainder."""

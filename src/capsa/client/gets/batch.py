@@ -6,7 +6,7 @@ import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import Executor, ThreadPoolExecutor
 from itertools import chain
-from typing import Final, TypeVarTuple
+from typing import Final, TypeAlias, TypeVarTuple
 
 from blake3 import blake3
 from msgspec import Struct
@@ -33,15 +33,17 @@ from capsa.core.files.pages import Kind, PackedRoot, PieceRef, Root, Shape
 from capsa.core.files.restore_paths import RestorePath, check_link
 from capsa.core.ids import BlockId
 from capsa.errors import CapsaError, ChangedError, IntegrityError, RefusedError, from_os_error
-from capsa.platform.durable_files import flush_drives, sync_entries
+from capsa.platform.durable_files import flush_drives, may_sync_file_system, sync_entries, sync_file_system
 from capsa.platform.folders import HAS_WINDOWS_NAMES, has_name, open_files_max
-from capsa.platform.status import Status, is_same_file
+from capsa.platform.status import Status, is_same_file, read_status
 from capsa.suppression import suppress_and_log
 
 Arguments = TypeVarTuple("Arguments")
 HARD_LINK: Final = "hard link"
 _SYNCS_AT_ONCE: Final = 4
 """The number of threads that sync files. More were no faster, and each stack takes 8 MiB of a memory limit."""
+_BATCH_SYNC_FILES_MIN: Final = 16
+"""The number of new small files from which a sync of their file system replaces a sync of each file and folder."""
 _DESCRIPTORS_SHARE: Final = 8
 """The limit on open descriptors, divided by this, is the number of files that are synced together."""
 
@@ -75,6 +77,10 @@ class PendingFile(Struct):
     """Whether the content is written as it arrives, which reports its own progress."""
     is_new: bool = False
     error: CapsaError | None = None
+
+
+_OpenFile: TypeAlias = tuple[PendingFile, OpenTarget]
+_OpenFolders: TypeAlias = Mapping[tuple[str, ...], OpenFolder]
 
 
 class BatchWriter:
@@ -201,7 +207,7 @@ class BatchWriter:
 
     def _commit(self, files: Sequence[PendingFile]) -> None:
         folders: dict[tuple[str, ...], OpenFolder] = {}
-        opened: list[tuple[PendingFile, OpenTarget]] = []
+        opened: list[_OpenFile] = []
 
         def begin(file: PendingFile) -> None:
             if file.first is None and not self._make_without_content(file):
@@ -211,8 +217,7 @@ class BatchWriter:
 
         try:
             _for_each(files, begin)
-            self._finish(opened)
-            _sync_folders(folders, [file for file, _ in opened])
+            self._finish(opened, folders)
         finally:
             for _, target in opened:
                 target.close()
@@ -222,16 +227,38 @@ class BatchWriter:
             for file in files:
                 file.error = file.error or failure
 
-    def _finish(self, opened: Sequence[tuple[PendingFile, OpenTarget]]) -> None:
-        """Write, sync and name open files."""
+    def _finish(self, opened: Sequence[_OpenFile], folders: _OpenFolders) -> None:
+        """Write, sync and name open files, and make their names durable."""
+        witness = _choose_witness(opened, folders)
         for file, target in opened:
             file.error = _failure(_fill, target, file)
+        # A part file is always synced alone, because it may have been written before the witness was opened.
+        together = [(file, target) for file, target in opened if witness and isinstance(target, UnnamedFile)]
+        self._finish_alone([(file, target) for file, target in opened if not witness or isinstance(target, PartFile)])
+        if witness and _sync_together(witness, [file for file, _ in together]):
+            for file, target in together:
+                if file.error is None:
+                    self._note_naming(file, _failure(target.take_name))
+        else:
+            self._finish_alone(together)
+        files = [file for file, _ in opened]
+        if witness is None or not _sync_together(witness, files):
+            _sync_folders(folders, files)
+
+    def _finish_alone(self, opened: Sequence[_OpenFile]) -> None:
+        """Sync each written file separately, and name it."""
         written = [(file, target) for file, target in opened if file.error is None]
-        for (file, _), failure in zip(written, finish_all([one for _, one in written], self._threads), strict=True):
-            file.is_new, file.error = True, failure
-            # If the obstacle is a name that differs only in case, `find` raises a more helpful error.
-            if isinstance(failure, RefusedError):
-                file.error = _failure(self.tree.find, file.place) or failure
+        failures = finish_all([target for _, target in written], self._threads)
+        for (file, _), failure in zip(written, failures, strict=True):
+            self._note_naming(file, failure)
+
+    def _note_naming(self, file: PendingFile, failure: CapsaError | None) -> None:
+        """Record the outcome of giving a written file its name."""
+        file.is_new = True
+        file.error = failure
+        # If the obstacle is a name that differs only in case, `find` raises a more helpful error.
+        if isinstance(failure, RefusedError):
+            file.error = _failure(self.tree.find, file.place) or failure
 
     def _make_without_content(self, file: PendingFile) -> bool:
         """Restore an entry that needs no content written, and return whether the entry was of this kind.
@@ -301,7 +328,35 @@ def _fill(target: OpenTarget, file: PendingFile) -> None:
     target.apply_metadata(file.outfit)
 
 
-def _sync_folders(folders: Mapping[tuple[str, ...], OpenFolder], files: Sequence[PendingFile]) -> None:
+def _choose_witness(opened: Sequence[_OpenFile], folders: _OpenFolders) -> UnnamedFile | None:
+    """Return the file through which a batch's file system is synced; None if each file must be synced alone.
+
+    Call this before the files are written, because the sync reports only failures since its witness was opened. Unnamed
+    files exist only on the local file systems on which such a sync is reliable.
+    """
+    unnamed = [target for _, target in opened if isinstance(target, UnnamedFile)]
+    if len(unnamed) < _BATCH_SYNC_FILES_MIN or not may_sync_file_system():
+        return None
+    with suppress_and_log(OSError, reason="Each file is synced alone."):
+        if len({read_status(folder.descriptor).st_dev for folder in folders.values()}) == 1:
+            return unnamed[0]
+    return None
+
+
+def _sync_together(witness: UnnamedFile, files: Sequence[PendingFile]) -> bool:
+    """Sync the file system of some files; return False if that is not supported, so that each must be synced alone.
+
+    After an error, all the files fail. The error does not say what was lost, and a second sync would not report it.
+    """
+    try:
+        return sync_file_system(witness.descriptor)
+    except OSError as error:
+        for file in files:
+            file.error = file.error or from_os_error(error, f"{file.place} cannot be written")
+        return True
+
+
+def _sync_folders(folders: _OpenFolders, files: Sequence[PendingFile]) -> None:
     """Make the new names durable; the files of a folder that cannot be synced fail."""
     for names, folder in folders.items():
         try:
