@@ -32,7 +32,7 @@ from capsa.client.copies.replication import ask_summary
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.link import ControlClient
 from capsa.client.needs.count import count_files
-from capsa.client.needs.missing import Missing, find_missing
+from capsa.client.needs.missing import Missing, MissingSearch, find_missing
 from capsa.client.shared_keys import read_shared_keys
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.health.lost_catalogs import check_lost_catalogs
@@ -376,9 +376,10 @@ async def recovering(
                 *_warnings(recovered, roster, connection.home.owner, has_source=source is not None),
             )
             counts = recovered.paths, recovered.answered, recovered.others
-            if passphrase:
-                await _count_once(connection)
-            missing = Missing(is_catalog_whole=True) if source is None else await _find_missing(connection, recovered)
+            search = await _count_once(connection, with_search=source is not None) if passphrase else None
+            missing = Missing(is_catalog_whole=True)
+            if source is not None:
+                missing = await _find_missing(connection, recovered, search)
             access_keys = await _find_inherited_keys(connection)
             advice = tuple(map(Advice.of, (*warnings, *_name_missing(missing), *_name_inherited(access_keys))))
             found = RecoveredHome(
@@ -399,10 +400,14 @@ async def recovering(
         raise
 
 
-async def _find_missing(connection: CommandContext, recovered: Recovered) -> Missing:
+async def _find_missing(connection: CommandContext, recovered: Recovered, search: MissingSearch | None) -> Missing:
+    """Return what cannot be restored: the result of an earlier search if that has finished, else of a new search."""
     missing = Missing()
-    with unless_unreadable():
-        missing = await find_missing(connection.link, await connection.contents())
+    if search is not None and search.is_finished:
+        missing = search.missing
+    else:
+        with unless_unreadable():
+            missing = await find_missing(connection.link, await connection.contents())
     missing.is_catalog_whole &= not (recovered.unreadable or recovered.fallen_back)
     return missing
 
@@ -443,18 +448,22 @@ def _name_inherited(access_keys: Sequence[str]) -> list[Advice]:
     ]
 
 
-async def _count_once(connection: CommandContext) -> None:
+async def _count_once(connection: CommandContext, *, with_search: bool) -> MissingSearch | None:
     """Count the stored files while the keys are unlocked, giving up if that takes long.
 
-    Without a count, the health status cannot be green while the keys are locked.
+    Without a count, the health status cannot be green while the keys are locked. With `with_search`, the same walk also
+    searches for missing files, and that search is returned.
     """
+    search = None
     with suppress_and_log(CapsaError, TimeoutError, reason="The health status asks for the count if it is missing."):
-        async with asyncio.timeout(_COUNT_SECONDS):
+        async with asyncio.timeout(_COUNT_SECONDS) as deadline:
             async for _ in attempts(None, _POLL_SECONDS):
                 if not (summary := await ask_summary(connection.link)).searching:
                     break
             contents = await connection.contents()
-            await count_files(connection.link, contents, summary, connection.clock.now())
+            search = MissingSearch(connection.link, contents, deadline) if with_search else None
+            await count_files(connection.link, contents, summary, connection.clock.now(), search)
+    return search
 
 
 def _warnings(recovered: Recovered, roster: Roster, owner: OwnerId, *, has_source: bool) -> tuple[Hint, ...]:

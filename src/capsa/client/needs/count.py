@@ -16,6 +16,7 @@ from capsa.client.files.blocks import unless_unreadable
 from capsa.client.link import ControlClient
 from capsa.client.listings.snapshots import StoredSnapshot, is_whole_record
 from capsa.client.needs.inherited import InheritedNeeds
+from capsa.client.needs.missing import MissingSearch
 from capsa.client.needs.walk import Need, NeededData
 from capsa.core.claims import is_page_claim
 from capsa.core.conflicts import conflicting_versions
@@ -182,10 +183,17 @@ async def grade_snapshots(
     return grading
 
 
-async def count_files(link: ControlClient, contents: CurrentContents, summary: GradeSummary, now: float) -> None:
+async def count_files(
+    link: ControlClient,
+    contents: CurrentContents,
+    summary: GradeSummary,
+    now: float,
+    search: MissingSearch | None = None,
+) -> None:
     """Count the owner's files by how well they are replicated, and store the result in the node for the health status.
 
-    `summary` is the node's replication summary, and must be from before the catalog was read.
+    `summary` is the node's replication summary, and must be from before the catalog was read. `search` shares the walk
+    over the needed data, and is finished only if that walk reaches its end.
     """
     loop = asyncio.get_running_loop()
     began, files, rest, is_whole = loop.time(), [0] * len(Grade), Grade.SAFE, False
@@ -205,6 +213,8 @@ async def count_files(link: ControlClient, contents: CurrentContents, summary: G
             is_whole = knows_snapshots
 
     async for graded in grading.grade(readable()):
+        if search is not None:
+            await search.add(need for need, _ in graded)
         for need in await inherited.find_unclaimed(graded) if len(to_renew) < LIST_MAX else ():
             blocks = need.version.blocks if need.view and need.version else 1
             to_renew[need.claim] = NeededClaim(need.claim, max(1, blocks))
@@ -225,6 +235,8 @@ async def count_files(link: ControlClient, contents: CurrentContents, summary: G
             else:
                 # Data of snapshots never counts as lost here, because `grading.damaged` decides that below.
                 rest = max(rest, min(replication.grade, Grade.UNKNOWN) if need.snapshots else replication.grade)
+    if search is not None and is_whole:
+        search.finish(needed)
     if not is_whole or needed.unreadable or contents.gaps or contents.awaited:
         rest = max(rest, Grade.UNKNOWN)
     damaged = tuple(one.id for one in grading.damaged[:_DAMAGED_NAMED_MAX])
