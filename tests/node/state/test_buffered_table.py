@@ -65,3 +65,13 @@ def test_a_full_disk_loses_no_row_and_adds_none(database):
             change()
     for reader in (table, BufferedTable(database, "things")):
         assert reader.find(list(rows(range(2000)))) == kept
+
+
+@pytest.mark.parametrize("count", [1, 100], ids=["in the table", "in the log"])
+def test_a_table_is_empty_only_without_any_row(database, count):
+    table = BufferedTable(database, "things")
+    assert table.is_empty()
+    table.put(rows(range(count)))
+    assert not table.is_empty() and not BufferedTable(database, "things").is_empty()
+    table.remove(list(rows(range(count))))
+    assert table.is_empty()

@@ -248,6 +248,10 @@ class Journal:
     def _folder_name(self, path: str) -> bytes:
         return self._hash(path.encode() + _FOLDER_MARK)
 
+    async def knows_no_files(self) -> bool:
+        """Whether the journal certainly has no record of any file. A node of capsa 0.5.0 or earlier never says so."""
+        return (await self._link.ask(Recall((), ()), Recalled)).is_empty
+
     async def forget_origins(self, origins: Sequence[Origin]) -> None:
         """Delete the journal's records that files were read from, or restored to, the given locations on disk."""
         await self._forget(origins, self._restored_line)

@@ -59,6 +59,8 @@ class RestoredOrigins:
             CapsaError,
             reason="Files that were missing before the restore still count as deleted until they are restored.",
         ):
+            if await self._journal.knows_no_files():
+                return
             async for paths in abatched(wanted, LIST_MAX):
                 files: list[tuple[VersionEntry, RestorePath]] = []
                 for view in (await self._current.look_up_all(paths)).values():

@@ -321,6 +321,8 @@ class Recalled(Message, frozen=True, array_like=True):
 
     code = 141
     indexes: Indexes
+    is_empty: bool = False
+    """Whether the node has no stamp of any file. This is only reported for a request without names."""
 
 
 class Remember(Message, frozen=True, array_like=True):

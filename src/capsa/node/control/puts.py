@@ -258,6 +258,8 @@ class PutHandlers(Component):
         return c.Done(), ()
 
     async def _recall(self, session: Session, message: c.Recall, payload: memoryview) -> Answer:
+        if not message.names:
+            return c.Recalled((), is_empty=await self._on_disk(self._state.recalls_nothing)), ()
         found = await self._on_disk(self._state.recall, message.names, message.stamps)
         return c.Recalled(tuple(found)), ()
 

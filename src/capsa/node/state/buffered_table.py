@@ -45,6 +45,10 @@ class BufferedTable:
         logged = {name: self._logged[name] for name in names if name in self._logged}
         return _as_dict(self._database.among(sql, names)) | logged
 
+    def is_empty(self) -> bool:
+        """Whether there is no row, not even in the write buffer."""
+        return not (self._logged or self._database.rows(f"SELECT 1 FROM {self._table} LIMIT 1"))
+
     def count(self) -> int:
         """Return the approximate number of rows. A key that is in both the table and its write buffer counts twice."""
         return cast("int", self._database.rows(f"SELECT count(*) FROM {self._table}")[0][0]) + len(self._logged)

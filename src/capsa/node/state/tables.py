@@ -252,6 +252,10 @@ class State:
         lines = enumerate(zip(names, fingerprints, strict=True))
         return [index for index, (name, fingerprint) in lines if known.get(name) == fingerprint]
 
+    def recalls_nothing(self) -> bool:
+        """Whether no fingerprint of any file is saved, as on a new computer."""
+        return self._stamps.is_empty()
+
     def remember(self, names: Sequence[bytes], fingerprints: Sequence[bytes]) -> None:
         """Save the fingerprints by which later backups recognise unchanged files, replacing earlier ones."""
         self._stamps.put(dict(zip(names, fingerprints, strict=True)))
