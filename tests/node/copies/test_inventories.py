@@ -38,6 +38,8 @@ class Pair:
         self.answers: dict[type[Message], Message] = {}
         """What the holder answers in place of the truth."""
         self.asked: list[Message] = []
+        self.computed: list[bytes] = []
+        """The claim parts whose expected checksums the last comparison computed."""
         self.released: list[ClaimId] = []
         self.mends = True
 
@@ -46,6 +48,7 @@ class Pair:
         checked: list[bytes] = []
 
         async def expected(digests: Sequence[bytes]) -> dict[bytes, ExpectedBlocks]:
+            self.computed.extend(digests)
             return {
                 part.digest: ExpectedBlocks(BlockPrefixes.of(part), 0b11111) for part in PARTS if part.digest in digests
             }
@@ -56,6 +59,7 @@ class Pair:
 
         await self.holder.add_up()
         self.asked.clear()
+        self.computed.clear()
         await self._comparing.compare(node, PARTS[0].owner, [part.digest for part in PARTS], expected, check)
         return checked
 
@@ -89,7 +93,7 @@ async def test_a_difference_is_checked_until_nothing_is_left_to_do() -> None:
     async with running(store):
         pair = Pair(store)
         assert await pair.compare() == []
-        assert await pair.compare() == [] and len(pair.asked) == 1
+        assert await pair.compare() == [] and not pair.computed
         await store.give_up(ids_of(BLOCKS[7:8]), PARTS[1].owner, [claim_id(1)])
         pair.mends = False
         for _ in range(2):
@@ -114,7 +118,18 @@ async def test_a_comparison_during_which_the_holder_returns_is_made_again(monkey
             patch.setattr(pair, "released_by_part", return_meanwhile)
             await pair.compare()
         await pair.compare()
-        assert len(pair.asked) > 1
+        assert len(pair.computed) == len(PARTS)
+
+
+async def test_a_holder_is_asked_only_about_the_claim_parts_of_groups_that_differ() -> None:
+    store = await filled()
+    async with running(store):
+        pair = Pair(store)
+        assert await pair.compare() == [] and len(pair.asked) == 1
+        await store.give_up(ids_of(BLOCKS[7:8]), PARTS[1].owner, [claim_id(1)])
+        pair = Pair(store)
+        assert await pair.compare() == [PARTS[1].digest]
+        assert pair.asked[1:] == [GetPartSums((PARTS[1].digest,))]
 
 
 async def test_only_so_many_sums_are_remembered() -> None:
@@ -122,13 +137,13 @@ async def test_only_so_many_sums_are_remembered() -> None:
     async with running(store):
         pair = Pair(store, seen_max=2)
         nodes = [NodeId(bytes([number]) * 32) for number in range(4)]
-        asked = []
+        computed = []
         for _ in range(2):
             for node in nodes:
                 await pair.compare(node)
-                asked.append(len(pair.asked))
-        first, again = asked[:4], asked[4:]
-        assert min(first) > 1 and again.count(1) == 2
+                computed.append(len(pair.computed))
+        first, again = computed[:4], computed[4:]
+        assert min(first) == len(PARTS) and again.count(0) == 2
 
 
 async def test_blocks_of_released_claims_are_not_missed() -> None:
@@ -149,12 +164,13 @@ async def test_blocks_of_released_claims_are_not_missed() -> None:
 async def test_malformed_answers_are_errors(answer: Message) -> None:
     store = await filled()
     async with running(store):
+        await store.give_up(ids_of(BLOCKS[7:8]), PARTS[1].owner, [claim_id(1)])
         pair = Pair(store)
         pair.answers = {GetPartSums if isinstance(answer, PartSums) else GetSums: answer}
         with pytest.raises(ProtocolError):
             await pair.compare()
         pair.answers = {}
-        assert await pair.compare() == []
+        assert await pair.compare() == [PARTS[1].digest]
 
 
 async def test_a_holder_that_has_not_added_up_yet_is_asked_later() -> None:
@@ -165,4 +181,4 @@ async def test_a_holder_that_has_not_added_up_yet_is_asked_later() -> None:
         assert await pair.compare() == [] and len(pair.asked) == 1
         pair.answers = {}
         await pair.compare()
-        assert len(pair.asked) > 1
+        assert len(pair.computed) == len(PARTS)

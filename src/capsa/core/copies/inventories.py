@@ -8,7 +8,7 @@ has (`capsa.core.copies.proofs`).
 from __future__ import annotations
 
 import struct
-from collections.abc import Collection, Container
+from collections.abc import Collection, Container, Mapping
 from typing import Final
 
 from blake3 import blake3
@@ -109,3 +109,15 @@ def changed_groups(before: bytes, after: bytes) -> set[int]:
     sums = unpack_sums(after, GROUPS)
     known = unpack_sums(before, GROUPS) if before else (None,) * GROUPS
     return {group for group, one in enumerate(sums) if one != known[group]}
+
+
+def parts_of_unequal_groups(expected: Mapping[bytes, int], reported: bytes) -> list[bytes]:
+    """Return the claim parts in those groups whose expected checksums do not add up to a node's reported group sum.
+
+    `expected` has the checksums by the parts' digests, and `reported` is the node's encoded list of 256 checksums.
+    """
+    sums = GroupSums()
+    for part, checksum in expected.items():
+        sums.add(part, checksum)
+    unequal = changed_groups(sums.packed(), reported)
+    return [part for part in expected if group_of(part) in unequal]

@@ -1,7 +1,8 @@
 """Compare a node's inventory with what it should hold, by listing its claim parts and comparing checksums.
 
-A node's checksums are first compared with its previous ones, and only the changed ones with the expected values. This
-finds the losses of an honest node. Only proofs of storage detect a node that lies.
+A node's checksums are first compared with its previous ones, and only the changed ones with the expected values. The
+node is asked about single claim parts only where these differ. This finds the losses of an honest node. Only proofs of
+storage detect a node that lies.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ from capsa.core.copies.inventories import (
     changed_groups,
     group_of,
     pack_sums,
+    parts_of_unequal_groups,
     root_of,
     unpack_sums,
 )
@@ -43,6 +45,10 @@ _COMPARING_RATE: Final = 3_000
 """The maximum blocks per second for computing the checksums expected of all other nodes: about 1% of a processor."""
 _PART_COST: Final = 10
 """The fixed cost of processing a claim part, expressed as a number of blocks, for rate limiting."""
+_PARTS_AT_ONCE: Final = 64
+"""The number of claim parts whose expected checksums are computed without a pause."""
+_GROUPS_AT_ONCE: Final = 16
+"""The number of groups that are compared together. The expected checksums of all could be outdated before their use."""
 SEEN_MAX: Final = 4096
 """The maximum number of (node, owner) pairs with cached checksums, at 2 KiB each. Others are always fully compared."""
 _DAMAGED_MAX: Final = 64
@@ -197,10 +203,12 @@ class InventoryComparer(Component):
                 raise ProtocolError("A node sent an unexpected answer when asked for sums.")
             if reply.root in (b"", root_of(before)):
                 return bool(reply.root)
-            groups, whole = changed_groups(before, reply.sums), True
-            for some in batched([part for part in parts if group_of(part) in groups], SUMMED_MAX):
-                if different := await self._different(node, some, expected):
-                    whole &= await check(different)
+            whole = True
+            for groups in batched(sorted(changed_groups(before, reply.sums)), _GROUPS_AT_ONCE):
+                wanted = await self._expected_sums([part for part in parts if group_of(part) in groups], expected)
+                for some in batched(parts_of_unequal_groups(wanted, reply.sums), SUMMED_MAX):
+                    if different := await self._different(node, some, wanted):
+                        whole &= await check(different)
             has_room = (node, owner) in self._seen or len(self._seen) < self._seen_max
             if whole and has_room and returns == self._returns[node]:
                 self._seen[node, owner] = reply.sums
@@ -216,25 +224,22 @@ class InventoryComparer(Component):
         self._seen.pop((node, owner), None)
         self._returns[node] += 1
 
-    async def _different(self, node: NodeId, parts: Sequence[bytes], expected: Expected) -> list[bytes]:
-        """Return the claim parts, of at most `SUMMED_MAX`, whose checksum on a node differs from the expected one."""
-        if not (wanted := await self._expected_sums(parts, expected)):
-            return []
-        if not isinstance(reply := await self._links.ask(node, GetPartSums(tuple(wanted))), PartSums):
+    async def _different(self, node: NodeId, parts: Sequence[bytes], wanted: Mapping[bytes, int]) -> list[bytes]:
+        """Return the claim parts, of at most `SUMMED_MAX`, whose checksum on a node differs from the wanted one."""
+        if not isinstance(reply := await self._links.ask(node, GetPartSums(tuple(parts))), PartSums):
             raise ProtocolError("A node sent an unexpected answer when asked for the sums of claims.")
-        held = unpack_sums(reply.sums, len(wanted))
-        return [digest for digest, found in zip(wanted, held, strict=True) if found != wanted[digest]]
+        held = unpack_sums(reply.sums, len(parts))
+        return [digest for digest, found in zip(parts, held, strict=True) if found != wanted[digest]]
 
     async def _expected_sums(self, parts: Sequence[bytes], expected: Expected) -> dict[bytes, int]:
         """Return the inventory checksums that a holder should report for those claim parts that can be compared."""
-        holdings = await expected(parts)
-        async with self._pausing:
-            blocks = sum(holding.prefixes.count for holding in holdings.values())
-            await asyncio.sleep((blocks + _PART_COST * len(parts)) / self._rate)
-        # A claim part that the store has lost cannot be compared until it has been fetched again from other nodes.
-        released = await self._storage.segments.released_by_part(list(holdings))
-        return {
-            digest: holding.prefixes.checksum(holding.held, released[digest])
-            for digest, holding in holdings.items()
-            if digest in released
-        }
+        sums = {}
+        for some in batched(parts, _PARTS_AT_ONCE):
+            holdings = await expected(some)
+            async with self._pausing:
+                blocks = sum(holding.prefixes.count for holding in holdings.values())
+                await asyncio.sleep((blocks + _PART_COST * len(some)) / self._rate)
+            # A claim part that the store has lost is left out, until it has been fetched again from other nodes.
+            for digest, released in (await self._storage.segments.released_by_part(list(holdings))).items():
+                sums[digest] = holdings[digest].prefixes.checksum(holdings[digest].held, released)
+        return sums
