@@ -14,10 +14,12 @@ from hypothesis import strategies as st
 from capsa.core.catalog.heads import (
     HEADS_KEPT_MAX,
     SEEN_MAX,
+    VERIFIED_HEADS_MAX,
     Head,
     HeadRef,
     Relation,
     SequenceFloors,
+    VerifiedHeads,
     compare,
     keep,
     make_head,
@@ -117,6 +119,24 @@ def test_no_byte_of_a_head_may_change() -> None:
         changed[place] ^= 1
         with pytest.raises(IntegrityError):
             Head.parse(changed, NETWORK)
+
+
+def test_a_verified_head_vouches_for_no_other_bytes_and_no_other_network() -> None:
+    verified, signed = VerifiedHeads(), head(1).signed
+    assert verified.parse(signed, NETWORK) is verified.parse(signed, NETWORK)
+    with pytest.raises(SignatureError):
+        verified.parse(signed, NetworkId(bytes(32)))
+    with pytest.raises(SignatureError):
+        verified.parse(signed[:-1] + bytes([signed[-1] ^ 1]), NETWORK)
+
+
+def test_only_the_heads_that_were_used_last_stay_verified() -> None:
+    verified = VerifiedHeads()
+    used, unused = (verified.parse(head(sequence).signed, NETWORK) for sequence in (1, 2))
+    for sequence in range(3, VERIFIED_HEADS_MAX + 2):
+        verified.add(head(sequence), NETWORK)
+        assert verified.parse(used.signed, NETWORK) is used
+    assert verified.parse(unused.signed, NETWORK) is not unused
 
 
 def test_the_root_opens_for_its_owner_only() -> None:

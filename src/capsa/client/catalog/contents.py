@@ -8,6 +8,7 @@ from typing import Final, TypeVar
 
 from capsa.client.link import ControlClient
 from capsa.core.batches import batched
+from capsa.core.catalog.heads import VerifiedHeads
 from capsa.core.catalog.live import LiveCursor
 from capsa.core.catalog.lookup import PathStatus, survey
 from capsa.core.catalog.pages import Inner, Page, PageRef, Steps, open_page
@@ -41,6 +42,8 @@ class CatalogPageCache:
         self.items_max = CACHED_ENTRIES_MAX
         self.added = 0
         """The total number of pages that were ever added to the cache."""
+        self.heads = VerifiedHeads()
+        """The heads that point to the most recently read catalogs."""
 
     def get(self, block: BlockId) -> Page | None:
         """Return a cached page, or None."""

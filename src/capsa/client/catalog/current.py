@@ -111,7 +111,8 @@ class CurrentContents(CatalogView):
     ) -> None:
         """Parse the signed catalog heads. `lasting` is an optional page cache. Call `read` to handle gaps and forks."""
         self.copies = owner.copies
-        self.heads = [head for one in heads if _is_usable(head := Head.parse(one, owner.network), owner)]
+        parse = Head.parse if lasting is None else lasting.heads.parse
+        self.heads = [head for one in heads if _is_usable(head := parse(one, owner.network), owner)]
         self.owner = owner
         self._keys = owner.keys
         newest_heads = newest(head for head in self.heads if head.owner == owner.keys.owner)

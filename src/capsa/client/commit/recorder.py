@@ -245,8 +245,9 @@ class Recorder:
             await self.signer.commit_all(claims)
         return min(claim.durable for claim in claims)
 
-    def follow(self, update: Update) -> None:
-        """Update the page cache after a commit, so that the next transaction need not fetch the new catalog pages."""
+    def follow(self, update: Update, head: Head) -> None:
+        """Cache a commit's new catalog pages and head, so that the next transaction need not fetch or verify them."""
+        self._pages.heads.add(head, self.owner.network)
         for old in update.replaced:
             self._pages.drop(old.id)
         for new, page in zip(update.pages, update.opened, strict=True):
@@ -507,7 +508,7 @@ class CatalogTransaction:
         published = await self._send_head(publish)
         recorder.link.on_recorded(owner.keys)
         recorder.link.on_entries(entries)
-        recorder.follow(update)
+        recorder.follow(update, head)
         known = 1 + published.members
         return HeadReplication(known if complete else min(copies, known), published.withheld)
 

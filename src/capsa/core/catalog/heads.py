@@ -27,7 +27,7 @@ from capsa.core.encryption import KEY_SIZE, TAG_SIZE
 from capsa.core.files.pages import Id
 from capsa.core.ids import BlockId, Buffer, NetworkId, NodeId, OwnerId
 from capsa.core.keys import Label, OwnerKeys, derive
-from capsa.core.signatures import check, decode_signed, encode_signed, sign
+from capsa.core.signatures import Signed, check, decode_signed, encode_signed, sign
 from capsa.errors import FormatError, IntegrityError, SignatureError
 
 KIND_HEAD: Final = "head"
@@ -40,6 +40,8 @@ HEADS_SIZE_MAX: Final = 16 * 1024 * 1024
 
 This is enough for thirty devices that never mark a head as fully replicated.
 """
+VERIFIED_HEADS_MAX: Final = 32
+"""The number of heads in `VerifiedHeads`. A head usually has 400 bytes, and at most 128 KiB."""
 NO_HEAD: Final = bytes(32)
 """The placeholder for the digest of the previous catalog head, if there is none."""
 
@@ -122,6 +124,11 @@ class Head:
         if envelope.network != network:
             raise SignatureError("A head was signed for another network.")
         check(envelope)
+        return cls._of(envelope, bytes(signed))
+
+    @classmethod
+    def _of(cls, envelope: Signed, signed: bytes) -> Head:
+        """Decode a head whose signature is known to be valid. `signed` is the encoding of `envelope`."""
         body = decode(_Body, envelope.body, size_max=len(envelope.body), grows=True)
         _check_body(body)
         return cls(
@@ -134,7 +141,7 @@ class Head:
             complete=body.complete,
             seen=body.seen,
             created=body.created,
-            signed=bytes(signed),
+            signed=signed,
             digest=blake3(signed).digest(),
             grown=encode(body) != envelope.body,
             _root=body.root,
@@ -152,6 +159,25 @@ class Head:
     @property
     def ref(self) -> HeadRef:
         return HeadRef(self.sequence, self.digest)
+
+
+class VerifiedHeads:
+    """A cache of the catalog heads that were used last, which saves verifying their signatures again."""
+
+    def __init__(self) -> None:
+        self._heads: dict[tuple[bytes, NetworkId], Head] = {}
+
+    def parse(self, signed: bytes, network: NetworkId) -> Head:
+        """Return the same as `Head.parse`, or raise its errors."""
+        head = self._heads.pop((signed, network), None) or Head.parse(signed, network)
+        self.add(head, network)
+        return head
+
+    def add(self, head: Head, network: NetworkId) -> None:
+        """Remember a head that was verified or signed for a network, and forget the least recently used one."""
+        self._heads[head.signed, network] = head
+        if len(self._heads) > VERIFIED_HEADS_MAX:
+            del self._heads[next(iter(self._heads))]
 
 
 def make_head(
@@ -186,7 +212,8 @@ def make_head(
         created=created,
     )
     assert previous is None or previous.sequence < sequence
-    return Head.parse(encode_signed(sign(keys.signing, KIND_HEAD, network, encode(body))), network)
+    envelope = sign(keys.signing, KIND_HEAD, network, encode(body))
+    return Head._of(envelope, encode_signed(envelope))
 
 
 def open_root(head: Head, keys: OwnerKeys) -> PageRef | None:
