@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Final, ParamSpec
@@ -50,6 +51,10 @@ _LEADS_MAX: Final = 64
 _LEADS_SIZE_MAX: Final = 128 * 1024
 _UNSAVED_MAX: Final = 256
 """The number of unsaved gossip updates above which they are combined into one."""
+_OUTDONE_BATCH: Final = 64
+"""The number of the owner's superseded catalog heads that are deleted together, so that no start has to verify them."""
+_OUTDONE_MAX: Final = 4096
+"""The most superseded heads that are remembered while nothing is saved. The next start deletes any others."""
 _FOLDS: Final = "folds"
 _FOLDS_SIZE_MAX: Final = 16 * 1024 * 1024
 
@@ -92,6 +97,8 @@ class Members(Component):
         self._orders: tuple[set[NodeId], NodeRankings] | None = None
         self._unsaved: list[Learned] = []
         self._being_saved: list[Learned] = []
+        self._outdone = deque[bytes](maxlen=_OUTDONE_MAX)
+        """The digests of the owner's superseded catalog heads that are still in `state.db`, oldest first."""
         self._floors = SequenceFloors()
         self._folds = MergedCatalogs()
         self._leads: tuple[str, ...] = ()
@@ -459,7 +466,7 @@ class Members(Component):
                 await wait_uncancelled(job)
             finally:
                 if not job.cancelled() and job.exception() is None:
-                    self._note(self.gossip.learn(heads=(head.signed,)))
+                    self._note(self.gossip.take([head]))
                     self._folds, self.chain.own = folds, chain
                     self.offers.clear()
             job.result()
@@ -517,7 +524,7 @@ class Members(Component):
     async def _store(self, learned: Learned) -> None:
         """Write new gossip values to `state.db`, and delete the superseded ones.
 
-        Values in unknown formats are stored with the statements. The owner's old catalog heads stay until a restart.
+        Values in unknown formats are stored with the statements. The owner's old catalog heads go in batches.
         """
         statements = [(digest_of(blob), blob) for blob in (*map(encode_signed, learned.statements), *learned.others)]
         records = [(record.node, record.signed) for record in learned.records]
@@ -528,21 +535,39 @@ class Members(Component):
         await self._on_disk(learnt, statements, records, heads, self._floors.sequences, gone)
 
     def _with_head_history(self, heads: Sequence[Head], write: Callable[P, None]) -> Callable[P, None]:
-        """Wrap a database write so that its transaction also adds the newest of `heads` to the catalog history."""
+        """Wrap a database write so that its transaction also adds the newest of `heads` to the catalog history.
+
+        It deletes a batch of the owner's superseded heads too. If it fails, the next start deletes them.
+        """
         mine = [head for head in heads if self._storage.capacity or head.owner == self._config.owner]
         best = newest((*self.gossip.heads(), *mine)) if mine else {}
         arrived, now = [head for head in mine if best[head.chain].digest == head.digest], self._clock.now()
+        outdone = self._take_outdone()
 
         def both(*args: P.args, **kwargs: P.kwargs) -> None:
             write(*args, **kwargs)
+            if outdone:
+                self._state.forget(outdone)
             self._state.old_heads.add(arrived, now, lambda owner: [one for one in best.values() if one.owner == owner])
 
         return lambda *args, **kwargs: self._state.database.write(partial(both, *args, **kwargs))
 
+    def _take_outdone(self) -> list[bytes]:
+        """Return the digests of the oldest superseded heads if there are many, and forget them.
+
+        The latest ones stay, because their successors may not have been saved yet.
+        """
+        if len(self._outdone) < 2 * _OUTDONE_BATCH or self._unsaved:
+            return []
+        digests = [self._outdone.popleft() for _ in range(_OUTDONE_BATCH)]
+        return [digest for digest in digests if not self.gossip.keeps(digest)]
+
     def _note(self, learned: Learned) -> None:
         if learned:
-            self._listed = self._orders = None
             self.ticks.note_change()
+        if learned.statements or learned.records or learned.others or learned.gone:
+            self._listed = self._orders = None
+        self._outdone += (head.digest for head in learned.replaced if head.owner == self._config.owner)
         if learned.statements or learned.gone:
             self.changes += 1
             self._revoked = self._homes = None
