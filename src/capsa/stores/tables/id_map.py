@@ -2,7 +2,7 @@
 
 Ids are hashes, so each new row of a large table falls on another page, which is read, journaled and written back for
 some twenty bytes. Therefore new rows go to the smallest tier, each tier is about ten times the size of the one before
-(O'Neil et al., 1996), and every commit moves a small range of each tier to the next in one sorted run. The range is as
+(O'Neil et al., 1996), and commits move a small range of each tier to the next in one sorted run. The range is as
 wide as the number of new rows asks for, so that each tier keeps its size. With ten million blocks, adding one costs
 19 µs of CPU time and 0.7 KB of writes; with a single table it would be 73 µs and 18 KB.
 
@@ -29,6 +29,8 @@ TIERS: Final = (12 * 1024, 128 * 1024, 1536 * 1024)
 NUMBER_MAX: Final = (1 << NUMBER_BITS) - 1
 """The highest row number that a block can have in the index."""
 
+_STEPS_PER_ROUND: Final = 192
+"""The most steps of one sweep through the smallest tier. A step costs a dozen statements, however few rows move."""
 _KEYS: Final = 1 << 63
 _REMEMBERED_MAX: Final = 8192
 _FIND: Final = [
@@ -138,6 +140,7 @@ class WritableIdMap(IdMap):
         super().__init__(connection)
         assert len(tiers) == len(ID_TIERS) - 1
         self._tiers = tiers
+        self._step = max(1, tiers[0] // _STEPS_PER_ROUND)
         self._known: dict[bytes, int] = {}
         self._absent: set[bytes] = set()
         self._added = 0
@@ -163,7 +166,8 @@ class WritableIdMap(IdMap):
         self._db.execute(f"INSERT INTO {ID_TIERS[0]} SELECT value FROM carray(?)", (apsw.carray(keys),))
         self._known |= numbers
         self._absent.difference_update(numbers)
-        self._added += len(numbers)
+        # Rows are counted in whole steps, and by their numbers, so that no remainder is forgotten at a restart.
+        self._added += self._step * sum(number % self._step == 0 for number in numbers.values())
 
     def remove(self, numbers: dict[bytes, int]) -> None:
         """Remove block ids, given with their row numbers, from all tiers of the map."""
