@@ -311,7 +311,10 @@ class Held(Message, frozen=True, array_like=True):
 
 
 class Claim(Message, frozen=True, array_like=True):
-    """Give a holder a signed claim part, and ask for a receipt for the blocks at `indexes`. The reply is `Claimed`."""
+    """Give a holder a signed claim part, and ask for a receipt for the blocks at `indexes`. The reply is `Claimed`.
+
+    If the holder has the feature `CLAIM_BLOCKS`, the payload may carry all these blocks, each once and in that order.
+    """
 
     code = 24
     part: Blob

@@ -87,7 +87,7 @@ from capsa.node.copies.stack import ReplicationStack
 from capsa.node.disk_watch import DiskWatch
 from capsa.node.maintenance import Maintenance
 from capsa.node.peer_stack import PeerStack
-from capsa.runtime import in_parallel, loop_time
+from capsa.runtime import flat_task_group, in_parallel, loop_time
 
 
 class PeerHandlers(Component):
@@ -300,6 +300,10 @@ class PeerHandlers(Component):
         held = set(await self._store.claimed(blocks))
         if others := [block for block in blocks if block not in held]:
             held.update(await self._storage.segments.retained(others))
+        return self._staying(session, held)
+
+    def _staying(self, session: Session, held: set[BlockId]) -> set[BlockId]:
+        """Return the given stored blocks that are not about to be moved away."""
         kept = {block for block in held - self._offloader.pending_deletion if not self._rebalancer.is_leaving(block)}
         if kept != held:
             self._reputations.note_withheld(session.peer.node, len(held - kept))
@@ -324,6 +328,20 @@ class PeerHandlers(Component):
         if max(message.indexes, default=0) >= len(part.ids):
             raise ProtocolError("A claim names blocks that its part does not have.")
         asked = [part.ids[index] for index in message.indexes]
+        if payload:
+            held = await self._store_with_blocks(session, part, asked, payload)
+        else:
+            await self._store_part(part, asked)
+            held = await self._held(session, asked)
+        for item in part.items:
+            self._unclaimed.note_claimed(item.claim, part.owner)
+        missing = tuple([index for index in message.indexes if part.ids[index] not in held])
+        promised = [block for block in asked if block in held]
+        self._limits.claimed(part, self._owner_of(session), [block for block in asked if block not in held])
+        receipt = make_receipt(self._config.device, self._config.network, part.digest, promised, message.nonce)
+        return Claimed(receipt, missing), ()
+
+    async def _store_part(self, part: ClaimPart, asked: Sequence[BlockId]) -> None:
         if self._pause.reason is not None and await self._store.missing(asked):
             # Refuse at this early point, so that the blocks are not uploaded in vain.
             self._pause.check_accepts()
@@ -332,14 +350,28 @@ class PeerHandlers(Component):
             await self._guests.claim(part)
         except NoSpaceError as refusal:
             await self._allowance.claim(part, refusal)
-        held = await self._held(session, asked)
-        for item in part.items:
-            self._unclaimed.note_claimed(item.claim, part.owner)
-        missing = tuple([index for index in message.indexes if part.ids[index] not in held])
-        promised = [block for block in asked if block in held]
-        self._limits.claimed(part, self._owner_of(session), [block for block in asked if block not in held])
-        receipt = make_receipt(self._config.device, self._config.network, part.digest, promised, message.nonce)
-        return Claimed(receipt, missing), ()
+
+    async def _store_with_blocks(
+        self, session: Session, part: ClaimPart, asked: Sequence[BlockId], payload: memoryview
+    ) -> set[BlockId]:
+        """Store a claim part and the blocks that came with it, and return the blocks that this node will keep.
+
+        If possible, both reach the store at the same moment, so that its group commit syncs them once.
+        """
+        ids = tuple(dict.fromkeys(asked))
+        put = Put(part.items[0].claim, ids, tuple(part.sizes[block] for block in ids))
+        # The concurrent checks of the quota may count the blocks twice.
+        is_near_quota = not await self._limits.has_room(part.owner, 2 * sum(part.sizes.values()))
+        # A store in a bucket confirms only the blocks that it got before the part.
+        if is_near_quota or self._storage.bucket is not None:
+            await self._put(session, put, payload)
+            await self._store_part(part, asked)
+            return await self._held(session, asked)
+        async with flat_task_group() as group:
+            group.create_task(self._put(session, put, payload))
+            group.create_task(self._store_part(part, asked))
+        # The store has just confirmed both writes, so it need not be asked for them.
+        return self._staying(session, set(ids))
 
     async def _release(self, session: Session, message: Release, payload: memoryview) -> Answer:
         # A paused node refuses the pages of a new catalog, so it must not release those of the old catalog either.

@@ -33,6 +33,13 @@ def test_a_slow_line_sends_one() -> None:
     assert Line(1_000, 3_000).ways(5) == [False] + [True] * 4
 
 
+def test_a_slow_line_still_sends_each_copy_of_what_takes_only_a_moment() -> None:
+    line = Line(1_000, 3_000)
+    assert line.uplink.favours_direct(SIZE, line.now)
+    line.send()
+    assert [line.uplink.favours_direct(size, line.now) for size in (50, 51)] == [True, False]
+
+
 def test_a_very_slow_line_is_known_after_half_a_measurement() -> None:
     for rate, known in ((2_400, True), (2_600, False)):
         line = Line(rate, 30_000)

@@ -14,14 +14,11 @@ from tests.core.wire.samples import body
 from tests.fuzz.targets.notes import vectors_of
 
 CODEC = Codec(COMMAND_MESSAGES)
+_SUBJECTS = ("adjustments", "commits", "drills", "grades", "inheritance", "last_copies", "packs", "visits", "way_back")
 
 
 def all_of(kind):
-    return [
-        vector
-        for name in ("adjustments", "drills", "grades", "inheritance", "last_copies", "packs", "visits", "way_back")
-        for vector in vectors_of(name)[kind]
-    ]
+    return [vector for name in _SUBJECTS for vector in vectors_of(name)[kind]]
 
 
 @pytest.mark.parametrize("vector", all_of("messages"), ids=lambda vector: vector["kind"])

@@ -17,10 +17,10 @@ NODE: Final[tuple[Mutant, ...]] = (
         Edit(
             "node/peer_handlers.py",
             """
-        held = await self._held(session, asked)
+            held = await self._held(session, asked)
 """,
             """
-        held = set(asked)
+            held = set(asked)
 """,
         ),
     ),
@@ -33,12 +33,19 @@ NODE: Final[tuple[Mutant, ...]] = (
             await self._guests.claim(part)
         except NoSpaceError as refusal:
             await self._allowance.claim(part, refusal)
-        held = await self._held(session, asked)
 """,
             """
         except NoSpaceError as refusal:
             await self._allowance.claim(part, refusal)
-        held = set(asked) - set(await self._store.missing(asked))
+""",
+        ),
+        Edit(
+            "node/peer_handlers.py",
+            """
+            held = await self._held(session, asked)
+""",
+            """
+            held = set(asked) - set(await self._store.missing(asked))
 """,
         ),
     ),

@@ -16,7 +16,9 @@ from capsa.core.catalog.pages import NewPage
 from capsa.core.claims import PART_BLOCKS_MAX, RELEASE_CLAIMS_MAX, ClaimItem, make_part, make_release
 from capsa.core.control.claims import Adopt
 from capsa.core.control.commands import (
+    BlocksCommitted,
     Commit,
+    CommitBlocks,
     Committed,
     Done,
     EndClaims,
@@ -33,7 +35,7 @@ from capsa.core.files.tree import SealedPage
 from capsa.core.ids import BlockId, ClaimId, NetworkId, NodeId
 from capsa.core.keys import SigningKey
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
-from capsa.errors import CapsaError
+from capsa.errors import CapsaError, UnknownKindError
 from capsa.suppression import suppress_and_log
 
 SizedBlocks: TypeAlias = Sequence[tuple[BlockId, int]]
@@ -113,13 +115,37 @@ class Signer:
 
         If `wait` is false, the node makes the remote copies in the background.
         """
-        parts = self.committing(wait=wait)
-        for claim in claims:
-            for blocks in batched(claim.unsigned, PART_BLOCKS_MAX):
-                await parts.add(claim, blocks)
-        await parts.finish()
-        for claim in claims:
-            claim.unsigned = []
+        await _sign_remaining(self.committing(wait=wait), claims)
+
+    async def commit_with_blocks(self, claims: Sequence[OpenClaim], blocks: Iterable[Block]) -> set[BlockId] | None:
+        """Store and finish claims in one request, and return the ids of the blocks that were new to the node.
+
+        Returns None, and does nothing, unless `blocks` has all their unsigned blocks, and these fit into one request.
+        """
+        data = {block.id: block.data for block in blocks}
+        sized = [one for claim in claims for one in claim.unsigned]
+        is_small = len(sized) <= PART_BLOCKS_MAX and sum(dict(sized).values()) <= PAYLOAD_SIZE_MAX
+        if not is_small or any(block not in data for block, _ in sized):
+            return None
+        new = set[BlockId]()
+
+        async def commit(number: int, items: Sequence[ClaimItem], _: Sequence[int]) -> Sequence[int]:
+            part = make_part(self._key, self._network, self._home, number, items)
+            ids = list(part.sizes)
+
+            async def request() -> BlocksCommitted:
+                reply = await self._link.ask(CommitBlocks(part.signed), BlocksCommitted, [data[one] for one in ids])
+                new.update(ids[index] for index in reply.new)
+                return reply
+
+            return (await self._link.outages.repeat(request, lambda reply: _lacks_holder(items, reply.durable))).durable
+
+        try:
+            await _sign_remaining(PartBuilder(commit), claims)
+        except UnknownKindError:
+            # A running node of an older release does not know this request.
+            return None
+        return new
 
     async def commit_leads_first(self, claims: Sequence[OpenClaim], *, wait: bool) -> None:
         """Sign and commit claims (pins) on shared packs, in a way that avoids duplicate uploads by capsa 0.2.0.
@@ -140,7 +166,7 @@ class Signer:
         part = make_part(self._key, self._network, self._home, number, items)
 
         def lacks_holder(reply: Committed) -> bool:
-            return wait and any(item.copies and count <= 1 for item, count in zip(items, reply.durable, strict=False))
+            return wait and _lacks_holder(items, reply.durable)
 
         request = partial(self._link.ask, Commit(part.signed, wait), Committed)
         return (await self._link.outages.repeat(request, lacks_holder)).durable
@@ -221,6 +247,20 @@ class PartBuilder:
             claim.parts = number + 1
         for claim, durable in zip(items, await self._sign(number, [*items.values()], elsewhere), strict=True):
             claim.durable = min(claim.durable, durable)
+
+
+async def _sign_remaining(parts: PartBuilder, claims: Sequence[OpenClaim]) -> None:
+    for claim in claims:
+        for blocks in batched(claim.unsigned, PART_BLOCKS_MAX):
+            await parts.add(claim, blocks)
+    await parts.finish()
+    for claim in claims:
+        claim.unsigned = []
+
+
+def _lacks_holder(items: Sequence[ClaimItem], durable: Sequence[int]) -> bool:
+    """Whether any claim that wants remote copies has got none, given the number of copies of each."""
+    return any(item.copies and count <= 1 for item, count in zip(items, durable, strict=False))
 
 
 async def store_small_blocks(

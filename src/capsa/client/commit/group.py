@@ -31,7 +31,8 @@ class _UnclaimedVersions:
         Raises `_SendSeparatelyError` if space is lacking, or if anything gets too few copies.
         """
         try:
-            await self.claim(blocks, claims)
+            if not await self._claim_in_one_request(blocks, claims):
+                await self.claim(blocks, claims)
         except NoSpaceError:
             raise _SendSeparatelyError("") from None
         if not all(claim.is_complete for claim in (*claims, *(one.claim for one in self.arrivals))):
@@ -49,6 +50,15 @@ class _UnclaimedVersions:
             for copies in sorted({one.entry.copies for one in self.arrivals}):
                 group.create_task(self._keep([one for one in self.arrivals if one.entry.copies == copies], blocks))
         await self._recorder.signer.commit_all([*(one.claim for one in self.arrivals), *claims])
+
+    async def _claim_in_one_request(self, blocks: Sequence[Block], claims: Sequence[OpenClaim]) -> bool:
+        """Do as `claim`, with the blocks in the request that commits their claims; return whether that was possible."""
+        await self._note([one for one in self.arrivals if not one.is_open])
+        unsent = [*(one.root for one in self.arrivals if one.root), *blocks]
+        new = await self._recorder.signer.commit_with_blocks([*(one.claim for one in self.arrivals), *claims], unsent)
+        for one in self.arrivals:
+            one.new_bytes += len(one.root.data) if new and one.root and one.root.id in new else 0
+        return new is not None
 
     async def _note(self, arrivals: Sequence[NewVersion]) -> None:
         for one in arrivals:

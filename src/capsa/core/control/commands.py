@@ -259,6 +259,26 @@ class Committed(Message, frozen=True, array_like=True):
     durable: Counts
 
 
+class CommitBlocks(Message, frozen=True, array_like=True):
+    """Do the work of `StoreBlocks` and `Commit` in one request. The reply is `BlocksCommitted`.
+
+    The payload has each block of the claim part `part` once, in the part's order.
+    """
+
+    code = 380
+    part: Blob
+
+
+class BlocksCommitted(Message, frozen=True, array_like=True):
+    """The reply to `CommitBlocks`."""
+
+    code = 381
+    durable: Counts
+    """For each claim in the part, its number of durable copies, as in `Committed`."""
+    new: Indexes
+    """The positions in the payload of the blocks that the local store did not have before."""
+
+
 class Stage(Message, frozen=True, array_like=True):
     """Make sure that another node has each of these blocks, before they are claimed. The reply is `Staged`.
 
@@ -653,6 +673,7 @@ _REPLIES: Replies = {
     Offer: Wanted,
     StoreBlocks: Kept,
     Commit: Committed,
+    CommitBlocks: BlocksCommitted,
     Stage: Staged,
     ForgetPuts: Done,
     StalePuts: PutsStale,

@@ -18,6 +18,8 @@ _FAST_PERIODS: Final = 8
 """How many times longer a measurement is on a fast connection, so that one disk stall does not make it look slow."""
 MEASUREMENT_LIFETIME_SECONDS: Final = 600.0
 """How long a measurement of the upload speed stays valid."""
+_BRIEF_SECONDS: Final = 0.05
+"""The duration of a direct upload below which forwarding saves less time than its additional requests take."""
 
 
 class Period(Struct, eq=False):
@@ -52,6 +54,10 @@ class Uplink:
     def is_known(self, now: float) -> bool:
         """Whether the speed of uploading directly to every holder was measured recently."""
         return self._lasting(False, now) is not None
+
+    def favours_direct(self, size: int, now: float) -> bool:
+        """Whether `size` bytes are best uploaded to each holder: forwarding is off, or would save little time."""
+        return not self.passes_on or size <= _BRIEF_SECONDS * (self._lasting(False, now) or 0.0)
 
     def begin(self, now: float) -> Period:
         """Record the start of an upload. Return the current measurement, which must be passed to `end`."""

@@ -77,6 +77,8 @@ class GossipList:
     @cached_property
     def shards(self) -> int:
         """Return the number of shards that is needed so that the ids in each shard fit into one message."""
+        if max(len(self.names), len(self.records), len(self.heads)) <= LIST_MAX:
+            return 1
         by_kind = (self.names, [record.node for record in self.records], [head.digest for head in self.heads])
         counts = [Counter(int.from_bytes(name[:2], "big") for name in names) for names in by_kind]
         shards = 1

@@ -66,6 +66,9 @@ DISK_CHECKS: Final = "disk-checks"
 QUORUM: Final = "quorum"
 """The feature flag of nodes that exchange catalog heads for a quorum (`capsa.core.gossip.quorum`)."""
 
+CLAIM_BLOCKS: Final = "claim-blocks"
+"""The feature flag of nodes that accept blocks in the payload of a `Claim`."""
+
 NEEDS_QUORUM: Final = "needs-quorum"
 """The feature flag of nodes with the setting `consistency = "quorum"`. It is not in `ABILITIES`."""
 
@@ -81,6 +84,7 @@ ABILITIES: Final = (
     LARGE_RECORDS,
     DISK_CHECKS,
     QUORUM,
+    CLAIM_BLOCKS,
 )
 """The feature flags that every node of this release announces in its handshake."""
 

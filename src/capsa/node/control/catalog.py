@@ -26,7 +26,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.members.node_lists import name_nodes
 from capsa.node.peer_stack import PeerStack
-from capsa.node.state.claims import PageChange
+from capsa.node.state.claims import PageChange, PageStatus
 from capsa.node.targets.keeper import TargetKeeper
 from capsa.node.targets.writes import NoTargetError
 from capsa.runtime import flat_task_group
@@ -143,9 +143,12 @@ class CatalogHandlers(Component):
         floor, key = self._members.floor(device), _SEQUENCE
         if device != self._config.node:
             floor, key = max(floor, first_number(device)), f"{_SEQUENCE} {device.hex()}"
-        sequence = await self._on_disk(self._state.next_number, key, floor)
         own = [head.digest for head, _ in self._members.own_newest() if head.device == device]
-        pages = await self._on_disk(self._state.claims.check_pages, own[0] if own else b"")
+
+        def prepare() -> tuple[int, PageStatus]:
+            return self._state.next_number(key, floor), self._state.claims.check_pages(own[0] if own else b"")
+
+        sequence, pages = await self._on_disk(self._state.database.write, prepare)
         return c.HeadLockTaken(
             sequence,
             tuple(head.signed for head in heads),

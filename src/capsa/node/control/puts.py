@@ -8,6 +8,7 @@ from functools import partial
 
 from capsa.advice import advise
 from capsa.core.batches import BATCH_MAX, MEASURED_SECONDS, BlockBatch, batch_size_for_rate, unpack
+from capsa.core.claims import ClaimPart
 from capsa.core.control import commands as c
 from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.copies.redundancy import CopyStatus
@@ -62,6 +63,7 @@ class PutHandlers(Component):
             c.StoreBlocks: self._store_blocks,
             c.Stage: self._stage,
             c.Commit: self._commit,
+            c.CommitBlocks: self._commit_blocks,
             c.OpenPuts: self._open_puts,
             c.ForgetPuts: self._forget_puts,
             c.StalePuts: self._stale_puts,
@@ -89,7 +91,9 @@ class PutHandlers(Component):
         wanted = tuple(index for index, block in enumerate(message.ids) if block not in kept)
         return c.Wanted(wanted, self._batch_length() if wanted else BATCH_MAX), ()
 
-    async def _store_blocks(self, session: Session, message: c.StoreBlocks, payload: memoryview) -> Answer:
+    async def _store_blocks(
+        self, session: Session, message: c.StoreBlocks, payload: memoryview
+    ) -> tuple[c.Kept, tuple[()]]:
         blocks = unpack(message.ids, message.sizes, payload)
         missing = self._arrivals.new(await self._store.missing([block for block, _ in blocks]))
         missing -= await self._offloader.blocks_without_local_copy(sorted(missing))
@@ -184,17 +188,13 @@ class PutHandlers(Component):
         return answers
 
     async def _commit(self, session: Session, message: c.Commit, payload: memoryview) -> Answer:
-        part = self._storage.parse_part(message.part)
-        if part.owner != self._config.owner:
-            raise RefusedError("This node stores only claims of its own owner.")
+        part = self._parse_own_part(message.part)
         if self._targets is not None:
             await self._targets.stream.settle(part)
         missing = await self._store.missing(list(part.sizes))
         if missing and not await self._offloader.complete(part, missing):
             raise ChangedError(f"{len(missing)} blocks of this claim did not reach the node.", "Put the file again.")
-        if self._targets is not None:
-            await self._targets.borrowed.keep_local_copies(part.ids)
-        await self._store.claim(part)
+        await self._store_part(part)
         # Check again, because nothing protected the blocks from garbage collection until the claim was stored.
         if await self._store.missing(list(part.sizes)):
             raise ChangedError("Blocks of this claim were deleted while it was signed.", "Put the file again.")
@@ -205,6 +205,30 @@ class PutHandlers(Component):
             await self._gossiper.catch_up()
         replicate = self._replicator.replicate if message.wait else self._replicator.replicate_later
         return c.Committed(tuple(await replicate(part))), ()
+
+    async def _commit_blocks(self, session: Session, message: c.CommitBlocks, payload: memoryview) -> Answer:
+        part = self._parse_own_part(message.part)
+        first, ids, sizes = part.items[0], tuple(part.sizes), tuple(part.sizes.values())
+        is_direct = self._sender.uplink.favours_direct(len(payload), loop_time())
+        # The blocks are synced before the claim part, which must never list blocks that a power failure has torn.
+        request = c.StoreBlocks(first.claim, first.copies, ids, sizes, spread=not is_direct)
+        kept, _ = await self._store_blocks(session, request, payload)
+        await self._store_part(part)
+        await self._gossiper.catch_up()
+        blocks = unpack(ids, sizes, payload)
+        unsent = dict(blocks[index] for index in kept.new) if is_direct else {}
+        return c.BlocksCommitted(tuple(await self._replicator.replicate(part, unsent=unsent)), kept.new), ()
+
+    def _parse_own_part(self, signed: bytes) -> ClaimPart:
+        part = self._storage.parse_part(signed)
+        if part.owner != self._config.owner:
+            raise RefusedError("This node stores only claims of its own owner.")
+        return part
+
+    async def _store_part(self, part: ClaimPart) -> None:
+        if self._targets is not None:
+            await self._targets.borrowed.keep_local_copies(part.ids)
+        await self._store.claim(part)
 
     async def _open_puts(self, session: Session, message: c.OpenPuts, payload: memoryview) -> Answer:
         now = self._clock.now()

@@ -64,6 +64,7 @@ _FOR_PUTS: Final = {
     c.StoreBlocks,
     c.Stage,
     c.Commit,
+    c.CommitBlocks,
     c.OpenPuts,
     c.ForgetPuts,
     c.StalePuts,

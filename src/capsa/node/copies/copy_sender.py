@@ -9,15 +9,17 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import defaultdict, deque
-from collections.abc import Container, Iterable, Mapping, Sequence, Set
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence, Set
+from contextlib import contextmanager
 from typing import Final
 from weakref import WeakValueDictionary
 
-from capsa.core.batches import batched
+from capsa.core.batches import BlockBatch, batched
 from capsa.core.claims import ClaimPart, check_receipt
 from capsa.core.copies.holder_status import bits_of
 from capsa.core.copies.plan import Need, Plan, plan
-from capsa.core.ids import BlockId, NodeId, OwnerId
+from capsa.core.ids import BlockId, Buffer, NodeId, OwnerId
+from capsa.core.members.features import CLAIM_BLOCKS
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX, Claim, Claimed, GetPart
 from capsa.errors import CapsaError, NoSpaceError, NotFoundError, ProtocolError, RefusedError
 from capsa.net.session import Session
@@ -28,8 +30,9 @@ from capsa.node.blocks.transfers import TransferTotals
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.survey import NONCE_SIZE
 from capsa.node.peers.disks import PassedOverError
-from capsa.node.peers.links import Links
+from capsa.node.peers.links import Links, supports
 from capsa.node.state.copies import HeldBlocks
+from capsa.runtime import loop_time
 
 _log = logging.getLogger(__name__)
 _WINDOW_SECONDS: Final = 300.0
@@ -58,8 +61,13 @@ class Delivery:
         progress: CopyProgress | None = None,
         is_requested: bool = False,
         is_for_write: bool = False,
+        unsent: Mapping[BlockId, Buffer] | None = None,
     ) -> None:
         self.part = part
+        self.unsent = unsent or {}
+        """The blocks that no other node had at the start, which are therefore sent without asking for them first."""
+        self.unasked_size = 0
+        """The bytes of the blocks in `unsent` that nodes have taken, counting all copies."""
         self.is_requested = is_requested
         """Whether a command is waiting for these copies, in which case they are sent even during an automatic pause."""
         self.is_for_write = is_for_write
@@ -183,10 +191,24 @@ class CopySender(Component):
                 self._blocks.record_failure(node, error, pages=delivery.part.is_of_pages)
 
         planned = plan(needs, takers, hand_off=True)
-        async with asyncio.TaskGroup() as group:
-            for node, indexes in planned.items():
-                group.create_task(deliver(node, sorted([index for first in indexes for index in alike[first]])))
+        with self._measuring_uplink(delivery):
+            async with asyncio.TaskGroup() as group:
+                for node, indexes in planned.items():
+                    group.create_task(deliver(node, sorted([index for first in indexes for index in alike[first]])))
         return planned
+
+    @contextmanager
+    def _measuring_uplink(self, delivery: Delivery) -> Iterator[None]:
+        """Count the blocks that travel with their claim part as direct uploads, so that a slow uplink is noticed."""
+        uplink, copies = self._blocks.uplink, delivery.part.items[0].copies
+        if not delivery.unsent or copies < 2 or uplink.passes_on:
+            yield
+            return
+        period, size_before = uplink.begin(loop_time()), delivery.unasked_size
+        try:
+            yield
+        finally:
+            uplink.end(period, loop_time(), (delivery.unasked_size - size_before) // copies)
 
     # --- to one node
 
@@ -200,8 +222,9 @@ class CopySender(Component):
         """
         part, unread = delivery.part, dict[BlockId, CapsaError]()
 
-        async def ask(session: Session, some: Sequence[int]) -> list[int]:
-            held, lacking = await self._get_receipt(session, part, some)
+        async def ask(session: Session, some: Sequence[int], unsent: BlockBatch = ()) -> list[int]:
+            held, lacking = await self._get_receipt(session, part, some, unsent)
+            delivery.unasked_size += sum(len(data) for _, data in unsent)
             delivery.asked[node] |= bits_of(indexes)
             delivery.held[node] |= bits_of(held)
             if as_home:
@@ -210,7 +233,7 @@ class CopySender(Component):
 
         try:
             session = await self._links.session(node)
-            if not (lacking := await ask(session, indexes)):
+            if not (lacking := await ask(session, indexes, self._unsent_for(delivery, node, indexes))):
                 return None
             if (as_home or part.home == self._config.node) and node in self._blocks.refusing(pages=part.is_of_pages):
                 raise NoSpaceError("This node had no space for this computer's blocks.")
@@ -230,6 +253,13 @@ class CopySender(Component):
         else:
             delivery.size += size
         return None
+
+    def _unsent_for(self, delivery: Delivery, node: NodeId, indexes: Sequence[int]) -> BlockBatch:
+        """Return the blocks at `indexes` to upload to a node without asking: none if it is expected to refuse them."""
+        if not delivery.unsent or node in self._blocks.refusing():
+            return ()
+        blocks = dict.fromkeys(delivery.part.ids[index] for index in indexes)
+        return [(block, delivery.unsent[block]) for block in blocks if block in delivery.unsent]
 
     async def _transfer(
         self,
@@ -269,14 +299,22 @@ class CopySender(Component):
         return sent
 
     async def _get_receipt(
-        self, session: Session, part: ClaimPart, indexes: Sequence[int]
+        self, session: Session, part: ClaimPart, indexes: Sequence[int], unsent: BlockBatch = ()
     ) -> tuple[list[int], list[int]]:
         """Ask a node for a signed confirmation that it stores some blocks, and verify the confirmation.
 
         `indexes` are positions in the signed block list `part`. Returns those that the node holds, and those it lacks.
+        `unsent` has blocks at these positions that are uploaded first, if possible in the same request.
         """
         nonce = self._entropy.take(NONCE_SIZE)
-        reply = await session.call(Claim(part.signed, tuple(indexes), nonce), timeout=self._timing.transfer)
+        request, timeout = Claim(part.signed, tuple(indexes), nonce), self._timing.transfer
+        if unsent and supports(session, CLAIM_BLOCKS) and len(unsent) == len({part.ids[index] for index in indexes}):
+            with self._transfers.copying(session.peer.node, unsent):
+                reply = await session.call(request, [data for _, data in unsent], timeout=timeout, while_moving=True)
+        else:
+            if unsent:
+                await self._blocks.send(session, part.items[0].claim, unsent)
+            reply = await session.call(request, timeout=timeout)
         if not isinstance(reply.body, Claimed):
             raise ProtocolError("A node answered a claim with something else.")
         missing = set(reply.body.missing)

@@ -1,8 +1,8 @@
 """Replicate this node's own blocks: when a claim part is signed, and whenever it becomes under-replicated.
 
-Most blocks reach their holders before the claim part does (`capsa.node.blocks.arrivals`). `replicate` collects the
-receipts, and uploads any blocks that a holder lacks. `run` retries the under-replicated claim parts in `state.db`,
-and those whose copies are in too few zones (`capsa.node.copies.zones`).
+Most blocks reach their holders before the claim part does (`capsa.node.blocks.arrivals`), and those of a small commit
+together with it. `replicate` collects the receipts, and uploads any blocks that a holder lacks. `run` retries the
+under-replicated claim parts in `state.db`, and those whose copies are in too few zones (`capsa.node.copies.zones`).
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from capsa.core.control.claims import BATCH_SIZE
 from capsa.core.copies.holder_status import HolderStatus, bits_of, counting_holders
 from capsa.core.copies.plan import Need, full_nodes_last, group_alike, holders_first, missing_size
 from capsa.core.copies.redundancy import CopyStatus, Redundancy
-from capsa.core.ids import BlockId, ClaimId, NodeId
+from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.errors import (
     IntegrityError,
@@ -199,11 +199,14 @@ class Replicator(Component):
 
     # --- when a part is signed
 
-    async def replicate(self, part: ClaimPart, elsewhere: Collection[ClaimId] = ()) -> list[int]:
+    async def replicate(
+        self, part: ClaimPart, elsewhere: Collection[ClaimId] = (), *, unsent: Mapping[BlockId, Buffer] | None = None
+    ) -> list[int]:
         """Copy a locally stored, signed list of blocks and these blocks to other nodes, and collect their receipts.
 
         Returns each claim's number of durable copies, including the local one. `run` later makes any missing copies.
         The claims in `elsewhere` are offloaded from the start, so their blocks need not be stored locally.
+        `unsent` has blocks that no other node has yet. They are sent together with the list.
         """
         # Without other nodes, the claims are only recorded, and each has just its local copy.
         if not (self._members.others() or elsewhere):
@@ -215,7 +218,8 @@ class Replicator(Component):
             await self._arrivals.wait(part.ids)
             await self._on_disk(self._offloaded.expect, part, elsewhere, self._liveness.holders())
             self._asked[part.digest] = set()
-            copies = await self._replicate(part, {item.claim for item in part.items}, {}, elsewhere, is_for_write=True)
+            claims = {item.claim for item in part.items}
+            copies = await self._replicate(part, claims, {}, elsewhere, is_for_write=True, unsent=unsent)
             return [copies[item.claim].durable for item in part.items]
         finally:
             self._replicating.discard(part.digest)
@@ -256,6 +260,7 @@ class Replicator(Component):
         *,
         is_for_write: bool = False,
         receivers: Container[NodeId] | None = None,
+        unsent: Mapping[BlockId, Buffer] | None = None,
     ) -> dict[ClaimId, CopyStatus]:
         """Upload the blocks that `part` lists for these claims to other nodes, and record their receipts.
 
@@ -275,6 +280,7 @@ class Replicator(Component):
             progress=None if digest in self._replicating else self.progress,
             is_requested=digest in self._replicating or digest in self._urgent,
             is_for_write=is_for_write,
+            unsent=unsent,
         )
         try:
             asked = await self._collect_receipts(delivery, claims, counting, offloaded, receivers)

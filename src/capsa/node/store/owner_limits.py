@@ -208,6 +208,10 @@ class OwnerLimits(Component):
             # Some blocks may not have arrived, so the estimate is dropped, and the usage is measured next time.
             self._sizes.pop(owner, None)
 
+    async def has_room(self, owner: OwnerId, size: int) -> bool:
+        """Whether `size` more bytes fit in an owner's quota. This node's own owner has no quota."""
+        return owner == self._config.owner or await self._has_room(owner, size)
+
     async def check_claim(self, part: ClaimPart, asked: Collection[BlockId]) -> None:
         """Raise `NoSpaceError` if accepting a claim part would exceed its owner's quota.
 

@@ -16,7 +16,9 @@ from capsa.core.catalog.heads import Head
 from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.control.claims import BATCH_SIZE, Adopt
 from capsa.core.control.commands import (
+    BlocksCommitted,
     Commit,
+    CommitBlocks,
     Committed,
     Done,
     EndClaims,
@@ -146,6 +148,8 @@ class Promises:
         """
         if isinstance(message, StoreBlocks):
             self._given[home].update(map(BlockId, message.ids))
+        elif isinstance(message, CommitBlocks):
+            self._given[home].update(ClaimPart.parse(message.part, self._network).ids)
         elif isinstance(message, EndClaims):
             self._release(message.release)
         elif isinstance(message, PublishHead):
@@ -161,7 +165,7 @@ class Promises:
     def answered(self, home: str, message: Message, answer: Message) -> None:
         """Observe a node's answer to a command, and check the copies and catalog heads that it reports."""
         match message, answer:
-            case Commit() | Adopt(), Committed():
+            case Commit() | CommitBlocks() | Adopt(), Committed() | BlocksCommitted():
                 if isinstance(message, Adopt):
                     self.batches |= {
                         item.claim[:BATCH_SIZE] for item in ClaimPart.parse(message.part, self._network).items
