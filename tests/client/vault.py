@@ -62,6 +62,9 @@ class Vault:
     async def fetch_several(self, blocks: Sequence[BlockId], /) -> dict[BlockId, memoryview]:
         return {block: memoryview(self.blocks[block]) for block in blocks if block in self.near}
 
+    async def fetch_run(self, sizes, /) -> dict[BlockId, memoryview]:
+        return await self.fetch_several(list(sizes))
+
     def file(self, path: str, data: bytes, *, mode: int = 0o644, mtime_ns: int = MTIME_NS) -> VersionEntry:
         metadata = Metadata("name", "text/plain", mtime_ns, mode)
         if len(data) <= SMALL.inline_max:

@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from capsa.platform import durable_files
+from capsa.platform.direct_io.transfers import UncachedReader
 from capsa.platform.durable_files import LARGE, read_at, read_into, remove_file, replace_file, write_at
 from capsa.platform.files import open_file
 
@@ -65,7 +66,7 @@ def test_cache_hints_do_not_change_the_content(descriptor):
     write_at(descriptor, 0, [data])
     durable_files.sync_file(descriptor)
     durable_files.drop_cached_range(descriptor, 0, LARGE)
-    assert durable_files.UncachedReader().read(descriptor, 9, LARGE) in (b"", data[9:])
+    assert UncachedReader().read(descriptor, 9, LARGE) in (b"", data[9:])
     assert read_at(descriptor, 0, len(data)) == data
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Final, TypeVar
 
@@ -119,7 +119,24 @@ class ControlClient:
 
     async def fetch_several(self, blocks: Sequence[BlockId]) -> dict[BlockId, memoryview]:
         """Fetch small blocks in one request; return those that are available, verified, and fit into the reply."""
-        reply, payload, _ = await self.call(FetchSeveral(tuple(blocks)), GotSeveral)
+        return await self._fetch_several(FetchSeveral(tuple(blocks)))
+
+    async def fetch_run(self, sizes: Mapping[BlockId, int], /) -> dict[BlockId, memoryview]:
+        """Fetch a run of a large file's blocks in one request; return those that are available at once, verified."""
+        request = FetchSeveral(tuple(sizes), tuple(sizes.values()))
+        if self.shortcut is None or self._session is None or self._session.closed:
+            return await self._fetch_several(request)
+        # `call` would have to join the blocks, which copies them.
+        try:
+            with self.waits.watching():
+                reply, blocks = await self.shortcut(self._session, request, memoryview(b""))
+        except LostConnectionError:
+            return {}
+        assert isinstance(reply, GotSeveral)
+        return {BlockId(block): memoryview(data) for block, data in zip(reply.ids, blocks, strict=True)}
+
+    async def _fetch_several(self, request: FetchSeveral) -> dict[BlockId, memoryview]:
+        reply, payload, _ = await self.call(request, GotSeveral)
         return dict(unpack(reply.ids, reply.sizes, payload)) if reply.ids else {}
 
     async def call(

@@ -344,22 +344,26 @@ class Released(Message, frozen=True, array_like=True):
 # --- get
 
 
-class Get(Message, frozen=True, array_like=True):
+class Get(Message, frozen=True, array_like=True, omit_defaults=True):
     """Request one block. The reply is `Got` with the block as its payload, or a `not_found` failure."""
 
     code = 30
     id: Id
+    unverified: bool = False
+    """Whether the holder may skip hashing the block. If it is wrong, the reader asks again without this flag."""
 
 
 class Got(Message, frozen=True, array_like=True):
     code = 31
 
 
-class GetSeveral(Message, frozen=True, array_like=True):
-    """Request several small blocks at once. The reply is `GotSeveral`."""
+class GetSeveral(Message, frozen=True, array_like=True, omit_defaults=True):
+    """Request several small blocks, or a run of a large file's blocks, at once. The reply is `GotSeveral`."""
 
     code = 34
     ids: Ids
+    unverified: bool = False
+    """As in `Get`. It is set only for runs."""
 
 
 class GotSeveral(Message, frozen=True, array_like=True):

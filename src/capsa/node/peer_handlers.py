@@ -385,12 +385,17 @@ class PeerHandlers(Component):
         return Released(), ()
 
     async def _get(self, session: Session, message: Get, payload: memoryview) -> Answer:
-        block = await self._store.get(BlockId(message.id))
+        read = self._storage.read_unverified if message.unverified else self._store.get
+        block = await read(BlockId(message.id))
         self._transfers.served(session.peer.node, len(block))
         return Got(), (block,)
 
     async def _get_several(self, session: Session, message: GetSeveral, payload: memoryview) -> Answer:
-        found = await self._store.get_several([BlockId(block) for block in message.ids], PAYLOAD_SIZE_MAX)
+        blocks = [BlockId(block) for block in message.ids]
+        if message.unverified:
+            found = await self._storage.read_run(blocks, verify=False)
+        else:
+            found = await self._store.get_several(blocks, PAYLOAD_SIZE_MAX)
         self._transfers.served(session.peer.node, sum(map(len, found.values())))
         return several(found)
 

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING, Final
 
 from capsa.core.claims import ClaimPart
-from capsa.core.ids import Buffer, NodeId
+from capsa.core.ids import BlockId, Buffer, NodeId
 from capsa.core.members.choices import CopyRule
 from capsa.core.members.roster import Roster
+from capsa.core.messages import PAYLOAD_SIZE_MAX
 from capsa.core.signatures import decode_signed
 from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError
 from capsa.node.settings import NodeConfig
@@ -144,6 +145,22 @@ class Storage:
             await storage.guests.close()
             await storage.tier.places.close()
             await workers.run(Lane.DISK, storage._close)
+
+    async def read_unverified(self, block: BlockId) -> Buffer:
+        """Return a block without hashing it, for a reader who does that. Raises the errors of `BlockStore.get`."""
+        with suppress(IntegrityError):
+            return await self.tier.get(block)
+        # Only a verified read quarantines a block that cannot be read.
+        return await self.records.get(block)
+
+    async def read_run(self, blocks: Sequence[BlockId], *, verify: bool) -> dict[BlockId, Buffer]:
+        """Return those of a large file's blocks that are on the local disk, as far as they fit into one message.
+
+        A store in a bucket gives none, because it reads ahead only for blocks that are requested one by one.
+        """
+        if self.bucket is not None or not blocks:
+            return {}
+        return await (self.records if verify else self.tier).get_several(blocks, PAYLOAD_SIZE_MAX)
 
     def resize(self, capacity: int) -> None:
         """Change the capacity. What is stored beyond it stays."""

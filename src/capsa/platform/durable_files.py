@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import errno
-import mmap
 import os
 import re
 import stat
 import struct
 import sys
-from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -51,8 +49,6 @@ _FSTORE: Final = struct.Struct("@Iiqqq")
 _NO_FULL_SYNC: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY, errno.ENOSYS)
 _CACHE_UNIT_SIZE: Final = 2 * 1024 * 1024
 """The largest unit in which Linux caches a file. A unit is only evicted if the given range covers all of it."""
-_DIRECT: Final[int] = getattr(os, "O_DIRECT", 0)
-_DIRECT_BUFFER_SIZE: Final = 2 * 1024 * 1024
 
 
 def read_at(descriptor: int, offset: int, size: int) -> bytes:
@@ -332,57 +328,6 @@ def remove_file(path: Path, *, missing_ok: bool = False) -> None:
     except FileNotFoundError:
         if not missing_ok:
             raise
-
-
-class UncachedReader:
-    """A thread-safe reader for large blocks that bypasses the page cache (O_DIRECT on Linux).
-
-    Such blocks are seldom read twice. A cached read would allocate new pages, evict other programs' data, and read
-    ahead into blocks that are requested from other holders. That costs three times the CPU time.
-    """
-
-    def __init__(self) -> None:
-        self._spare: deque[memoryview] = deque()
-        self._works = bool(_DIRECT)
-
-    def read(self, descriptor: int, offset: int, size: int) -> bytes:
-        """Read up to `size` bytes at `offset`; return no bytes if a direct read fails or is not worthwhile.
-
-        Raises nothing: reading as usual shows whether the disk fails. No other thread may use the descriptor.
-        """
-        before = offset % _PAGE_SIZE
-        aligned = -(-(before + size) // _PAGE_SIZE) * _PAGE_SIZE
-        if not self._works or size < LARGE or aligned > _DIRECT_BUFFER_SIZE:
-            return b""
-        try:
-            buffer = self._take_buffer()
-            count = _read_direct(descriptor, buffer[:aligned], offset - before)
-        except OSError as error:
-            # EINVAL means that the file system does not support direct reads, so they are not tried again.
-            self._works = error.errno != errno.EINVAL
-            return b""
-        data = bytes(buffer[before : min(count, before + size)])
-        self._spare.append(buffer)
-        return data
-
-    def _take_buffer(self) -> memoryview:
-        try:
-            return self._spare.pop()
-        except IndexError:
-            # The mapping must be shared (the default): a direct read into private memory is not safe during a fork.
-            return memoryview(mmap.mmap(-1, _DIRECT_BUFFER_SIZE))
-
-
-def _read_direct(descriptor: int, buffer: memoryview, offset: int) -> int:
-    if sys.platform == "win32":
-        raise OSError(errno.EINVAL, "An open file cannot be switched to direct reads")
-    else:
-        flags = fcntl.fcntl(descriptor, fcntl.F_GETFL)
-        fcntl.fcntl(descriptor, fcntl.F_SETFL, flags | _DIRECT)
-        try:
-            return os.preadv(descriptor, [buffer], offset)
-        finally:
-            fcntl.fcntl(descriptor, fcntl.F_SETFL, flags)
 
 
 if sys.platform != "win32":

@@ -20,8 +20,8 @@ from msgspec import Struct
 
 from capsa.core.ids import Buffer
 from capsa.errors import DiskError
+from capsa.platform.direct_io.transfers import UncachedReader
 from capsa.platform.durable_files import (
-    UncachedReader,
     allocate,
     drop_cached_range,
     read_at,
@@ -86,7 +86,7 @@ class ReadableFile(Protocol):
 class DiskFile(ReadableFile, Protocol):
     """A file that is open for reading and writing. Only one worker thread may use it."""
 
-    def read_once(self, offset: int, size: int) -> bytes:
+    def read_once(self, offset: int, size: int) -> Buffer:
         """Read synced bytes that will not be needed again soon, bypassing the system's page cache if possible."""
         ...
 
@@ -203,7 +203,7 @@ class SystemFile:
     def read(self, offset: int, size: int) -> bytes:
         return read_at(self._descriptor, offset, size)
 
-    def read_once(self, offset: int, size: int) -> bytes:
+    def read_once(self, offset: int, size: int) -> Buffer:
         # Data that is read a second time is worth caching after all.
         if offset in self._read_lately:
             return self.read(offset, size)

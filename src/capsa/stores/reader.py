@@ -55,7 +55,7 @@ class SegmentReader:
             file.close()
         self._files.clear()
 
-    def block(self, block: BlockId) -> bytes:
+    def block(self, block: BlockId) -> Buffer:
         """Return a block's bytes without verifying them. Raises `NotFoundError`, or `IntegrityError` if unreadable."""
         place, file = self._find(partial(self._place_of, block))
         return _read(file, place, 0, place.length)
@@ -66,7 +66,7 @@ class SegmentReader:
         A block that compaction has just moved may be skipped, too. The method `block` finds it.
         """
 
-        def read() -> Iterator[tuple[BlockId, bytes]]:
+        def read() -> Iterator[tuple[BlockId, Buffer]]:
             places = self.index.places(blocks)
             for block in blocks:
                 if (place := places.get(block)) is not None:
@@ -79,12 +79,12 @@ class SegmentReader:
         """Return up to `size` bytes of a block, from `offset` modulo its length, and the block's length."""
         place, file = self._find(partial(self._place_of, block))
         start = offset % place.length if place.length else 0
-        return _read(file, place, start, min(size, place.length - start)), place.length
+        return bytes(_read(file, place, start, min(size, place.length - start))), place.length
 
     def part(self, digest: bytes) -> bytes:
         """Return a claim part's signed bytes. Raises `NotFoundError`, or `IntegrityError` if they are damaged."""
         place, file = self._find(partial(self._place_of_part, digest))
-        signed = _read(file, place, 0, place.length)
+        signed = bytes(_read(file, place, 0, place.length))
         if blake3(signed).digest() != digest:
             raise IntegrityError("A stored claim part is damaged.", "Fetch it from another holder.")
         return signed
@@ -197,7 +197,7 @@ def is_plausible_place(place: Place) -> bool:
     return 0 <= place.offset < _OFFSET_MAX and 0 <= place.length <= PAYLOAD_SIZE_MAX
 
 
-def _read(file: DiskFile, place: Place, start: int, size: int) -> bytes:
+def _read(file: DiskFile, place: Place, start: int, size: int) -> Buffer:
     if not is_plausible_place(place):
         raise IntegrityError(f"The index does not match segment {place.segment}.", _HINT)
     try:
@@ -209,7 +209,7 @@ def _read(file: DiskFile, place: Place, start: int, size: int) -> bytes:
     return data
 
 
-def _read_twice(file: DiskFile, offset: int, size: int) -> bytes:
+def _read_twice(file: DiskFile, offset: int, size: int) -> Buffer:
     """Read bytes with one retry, so that a transient error does not make a block count as damaged."""
     try:
         return file.read_once(offset, size)

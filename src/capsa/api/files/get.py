@@ -25,8 +25,9 @@ from capsa.client.gets.attributes import AttributeRules
 from capsa.client.gets.blocks import PostponedError
 from capsa.client.gets.order import Comparison, Restored, RestoreOptions, Wanted
 from capsa.client.gets.origins import RestoredOrigins
-from capsa.client.gets.reader import FileReader, Writable, check_is_file
+from capsa.client.gets.reader import FileReader, check_is_file
 from capsa.client.gets.restore import Restorer
+from capsa.client.gets.sinks import Writable
 from capsa.client.gets.target_tree import OnlineOnlyError
 from capsa.client.publications.reader import OthersContents, open_shared
 from capsa.client.scan.jobs import Progress

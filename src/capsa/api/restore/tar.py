@@ -15,7 +15,7 @@ from capsa.api.restore.plan import ArchiveArguments, RestoreArguments, RestorePl
 from capsa.api.restore.tally import Report, RestoreTally
 from capsa.api.snapshots.notes import postponing_compaction
 from capsa.client.files.disk_paths import as_text, encode_name
-from capsa.client.gets.reader import Writable
+from capsa.client.gets.sinks import Writable
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.catalog.entries import VersionEntry
 from capsa.errors import CapsaError, UnreachableError, UsageError

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext
 from typing import NoReturn, TypeAlias, TypeVar, cast
 
@@ -73,6 +73,9 @@ class DrillLink(ControlClient):
         return found
 
     async def fetch_several(self, blocks: Sequence[BlockId]) -> dict[BlockId, memoryview]:
+        return {}
+
+    async def fetch_run(self, sizes: Mapping[BlockId, int], /) -> dict[BlockId, memoryview]:
         return {}
 
     async def gather(self, blocks: Iterable[BlockId]) -> dict[BlockId, bool]:

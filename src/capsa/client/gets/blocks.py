@@ -25,6 +25,13 @@ _AGAIN_SECONDS: Final = 0.25
 class BlockSource(Protocol):
     """A source of blocks."""
 
+    async def fetch_run(self, sizes: Mapping[BlockId, int], /) -> Mapping[BlockId, memoryview]:
+        """Return those of some consecutive blocks of a file that come at once, checked against their ids.
+
+        `sizes` has their approximate sizes, which must fit into one message together. Use `fetch` for the rest.
+        """
+        ...
+
     async def fetch(self, block: BlockId, size: int = 0, /) -> memoryview:
         """Return a block's bytes, checked against its id. `size` is their approximate number, if known.
 
@@ -60,6 +67,12 @@ class RetryingBlocks:
     async def fetch_several(self, blocks: Sequence[BlockId], /) -> Mapping[BlockId, memoryview]:
         """Return the blocks that are immediately available, without retrying."""
         found = await self._blocks.fetch_several(blocks)
+        self._came += len(found)
+        return found
+
+    async def fetch_run(self, sizes: Mapping[BlockId, int], /) -> Mapping[BlockId, memoryview]:
+        """Return the blocks of a run that are immediately available, without retrying."""
+        found = await self._blocks.fetch_run(sizes)
         self._came += len(found)
         return found
 
@@ -111,6 +124,9 @@ class RequiredBlocks:
 
     async def fetch_several(self, blocks: Sequence[BlockId], /) -> Mapping[BlockId, memoryview]:
         return await self._blocks.fetch_several(blocks)
+
+    async def fetch_run(self, sizes: Mapping[BlockId, int], /) -> Mapping[BlockId, memoryview]:
+        return await self._blocks.fetch_run(sizes)
 
 
 PAGES_KEPT_MAX: Final = 32

@@ -111,6 +111,10 @@ class Prefetcher:
         """Return the small blocks that the node can deliver immediately, except those that are already spooled."""
         return await self._link.fetch_several([block for block in blocks if block not in self._spooled])
 
+    async def fetch_run(self, sizes: Mapping[BlockId, int], /) -> Mapping[BlockId, memoryview]:
+        """Return the blocks of a run that the node can deliver immediately; none once blocks are being spooled."""
+        return {} if self._spooled else await self._link.fetch_run(sizes)
+
     def counting_once(self, progress: Progress) -> Progress:
         """Wrap a progress callback for the next round, so that the bytes of retried files are not counted twice."""
         reached = self._settled_size

@@ -8,20 +8,20 @@ from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import aclosing
 from functools import partial
 from pathlib import Path
-from typing import Protocol
 
 from blake3 import blake3
 from msgspec.structs import replace
 
 from capsa.advice import Hint, at_terminal
 from capsa.client.gets.blocks import BlockSource, PageCache
+from capsa.client.gets.runs import WINDOW, RunFetcher
+from capsa.client.gets.sinks import DirectSink, Sink, Writable
 from capsa.client.gets.target_file import PartFile
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.encryption import padme
 from capsa.core.files.caps import Cap
-from capsa.core.files.chunks import is_chunk, open_chunk, open_packed_chunk, open_root
+from capsa.core.files.chunks import is_chunk, open_packed_chunk, open_root
 from capsa.core.files.packs import extract_piece
 from capsa.core.files.pages import DEFAULT_SHAPE, BlockRef, Kind, PackedRoot, PieceRef, Root, Shape, parse_root
 from capsa.core.files.tree import TreeWalk, WantedPage
@@ -29,21 +29,14 @@ from capsa.core.ids import BlockId, Buffer
 from capsa.errors import IntegrityError, RefusedError
 from capsa.runtime import Lane, Workers, flat_task_group, wait_uncancelled
 
-WINDOW = 16
-"""The maximum number of blocks of one file that are fetched concurrently."""
-_OPENED_TOGETHER = 6
 _PACKS_AT_ONCE = WINDOW // 2
 _STRETCH_SIZE = 24 * 1024 * 1024
 """The memory budget for a packed file's fetched chunks, in bytes. Each chunk also counts `_PIECE_COST`."""
 _PIECE_COST = 1024
+_DIRECT_CHUNKS_MIN = 32
+"""The number of chunks from which a file is written with direct I/O. Smaller files do not repay its buffers."""
 FLUSH_SIZE = 32 * 1024 * 1024
 """The number of bytes by which a partly downloaded file grows between two flushes to the disk."""
-
-
-class Writable(Protocol):
-    """A destination for a file's decrypted bytes. `write` is called in order, in a worker thread."""
-
-    def write(self, data: memoryview, /) -> object: ...
 
 
 class Discard:
@@ -60,6 +53,7 @@ class FileReader:
 
     def __init__(self, blocks: BlockSource, *, workers: Workers, shape: Shape = DEFAULT_SHAPE) -> None:
         self._blocks = blocks
+        self._runs = RunFetcher(blocks)
         self._pages = PageCache(blocks)
         self._workers = workers
         self._shape = shape
@@ -102,7 +96,7 @@ class FileReader:
         """
         stop = root.size if stop is None else min(stop, root.size)
         whole = start == 0 and stop == root.size
-        await self._copy(root, _Sink(out, root, blake3() if whole else None), start, stop, progress)
+        await self._copy(root, Sink(out, root, blake3() if whole else None, self._workers), start, stop, progress)
 
     async def read_back(self, cap: Cap) -> None:
         """Read all of a file, link or folder, and discard it; raise as `open` and `read` if that is impossible now."""
@@ -145,9 +139,15 @@ class FileReader:
         kept = await self._check_part(root, part, digest)
         await self._workers.run(Lane.SEAL, part.expect, root.size)
         progress(kept)
+        is_large = not isinstance(root, PackedRoot) and root.size - kept >= _DIRECT_CHUNKS_MIN * root.chunk_size
         async with flat_task_group() as group:
-            flusher = _Flusher(part, self._workers, group)
-            await self._copy(root, _Sink(part, root, digest), kept, root.size, flusher.following(progress))
+            progress = _Flusher(part, self._workers, group).following(progress)
+            if is_large and await self._workers.run(Lane.SEAL, part.takes_direct_writes):
+                sink = DirectSink(part, root, digest, self._workers)
+                async with sink.writing():
+                    await self._copy(root, sink, kept, root.size, progress)
+            else:
+                await self._copy(root, Sink(part, root, digest, self._workers), kept, root.size, progress)
 
     async def _check_part(self, root: Root, part: PartFile, digest: blake3) -> int:
         """Verify a partial download, truncate it at the first wrong chunk, and return its remaining size."""
@@ -162,42 +162,53 @@ class FileReader:
         await self._workers.run(Lane.SEAL, part.truncate, kept)
         return kept
 
-    async def _copy(self, root: Root, sink: _Sink, start: int, stop: int, progress: Progress) -> None:
+    async def _copy(self, root: Root, sink: Sink, start: int, stop: int, progress: Progress) -> None:
         if root.inline or not root.entries:
-            await self._workers.run(Lane.SEAL, sink.take_inline, start, stop)
+            await sink.take_inline(start, stop)
             progress(max(0, stop - start))
         else:
             copy = self._copy_pieces if isinstance(root, PackedRoot) else self._copy_chunks
             async with flat_task_group() as group:
                 await copy(root, sink, start, stop, progress, group)
-        await self._workers.run(Lane.SEAL, sink.finish)
+        if sink.digest is not None:
+            check_digest(root, sink.digest)
 
     async def _copy_chunks(
-        self, root: Root, sink: _Sink, start: int, stop: int, progress: Progress, group: asyncio.TaskGroup
+        self, root: Root, sink: Sink, start: int, stop: int, progress: Progress, group: asyncio.TaskGroup
     ) -> None:
-        window: deque[tuple[BlockRef, int, asyncio.Task[memoryview]]] = deque()
+        window = deque[tuple[Sequence[tuple[BlockRef, slice]], asyncio.Task[list[memoryview]]]]()
+        run: list[tuple[BlockRef, slice]] = []
+
+        def request() -> None:
+            window.append((run.copy(), group.create_task(self._runs.fetch([entry for entry, _ in run]))))
+            run.clear()
 
         async def take_next() -> None:
-            """Wait for the next block, and decrypt and write it with any later blocks that have arrived."""
+            """Wait for the next run, and decrypt and write it with any later blocks that have arrived."""
             came: list[tuple[BlockRef, memoryview, slice]] = []
-            while window and len(came) < sink.together and (not came or window[0][2].done()):
-                entry, offset, task = window.popleft()
-                low, high = max(start - offset, 0), min(stop - offset, entry.length)
-                came.append((entry, await task, slice(low, high)))
-            await self._workers.run(Lane.SEAL, sink.take, came)
-            progress(sum(wanted.stop - wanted.start for _, _, wanted in came))
+            while window and (not came or (window[0][1].done() and len(came) + len(window[0][0]) <= sink.together)):
+                chunks, task = window.popleft()
+                came += [(entry, block, wanted) for (entry, wanted), block in zip(chunks, await task, strict=True)]
+            for some in batched(came, sink.together):
+                await sink.take(some)
+                progress(sum(wanted.stop - wanted.start for _, _, wanted in some))
 
         async with aclosing(self._chunks(root, start, stop)) as chunks:
             async for entry, offset in chunks:
-                fetching = self._blocks.fetch(entry.id, entry.length)
-                window.append((entry, offset, group.create_task(fetching)))
-                if len(window) == WINDOW:
-                    await take_next()
+                low, high = max(start - offset, 0), min(stop - offset, entry.length)
+                run.append((entry, slice(low, high)))
+                run_length, blocks_max = self._runs.plan(root.chunk_size)
+                if len(run) >= run_length:
+                    request()
+                    while sum(len(requested) for requested, _ in window) >= blocks_max:
+                        await take_next()
+        if run:
+            request()
         while window:
             await take_next()
 
     async def _copy_pieces(
-        self, root: Root, sink: _Sink, start: int, stop: int, progress: Progress, group: asyncio.TaskGroup
+        self, root: Root, sink: Sink, start: int, stop: int, progress: Progress, group: asyncio.TaskGroup
     ) -> None:
         """Fetch and write a byte range of a packed file, in segments of bounded size.
 
@@ -215,7 +226,7 @@ class FileReader:
         await self._copy_stretch(stretch, sink, progress, group)
 
     async def _copy_stretch(
-        self, stretch: Sequence[tuple[PieceRef, slice]], sink: _Sink, progress: Progress, group: asyncio.TaskGroup
+        self, stretch: Sequence[tuple[PieceRef, slice]], sink: Sink, progress: Progress, group: asyncio.TaskGroup
     ) -> None:
         by_pack: dict[BlockId, set[PieceRef]] = {}
         for entry, _ in stretch:
@@ -232,7 +243,7 @@ class FileReader:
         for some in batched(stretch, sink.together * sink.together):
             for entry, _ in some:
                 await fetching[entry.id]
-            await self._workers.run(Lane.SEAL, sink.take_pieces, [(one, pieces[one], part) for one, part in some])
+            await sink.take_pieces([(one, pieces[one], part) for one, part in some])
             progress(sum(part.stop - part.start for _, part in some))
 
     async def _chunks(self, root: Root, start: int, stop: int) -> AsyncGenerator[tuple[BlockRef, int], None]:
@@ -282,41 +293,6 @@ class _Flusher:
                 self._flushing = self._tasks.create_task(flush)
 
         return follow
-
-
-class _Sink:
-    """Decrypts, hashes and writes a file's chunks. Its methods run in a worker thread, one at a time."""
-
-    def __init__(self, out: Writable, root: Root, digest: blake3 | None) -> None:
-        self.together = _OPENED_TOGETHER if isinstance(out, PartFile) else 1
-        """The number of blocks that one job writes.
-
-        It is 1 for a pipe, which may block, as jobs cannot be cancelled.
-        """
-        self._out = out
-        self._root = root
-        self._digest = digest
-        self._buffer = memoryview(bytearray(padme(min(root.chunk_size, root.size)) if root.entries else 0))
-
-    def take(self, blocks: Sequence[tuple[BlockRef, memoryview, slice]]) -> None:
-        for entry, block, wanted in blocks:
-            self._write(open_chunk(entry, block, self._buffer)[wanted])
-
-    def take_pieces(self, pieces: Sequence[tuple[PieceRef, tuple[bytes, bytes], slice]]) -> None:
-        for entry, piece, wanted in pieces:
-            self._write(memoryview(open_packed_chunk(entry, *piece))[wanted])
-
-    def take_inline(self, start: int, stop: int) -> None:
-        self._write(memoryview(self._root.inline)[start:stop])
-
-    def _write(self, plain: memoryview) -> None:
-        if self._digest is not None:
-            self._digest.update(plain)
-        self._out.write(plain)
-
-    def finish(self) -> None:
-        if self._digest is not None:
-            check_digest(self._root, self._digest)
 
 
 def check_root(root: Root, version: VersionEntry) -> None:

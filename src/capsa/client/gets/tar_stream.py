@@ -13,7 +13,8 @@ from capsa.advice import at_terminal
 from capsa.client.files.disk_paths import as_text
 from capsa.client.gets.attributes import PRIVILEGED
 from capsa.client.gets.order import hard_link_identity
-from capsa.client.gets.reader import FileReader, Writable, check_root
+from capsa.client.gets.reader import FileReader, check_root
+from capsa.client.gets.sinks import Writable
 from capsa.client.scan.jobs import Progress
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import read_attributes

@@ -26,6 +26,7 @@ from capsa.core.files.restore_paths import PART_SUFFIX
 from capsa.core.ids import BlockId, Buffer, to_base32
 from capsa.errors import CapsaError, NoSpaceError, NotFoundError, RefusedError, from_os_error
 from capsa.platform.accounts import own_account
+from capsa.platform.direct_io.transfers import HAS_DIRECT_IO, write_direct
 from capsa.platform.durable_files import (
     TAKES_CACHE_HINTS,
     flush_drives,
@@ -49,7 +50,10 @@ _OPEN_TRIES_MAX: Final = 8
 _PRIVATE_MODE: Final = 0o600
 _NOTHING_THERE: Final = {errno.ENOENT, errno.ENOTDIR, errno.ELOOP}
 _SAFE: Final = {"ext4", "xfs", "tmpfs"}
-"""The file systems on which `O_TMPFILE` is used. Btrfs may lose data synced before linking, and ZFS is slow."""
+"""The file systems on which `O_TMPFILE` and direct writes are used.
+
+Btrfs may lose data that was synced before linking, and ZFS is slow.
+"""
 
 
 class OpenFolder(Struct, frozen=True):
@@ -244,6 +248,23 @@ class PartFile(OpenTarget):
     def size(self) -> int:
         """The current size of the partial file, in bytes."""
         return self._size
+
+    def takes_direct_writes(self) -> bool:
+        """Whether `write_aligned` pays. On network and copy-on-write file systems, direct I/O is often slower."""
+        try:
+            return HAS_DIRECT_IO and not self.sparse and _is_safe(read_status(self._descriptor).st_dev)
+        except OSError as error:
+            raise self._failed(error, self.path) from error
+
+    def write_aligned(self, data: memoryview) -> None:
+        """Append verified bytes from `allocate_aligned`, bypassing the page cache if possible. Raises like `write`."""
+        try:
+            count = write_direct(self._descriptor, self._size, data)
+        except OSError as error:
+            raise self._failed(error) from error
+        self._size += count
+        if count < len(data):
+            self.write(data[count:])
 
     def read_into(self, buffer: memoryview, offset: int) -> int:
         """Fill the buffer from `offset`, and return how many bytes came: fewer than its length only at the end."""

@@ -383,14 +383,16 @@ class Fetch(Message, frozen=True, array_like=True):
     """Whether to leave out the nodes that count as gone, instead of waiting for a dial to each."""
 
 
-class FetchSeveral(Message, frozen=True, array_like=True):
-    """Get those of several small blocks that the local store or a holder provides at once.
+class FetchSeveral(Message, frozen=True, array_like=True, omit_defaults=True):
+    """Get those of several blocks that the local store or a holder provides at once.
 
     The reply is `GotSeveral`.
     """
 
     code = 148
     ids: Ids
+    sizes: Sizes = ()
+    """The approximate size of each block, if they are a run of a large file's blocks; empty for small blocks."""
 
 
 # --- heads

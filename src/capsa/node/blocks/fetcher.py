@@ -13,6 +13,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Container, Itera
 from contextlib import asynccontextmanager, suppress
 from itertools import chain
 from typing import TypeVar
+from weakref import WeakSet
 
 from capsa.core.batches import BlockBatch, batched, unpack
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, Buffer, ClaimId, NodeId, block_id
@@ -85,6 +86,11 @@ class Fetcher(Component):
         """Called when no node could supply a block, with the nodes that answered that they do not have it."""
         self.read_targets: Callable[[BlockId], Awaitable[Buffer | None]] = _read_nothing
         """A callback that reads a block from any connected backup target, and returns None if none has it."""
+        self._verifying = WeakSet[Session]()
+        """The sessions over which a wrong block has come unverified. From then on, their nodes must verify all blocks.
+
+        Otherwise, a node that lies only in unverified replies would never be blamed.
+        """
         self._dial_again_at = float("-inf")
         self._not_found = set[BlockId]()
         """Blocks that `gather` did not find even after dialling offline nodes.
@@ -186,6 +192,23 @@ class Fetcher(Component):
                     asked[node].append(block)
         async with asyncio.TaskGroup() as group:
             gave = [group.create_task(self._get_several(node, some)) for node, some in asked.items()]
+        return take_up_to_size(chain(here.items(), *(task.result() for task in gave)), PAYLOAD_SIZE_MAX)
+
+    async def fetch_run(self, sizes: Mapping[BlockId, int]) -> dict[BlockId, Buffer]:
+        """Return consecutive blocks of a large file, given with their approximate sizes, on a best-effort basis.
+
+        Only the local disk and one holder for each block are tried. Use `fetch` for the remaining blocks.
+        """
+        try:
+            lacking = await self._store.missing(list(sizes))
+        except DiskError:
+            return {}
+        async with asyncio.TaskGroup() as group:
+            gave = [
+                group.create_task(self._get_several(node, blocks, run_size=sum(sizes[block] for block in blocks)))
+                for node, blocks in self._placement.group_readers(lacking, self._storage.own_rule.usual).items()
+            ]
+            here = await self._storage.read_run([block for block in sizes if block not in lacking], verify=True)
         return take_up_to_size(chain(here.items(), *(task.result() for task in gave)), PAYLOAD_SIZE_MAX)
 
     async def gather(self, blocks: Sequence[BlockId]) -> tuple[list[BlockId], bool]:
@@ -340,12 +363,19 @@ class Fetcher(Component):
             if not any(map(self._rates.is_sending, asked.values())) or self._rates.try_also(other, total_rate):
                 return set()
 
-    async def _get(self, node: NodeId, block: BlockId, size: int, without: set[NodeId]) -> Buffer | None:
-        """Download a block from one node; return None if the request fails or the content does not match its hash."""
+    async def _get(
+        self, node: NodeId, block: BlockId, size: int, without: set[NodeId], *, verify: bool = False
+    ) -> Buffer | None:
+        """Download a block from one node; return None if the request fails or the content does not match its hash.
+
+        A file's content, whose `size` is known, is hashed only here. If it is wrong, the holder's copy may have rotted,
+        so the holder is asked to verify it. It then quarantines that copy, and is blamed only for a second wrong reply.
+        """
         try:
             session = await self._links.session(node)
+            request = Get(block, unverified=size > 0 and not verify and session not in self._verifying)
             with self._transfers.under_way(node), self._rates.measuring(node, session.channel):
-                reply = await session.call(Get(block), timeout=self._timing.transfer, answer_size=size)
+                reply = await session.call(request, timeout=self._timing.transfer, answer_size=size)
         except (IntegrityError, NotFoundError):
             # A damaged copy counts as a missing copy.
             without.add(node)
@@ -360,20 +390,25 @@ class Fetcher(Component):
         if isinstance(reply.body, Got) and block_id(reply.payload) == block:
             self._transfers.fetched(node, len(reply.payload))
             return reply.payload
+        if isinstance(reply.body, Got) and request.unverified:
+            self._verifying.add(session)
+            return await self._get(node, block, size, without, verify=True)
         self._disconnect_faulty(node, session)
         without.add(node)
         return None
 
-    async def _get_several(self, node: NodeId, blocks: Sequence[BlockId]) -> BlockBatch:
+    async def _get_several(self, node: NodeId, blocks: Sequence[BlockId], *, run_size: int = 0) -> BlockBatch:
         """Download several blocks from one node in one request; return an empty batch on failure.
 
         No other node is asked for these blocks in the meantime, so the request is given up once it is overdue.
+        `run_size` is the total size of the blocks if they are a run, which the holder need not hash (see `_get`).
         """
         try:
             async with asyncio.timeout(self._timing.hedge):
                 session = await self._links.session(node)
+            request = GetSeveral(tuple(blocks), unverified=run_size > 0 and session not in self._verifying)
             with self._transfers.under_way(node), self._rates.measuring(node, session.channel):
-                reply = await self._request_several(session, blocks)
+                reply = await self._request_several(session, request, run_size)
             if not isinstance(reply.body, GotSeveral):
                 raise ProtocolError("A node sent an unexpected answer when asked for blocks.")
             given = unpack(reply.body.ids, reply.body.sizes, reply.payload) if reply.body.ids else []
@@ -386,25 +421,37 @@ class Fetcher(Component):
             _log.debug("node %s did not send blocks: %s", node.hex()[:8], error.message)
             return []
         wanted = frozenset(blocks)
-        if not all(block in wanted and block_id(data) == block for block, data in given):
+        wrong = {block: len(data) for block, data in given if block_id(data) != block}
+        if not wanted.issuperset(block for block, _ in given) or (wrong and not request.unverified):
             self._disconnect_faulty(node, session)
             return []
-        self._transfers.fetched(node, len(reply.payload))
-        return given
+        right: list[tuple[BlockId, Buffer]] = [(block, data) for block, data in given if block not in wrong]
+        self._transfers.fetched(node, sum(len(data) for _, data in right))
+        if wrong:
+            self._verifying.add(session)
+            # The blocks are fetched singly anyway, so a node that stalls now must not delay that for long.
+            with suppress(TimeoutError):
+                async with asyncio.timeout(self._timing.hedge):
+                    for block, size in wrong.items():
+                        if not session.closed and (found := await self._get(node, block, size, set(), verify=True)):
+                            right.append((block, found))
+        return right
 
-    async def _request_several(self, session: Session, blocks: Sequence[BlockId]) -> Reply:
+    async def _request_several(self, session: Session, request: GetSeveral, run_size: int) -> Reply:
         """Ask a node for blocks, and return its reply. Raises `TimeoutError` if it is overdue, and as `Session.call`.
 
         A reply that has not begun is overdue after the hedge delay. A reply that is arriving gets a transfer timeout,
-        because its bytes would be discarded.
+        because its bytes would be discarded. A run does not, because it is only requested on a fast connection.
         """
         node = session.peer.node
+        patience = self._timing.hedge if run_size else self._timing.transfer
         async with flat_task_group() as group:
-            call = group.create_task(session.call(GetSeveral(tuple(blocks)), timeout=self._timing.transfer))
+            # Flow control counts half of a run, so that the holder can read the next run while it sends this one.
+            call = group.create_task(session.call(request, timeout=self._timing.transfer, answer_size=run_size // 2))
             await asyncio.wait((call,), timeout=self._timing.hedge)
             if not call.done() and self._rates.is_sending(node):
-                other = next((one for one in self._placement.readers(blocks[0]) if one != node), None)
-                await self._wait_for_first({call: node}, self._timing.transfer, other)
+                other = next((one for one in self._placement.readers(BlockId(request.ids[0])) if one != node), None)
+                await self._wait_for_first({call: node}, patience, other)
             call.cancel()
         if call.cancelled():
             raise TimeoutError

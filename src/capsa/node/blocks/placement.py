@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping
 from typing import Protocol
 
 from capsa.core.copies.holder_status import HolderStatus
@@ -96,3 +96,15 @@ class Placement:
         reachable = self._links.reachable()
         order = [one.node for one in self._members.orders().of(block) if one.node in reachable]
         return sorted(order, key=lambda node: (node in self._disks.states, self._links.distrusted(node)))
+
+    def group_readers(self, blocks: Iterable[BlockId], copies: int) -> dict[NodeId, list[BlockId]]:
+        """Choose a reachable node to ask for each block, so that few nodes are asked.
+
+        A block goes to the first of its `readers`, unless a node that is asked anyway is likely to have it. That is
+        assumed of one node more than the number of remote `copies`, because the node that stored it has a copy too.
+        """
+        asked: dict[NodeId, list[BlockId]] = {}
+        for block in blocks:
+            if likely := self.readers(block)[: copies + 1]:
+                asked.setdefault(next((node for node in likely if node in asked), likely[0]), []).append(block)
+        return asked

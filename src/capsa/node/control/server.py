@@ -279,4 +279,8 @@ class CommandHandlers(Component):
             return Got(), (await self._fetcher.fetch(BlockId(message.id), size=message.size, among=online),)
 
     async def _fetch_several(self, session: Session, message: c.FetchSeveral, payload: memoryview) -> Answer:
-        return several(await self._fetcher.fetch_several([BlockId(block) for block in message.ids]))
+        blocks = [BlockId(block) for block in message.ids]
+        if not message.sizes:
+            return several(await self._fetcher.fetch_several(blocks))
+        async with self._pacer.fetching(sum(message.sizes)):
+            return several(await self._fetcher.fetch_run(dict(zip(blocks, message.sizes, strict=False))))

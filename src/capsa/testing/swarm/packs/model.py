@@ -40,6 +40,9 @@ class _Claimed(Struct, frozen=True):
             raise NotFoundError("Its claim does not list a block of it.")
         return memoryview(self.blocks[block])
 
+    async def fetch_run(self, sizes: Mapping[BlockId, int], /) -> Mapping[BlockId, memoryview]:
+        return {}
+
 
 class Model:
     """A model of the versions, snapshots and shared caps that must stay readable. Times are event loop times."""
