@@ -12,7 +12,8 @@ import pytest
 import capsa
 from capsa.api.files.put import NewFile
 from capsa.api.files.stream_bridge import AHEAD_MAX
-from capsa.errors import UsageError
+from capsa.client.encode.shared_writes import RECEIVED_SIZE_MAX, WHOLE_SIZE_MAX
+from capsa.errors import CapsaError, NotFoundError, UsageError
 from tests.node.network import noise
 
 pytestmark = pytest.mark.gate
@@ -38,6 +39,48 @@ async def test_a_stream_that_refills_one_buffer_is_stored_intact(client, buffer_
 
     await client.write("file", pieces())
     assert await client.read("file") == content
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize("kind", ["stream", "file"])
+async def test_a_source_that_fails_before_its_end_stores_nothing(client, kind):
+    async def pieces():
+        yield noise(100_000)
+        raise ConnectionResetError
+
+    class FailingFile(io.BytesIO):
+        def readinto(self, buffer):
+            if count := super().readinto(buffer):
+                return count
+            raise ConnectionResetError
+
+    with pytest.raises(CapsaError):
+        await client.write("file", pieces() if kind == "stream" else FailingFile(noise(100_000)))
+    with pytest.raises(NotFoundError):
+        await client.read("file")
+
+
+@pytest.mark.full
+async def test_stalled_streams_stop_no_other_write_and_are_stored_when_they_continue(client, monkeypatch):
+    monkeypatch.setattr("capsa.api.files.put.RECEIVING_SECONDS", 0.01)
+    count = RECEIVED_SIZE_MAX // WHOLE_SIZE_MAX + 1
+    stalled, continuing = asyncio.Barrier(count + 1), asyncio.Event()
+
+    async def pieces(*, stalls):
+        yield noise(70_000)
+        if stalls:
+            await stalled.wait()
+            await continuing.wait()
+        yield b"end"
+
+    async with asyncio.TaskGroup() as group:
+        for number in range(count):
+            group.create_task(client.write(f"slow/{number}", pieces(stalls=True)))
+        await stalled.wait()
+        await client.write("fast", pieces(stalls=False))
+        continuing.set()
+    for path in ("fast", *(f"slow/{number}" for number in range(count))):
+        assert await client.read(path) == noise(70_000) + b"end"
 
 
 async def test_a_stream_may_resize_its_buffer_between_pieces(client):

@@ -18,9 +18,9 @@ from msgspec.structs import replace as replace_options
 from capsa.api.files.after_put import finish_put
 from capsa.api.files.moved_folders import track_folder
 from capsa.api.files.put_run import BeforeRemoval, PlannedFile, PutResult, PutRun, stored_or_raise
-from capsa.api.files.small_changes import write_small
+from capsa.api.files.small_changes import may_write_whole, write_whole
 from capsa.api.files.sources import PutSources, is_folder, make_sources, stored_path_of
-from capsa.api.files.stream_bridge import bridge_stream
+from capsa.api.files.stream_bridge import StreamBridge, bridge_stream
 from capsa.api.home.connection import CommandContext
 from capsa.api.keywords import check_keywords
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile, StoredFile, narrow
@@ -28,20 +28,24 @@ from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.versions import Expected
 from capsa.client.commit.changes import CONDITION_UNKNOWN
 from capsa.client.commit.holders import NoHolderError, lacks_remote_copy
+from capsa.client.encode.shared_writes import RECEIVING_SECONDS, WHOLE_SIZE_MAX
 from capsa.client.scan.jobs import Job, Progress, ignore_progress
 from capsa.client.scan.jobs import PutOptions as PutOptions  # noqa: PLC0414 - re-exported for the frontends
-from capsa.client.scan.sources import StreamSource
+from capsa.client.scan.sources import ResumedSource, Source, StreamSource
 from capsa.client.scan.walk import only_in_cloud
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
 from capsa.core.files.names import check_new_path
+from capsa.core.files.pages import DEFAULT_SHAPE, INLINE_SIZE_MAX
 from capsa.core.ids import Buffer
 from capsa.core.members.statements import COPIES_MAX
 from capsa.core.snapshots.moments import parse_retention
 from capsa.errors import CapsaError, SurpriseError, UsageError
 from capsa.platform.machine.paths import in_disk_case
+from capsa.runtime import Lane
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_READ_SIZE: Final = 256 * 1024
 
 
 class PutArguments(TypedDict, total=False):
@@ -96,12 +100,13 @@ async def put_sources(
     progress: Progress = ignore_progress,
     begin: Callable[[str], None] = lambda stored_path: None,
     before_removal: BeforeRemoval | None = None,
+    is_grouped: bool = False,
 ) -> AsyncIterator[PutResult]:
     """Store files, folders and streams, and yield each file once it is durable and in the catalog.
 
     A file that fails does not stop the others. `expected` is a condition on the destination's current version, which is
     checked at the commit. `begin` is called, on any thread, with the path of each file that is read. Mirroring and
-    snapshots are in `capsa.api.files.after_put`.
+    snapshots are in `capsa.api.files.after_put`. With `is_grouped`, a single file may join a group commit.
     """
     options = await _for_network(connection, options)
     files, run = connection.files(), PutRun(sources, options, begin=begin, before_removal=before_removal)
@@ -113,6 +118,7 @@ async def put_sources(
         (await files.catalog.contents()).check_whole(CONDITION_UNKNOWN)
         files.catalog.expect(sources.stored_path, expected)
     files.catalog.needs_holder, files.catalog.asked_copies = options.needs_holder, options.copies
+    files.catalog.join_group = partial(connection.commits.submit, files.catalog) if is_grouped else None
     async for result in run.preview(files) if dry_run else run.put(files, progress):
         if options.needs_holder and isinstance(result, StoredFile) and result.unchanged and _is_alone(result):
             yield FailedFile(result.key, NoHolderError(result.key))
@@ -214,26 +220,85 @@ async def write(
 ) -> StoredFile:
     """Store bytes, an open binary file or an asynchronous stream as a file."""
     stored_path, mtime_ns = check_new_path(stored_path), _nanoseconds(modified)
+    put_options = await _for_network(connection, put_options)
     async with AsyncExitStack() as stack:
+        received: Buffer | Source
+        # The general code compresses a stream from this size on, and so must the fast path.
+        inline_max = DEFAULT_SHAPE.pack_size_min
         if isinstance(data, bytes | bytearray | memoryview):
-            put_options = await _for_network(connection, put_options)
-            if stored := await write_small(
-                connection, stored_path, data := bytes(data), put_options, mtime_ns, expected
-            ):
-                progress(stored.size)
-                return stored
-            job = _job_of_bytes(stored_path, data, mtime_ns)
+            received, inline_max = data, INLINE_SIZE_MAX
         elif isinstance(data, AsyncIterable):
-            arrived, workers = await stack.enter_async_context(bridge_stream(data))
-            connection, put_options = replace(connection, workers=workers), replace_options(put_options, upload=True)
-            job = Job(stored_path, partial(StreamSource, arrived, mtime_ns=mtime_ns), repeatable=False)
+            bridge, workers = await stack.enter_async_context(bridge_stream(data))
+            received = await _receive_stream(connection, stored_path, bridge, put_options, mtime_ns, stack)
+            if isinstance(received, Source):
+                connection = replace(connection, workers=workers)
+                put_options = replace_options(put_options, upload=True)
         elif hasattr(data, "read"):
-            job = Job(stored_path, partial(StreamSource, data, mtime_ns=mtime_ns), repeatable=False)
+            received = await _receive_file(connection, stored_path, data, put_options, mtime_ns, stack)
         else:
             raise UsageError(f"Only bytes can be stored, not {type(data).__name__}.", "Encode a text: text.encode().")
-        return await _put_single(
-            connection, PutSources(stored_path=stored_path, streams=[job]), put_options, progress, expected
-        )
+        if isinstance(source := received, Source):
+            job = Job(stored_path, lambda: source, repeatable=False)
+        else:
+            whole = bytes(source)
+            stored = await write_whole(
+                connection, stored_path, whole, put_options, mtime_ns, expected, inline_max=inline_max
+            )
+            if stored:
+                progress(stored.size)
+                return stored
+            job = _job_of_bytes(stored_path, whole, mtime_ns)
+        sources = PutSources(stored_path=stored_path, streams=[job])
+        return await _put_single(connection, sources, put_options, progress, expected, is_grouped=True)
+
+
+async def _receive_stream(
+    connection: CommandContext,
+    stored_path: str,
+    bridge: StreamBridge,
+    options: PutOptions,
+    mtime_ns: int | None,
+    stack: AsyncExitStack,
+) -> bytes | Source:
+    """Return all bytes of a short and fast stream, or else a source that reads it. `stack` holds its memory budget."""
+    if await may_write_whole(connection, stored_path, options):
+        reservation = await stack.enter_async_context(connection.writes.receiving())
+        whole = await bridge.take_whole(RECEIVING_SECONDS)
+        reservation.keep(len(whole or b""))
+        if whole is not None:
+            return whole
+    return StreamSource(bridge, mtime_ns=mtime_ns)
+
+
+async def _receive_file(
+    connection: CommandContext,
+    stored_path: str,
+    file: BinaryIO,
+    options: PutOptions,
+    mtime_ns: int | None,
+    stack: AsyncExitStack,
+) -> bytes | Source:
+    """Return all bytes of a short open file, or else a source that reads it. `stack` holds its memory budget."""
+    source = StreamSource(file, mtime_ns=mtime_ns)
+    if not await may_write_whole(connection, stored_path, options):
+        return source
+    reservation = await stack.enter_async_context(connection.writes.receiving())
+    until = connection.clock.now() + RECEIVING_SECONDS
+    start, ended = await connection.workers.run(Lane.SEAL, _read_start, source, lambda: connection.clock.now() < until)
+    reservation.keep(len(start) if ended else 0)
+    return start if ended else ResumedSource(source, memoryview(start), ended=False)
+
+
+def _read_start(source: Source, has_time: Callable[[], bool]) -> tuple[bytes, bool]:
+    """Read a source until it ends, proves slow, or is too large to be stored whole; also return whether it ended."""
+    pieces, size = list[memoryview](), 0
+    while size <= WHOLE_SIZE_MAX and (not pieces or has_time()):
+        buffer = memoryview(bytearray(min(_READ_SIZE, WHOLE_SIZE_MAX + 1 - size)))
+        pieces.append(buffer[: source.read_into(buffer)])
+        size += len(pieces[-1])
+        if len(pieces[-1]) < len(buffer):
+            return b"".join(pieces), True
+    return b"".join(pieces), False
 
 
 async def write_several(
@@ -276,8 +341,10 @@ async def _put_single(
     put_options: PutOptions,
     progress: Progress,
     expected: Expected | None = None,
+    *,
+    is_grouped: bool = False,
 ) -> StoredFile:
-    results = put_sources(connection, sources, put_options, expected=expected, progress=progress)
+    results = put_sources(connection, sources, put_options, expected=expected, progress=progress, is_grouped=is_grouped)
     [result] = [one async for one in results]
     stored = stored_or_raise(result)
     # An unchanged file needs no commit, so its condition has not been checked yet.

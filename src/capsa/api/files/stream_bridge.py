@@ -10,10 +10,12 @@ from threading import Condition
 from typing import Final
 
 from capsa.api.runtime import ThreadWorkers
+from capsa.client.encode.shared_writes import WHOLE_SIZE_MAX
 from capsa.core.ids import Buffer
 from capsa.errors import ChangedError
+from capsa.runtime import wait_at_most
 
-AHEAD_MAX: Final = 4 * 1024 * 1024
+AHEAD_MAX: Final = WHOLE_SIZE_MAX
 """The maximum number of buffered bytes before the sender has to wait for the reader."""
 
 
@@ -54,6 +56,8 @@ class StreamBridge:
         self._room = asyncio.Event()
         self.wanted = asyncio.Event()
         """Set when the reader begins."""
+        self._stopped = asyncio.Event()
+        """Set when the stream has ended, or the sender has had to wait for the reader."""
         self._changed = Condition()
         self._pieces: deque[memoryview] = deque()
         self._size = 0
@@ -82,6 +86,7 @@ class StreamBridge:
                 self._room.clear()
             self._changed.notify()
         if full:
+            self._stopped.set()
             await self._room.wait()
 
     def end(self, error: Exception | None = None) -> None:
@@ -90,6 +95,21 @@ class StreamBridge:
             if not self._ended:
                 self._ended, self._error = True, error
                 self._changed.notify()
+        self._stopped.set()
+
+    async def take_whole(self, seconds: float) -> bytes | None:
+        """Return the whole stream if it ends within this time and within `AHEAD_MAX` bytes.
+
+        Otherwise return None, and leave its bytes and any error to the reader.
+        """
+        self.wanted.set()
+        await wait_at_most(seconds, self._stopped)
+        with self._changed:
+            if not self._ended or self._error is not None:
+                return None
+            whole = b"".join(self._pieces)
+            self._pieces.clear()
+            return whole
 
     def readinto(self, buffer: memoryview) -> int:
         """Wait for bytes, and move some into the buffer; 0 at the end."""

@@ -29,6 +29,7 @@ from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.current import CurrentContents, Owner, ask_heads
 from capsa.client.catalog.spent import SpentIndex
 from capsa.client.commit.queue import CommitQueue
+from capsa.client.encode.shared_writes import SharedWrites
 from capsa.client.link import PATIENCE_SECONDS, ControlClient
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.keys import OwnerKeys
@@ -77,6 +78,7 @@ class CommandContext:
     """The memory budget that all open files share for read-ahead."""
     catalog: CatalogCache = field(default_factory=CatalogCache, repr=False)
     commits: CommitQueue = field(default_factory=CommitQueue, repr=False)
+    writes: SharedWrites = field(default_factory=SharedWrites, repr=False)
     snapshots: dict[frozenset[object], list[StoredSnapshot]] = field(default_factory=dict, repr=False)
     """A cache of the snapshots in the most recently read catalog, indexed by the roots of the catalog's trees.
 

@@ -179,19 +179,6 @@ class DriveView:
         await self.check_write(stored_path)
         before = await view.sight.contents.look_up(stored_path)
         to = await view.sight.files.destination_after(stored_path, before.current or before.hidden, PutOptions())
-        intake = view.sight.files.intake(to, view.room)
-        try:
-            content = await intake.take(self.guard.while_valid(pieces), observe)
-            finish()
-            await view.refresh()
-            await self.check_write(stored_path)
-            arrival = await intake.file(content, self._unique_mtime(before, mtime_ns))
-        except CapsaError:
-            await intake.give_up()
-            raise
-        labels = Labels(may_be_private=to.secret != view.sight.connection.keys.convergence)
-        last = Item(stored_path, before.current)
-        arrival.entry = self._labelled(arrival.entry, labels, properties_of(last), name_form_for(last, exact_name))
 
         def decide(now: PathView) -> Edit:
             if now.current is not None and now.current.kind is Kind.FOLDER:
@@ -201,7 +188,20 @@ class DriveView:
             _check_no_other_form(now, exact_name)
             return Edit((now.current,), unlisted=True) if now.current and self._is_placeholder(now.current) else Edit()
 
-        changed = await view.submit(Change(stored_path, decide, arrival, expected is not None, needs_holder=True))
+        with view.sight.files.intake(to, view.room) as intake:
+            try:
+                content = await intake.take(self.guard.while_valid(pieces), observe)
+                finish()
+                await view.refresh()
+                await self.check_write(stored_path)
+                arrival = await intake.file(content, self._unique_mtime(before, mtime_ns))
+            except CapsaError:
+                await intake.give_up()
+                raise
+            labels = Labels(may_be_private=to.secret != view.sight.connection.keys.convergence)
+            last = Item(stored_path, before.current)
+            arrival.entry = self._labelled(arrival.entry, labels, properties_of(last), name_form_for(last, exact_name))
+            changed = await view.submit(Change(stored_path, decide, arrival, expected is not None, needs_holder=True))
         self._saves.note_written(stored_path, self.guard.key.id, view.now)
         assert changed.version is not None
         return changed.version

@@ -199,14 +199,14 @@ class ObjectView:
         is raised, the object stays as it was.
         """
         to = await self.with_default_retention(name, await self.destination(name, retain_until, condition))
-        intake = self.sight.files.intake(to, self.room)
-        try:
-            content = await intake.take(pieces, observe)
-            arrival = await self.arrive(name, intake, to, content, finish())
-        except CapsaError:
-            await intake.give_up()
-            raise
-        return await self.record(name, arrival, condition)
+        with self.sight.files.intake(to, self.room) as intake:
+            try:
+                content = await intake.take(pieces, observe)
+                arrival = await self.arrive(name, intake, to, content, finish())
+            except CapsaError:
+                await intake.give_up()
+                raise
+            return await self.record(name, arrival, condition)
 
     async def with_default_retention(self, name: str, to: Destination) -> Destination:
         """Apply the bucket's default retention to an upload that has no retention of its own."""

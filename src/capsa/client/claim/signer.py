@@ -31,6 +31,7 @@ from capsa.core.control.commands import (
     StoreBlocks,
 )
 from capsa.core.copies.redundancy import Redundancy
+from capsa.core.files.pages import INLINE_SIZE_MAX
 from capsa.core.files.tree import SealedPage
 from capsa.core.ids import BlockId, ClaimId, NetworkId, NodeId
 from capsa.core.keys import SigningKey
@@ -100,11 +101,11 @@ class Signer:
 
         An upload that fails without a remote copy calls this first, because a holder deletes unclaimed blocks as soon
         as the put is abandoned, but keeps claimed blocks in its bin. Claims without remote copies are skipped, and so
-        is a single block, which cannot arrive partly.
+        is a single small block, which cannot arrive partly.
         """
         wanting = [claim for claim in claims if claim.copies]
-        blocks = dict.fromkeys(block for claim in wanting for block, _ in claim.unsigned)
-        for some in batched(blocks, LIST_MAX) if len(blocks) > 1 else ():
+        blocks = {block: size for claim in wanting for block, size in claim.unsigned}
+        for some in batched(blocks, LIST_MAX) if len(blocks) > 1 or sum(blocks.values()) > INLINE_SIZE_MAX else ():
             request = partial(self._link.ask, Stage(wanting[0].id, wanting[0].copies, tuple(some)), Staged)
             if not (await self._link.outages.repeat(request, lambda reply: not reply.complete)).complete:
                 return False

@@ -38,10 +38,21 @@ class NewVersion(Struct):
     claim: OpenClaim
     new_bytes: int = 0
     """The total size of the version's blocks that were new to the local node."""
-    root: Block | None = None
-    """The root block of the file's Merkle tree, if it has yet to be sent to the local node."""
+    unsent: Sequence[Block] = ()
+    """The version's blocks that are still in memory, and have yet to be sent to the local node."""
     is_open: bool = True
     """Whether the version's claim (the request to keep its blocks) is in the journal of unfinished puts."""
+    is_upload: bool = False
+    """Whether the version has new content that is too large for its root page.
+
+    Claimed blocks pass through the bin, so such a version is claimed only once it is expected to be accepted.
+    """
+    is_staged: bool = False
+    """Whether the content of an upload was copied to a holder already, as far as that was possible."""
+
+    @property
+    def unsent_size(self) -> int:
+        return sum(len(block.data) for block in self.unsent)
 
 
 class Change(Struct, frozen=True):
@@ -133,6 +144,14 @@ class ChangeSet:
         if spread is None:
             return changed
         return {path: replace(one, known_by=spread.known_by, withheld=spread.withheld) for path, one in changed.items()}
+
+    async def check(self) -> None:
+        """Record in `refused` which changes a commit would reject now, without committing anything."""
+
+        async def try_all(transaction: CatalogTransaction) -> None:
+            await self._add_all(transaction, self._changes, await _look_up(transaction.before, self._changes))
+
+        await self._recorder.transact(try_all)
 
     async def add_to(self, transaction: CatalogTransaction) -> None:
         """Add all changes to another operation's transaction, or raise the error of the first refused change."""

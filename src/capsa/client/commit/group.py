@@ -2,75 +2,47 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from capsa.client.claim.signer import Block, OpenClaim, store_small_blocks
+from capsa.client.claim.signer import Block, OpenClaim
+from capsa.client.commit.budgets import CARRIED_FILE_SIZE_MAX
 from capsa.client.commit.changes import Change, Changed, ChangeSet, NewVersion
+from capsa.client.commit.holders import NoHolderError
+from capsa.client.commit.unclaimed import UnclaimedVersions
 from capsa.client.commit.writer import Catalog
-from capsa.errors import CapsaError, NoSpaceError
-from capsa.runtime import flat_task_group
+from capsa.errors import CapsaError, ChangedError, NoSpaceError
 
 
 class _SendSeparatelyError(CapsaError):
     """Files and catalog pages that were sent together got too few copies, so they must be sent separately."""
 
 
-class _UnclaimedVersions:
-    """New file versions whose blocks are not claimed yet, and can be claimed together with a commit's catalog pages."""
+class _Cargo:
+    """New file versions that are stored and claimed together with a commit's catalog pages."""
 
-    def __init__(self, catalog: Catalog, arrivals: Iterable[NewVersion | None]) -> None:
+    def __init__(self, catalog: Catalog, versions: UnclaimedVersions) -> None:
         self._recorder = catalog.recorder
-        self._journal = catalog.journal
-        self.arrivals = [one for one in arrivals if one and one.claim.unsigned]
+        self._versions = versions
 
     async def send(self, blocks: Sequence[Block], claims: Sequence[OpenClaim]) -> None:
         """Store and replicate the new file versions in one step with a commit's catalog pages (`blocks`, `claims`).
 
-        Raises `_SendSeparatelyError` if space is lacking, or if anything gets too few copies.
+        Raises `_SendSeparatelyError` if space or a block is lacking, or if anything gets too few copies.
         """
+        versions = self._versions
         try:
-            if not await self._claim_in_one_request(blocks, claims):
-                await self.claim(blocks, claims)
-        except NoSpaceError:
-            raise _SendSeparatelyError("") from None
-        if not all(claim.is_complete for claim in (*claims, *(one.claim for one in self.arrivals))):
+            is_claimed = await versions.claim_with_pages(blocks, claims)
+        except (NoSpaceError, ChangedError):
+            is_claimed = False
+        if not is_claimed:
+            await versions.withdraw()
+            raise _SendSeparatelyError("")
+        if not all(claim.is_complete for claim in (*claims, *(one.claim for one in versions.arrivals))):
             # A full node accepts catalog pages only if they are sent without files, so they are sent again.
             await self._recorder.release([one.id for one in claims])
             raise _SendSeparatelyError("")
-
-    async def claim(self, blocks: Sequence[Block] = (), claims: Sequence[OpenClaim] = ()) -> None:
-        """Make the new file versions durable: send the roots of their block trees, and sign the claims that keep them.
-
-        `blocks` and `claims` are further data to store in the same step, such as the commit's catalog pages.
-        """
-        async with flat_task_group() as group:
-            group.create_task(self._note([one for one in self.arrivals if not one.is_open]))
-            for copies in sorted({one.entry.copies for one in self.arrivals}):
-                group.create_task(self._keep([one for one in self.arrivals if one.entry.copies == copies], blocks))
-        await self._recorder.signer.commit_all([*(one.claim for one in self.arrivals), *claims])
-
-    async def _claim_in_one_request(self, blocks: Sequence[Block], claims: Sequence[OpenClaim]) -> bool:
-        """Do as `claim`, with the blocks in the request that commits their claims; return whether that was possible."""
-        await self._note([one for one in self.arrivals if not one.is_open])
-        unsent = [*(one.root for one in self.arrivals if one.root), *blocks]
-        new = await self._recorder.signer.commit_with_blocks([*(one.claim for one in self.arrivals), *claims], unsent)
-        for one in self.arrivals:
-            one.new_bytes += len(one.root.data) if new and one.root and one.root.id in new else 0
-        return new is not None
-
-    async def _note(self, arrivals: Sequence[NewVersion]) -> None:
-        for one in arrivals:
-            one.is_open = True
-        if arrivals:
-            await self._journal.note_open([one.entry.claim for one in arrivals])
-
-    async def _keep(self, arrivals: Sequence[NewVersion], blocks: Sequence[Block]) -> None:
-        first, roots = arrivals[0].entry, {one.root.id: one.root for one in arrivals if one.root}
-        new = await store_small_blocks(self._recorder.link, first.claim, first.copies, [*roots.values(), *blocks])
-        for one in arrivals:
-            one.new_bytes += len(one.root.data) if one.root and one.root.id in new else 0
 
 
 class CommitGroup:
@@ -92,18 +64,19 @@ class CommitGroup:
     async def record(self, *, hopeful: bool = False) -> list[Changed | CapsaError]:
         """Commit the changes, and return the outcome of each in order. A failed change does not stop the others.
 
-        `hopeful` says that all holders are expected to accept the data. Small files are then sent together with the
-        catalog pages, which saves a round of receipts.
+        `hopeful` says that all holders are expected to accept the data. The files are then sent and claimed together
+        with the catalog pages, which saves a round of receipts.
         """
-        arrivals, copies = [change.arrival for change in self._changes if change.arrival], self._recorder.owner.copies
-        apart = [one for one in arrivals if not (hopeful and one.entry.blocks == 1 and one.entry.copies == copies)]
+        copies = self._recorder.owner.copies
+        apart = [one for one in self._changes if one.arrival and not (hopeful and _may_join_pages(one.arrival, copies))]
         try:
             try:
                 await self._record(apart)
             except _SendSeparatelyError:
-                await self._record([change.arrival for change in self._undecided() if change.arrival])
+                await self._record([change for change in self._undecided() if change.arrival])
         except CapsaError as error:
             self._outcomes |= {change.path: error for change in self._undecided()}
+        arrivals = (change.arrival for change in self._changes if change.arrival)
         failed = [one for one in arrivals if one.is_open and isinstance(self._outcomes[one.entry.key], CapsaError)]
         # The node keeps any of these claims that a published catalog head has recorded despite the error.
         await self._recorder.signer.give_up([one.entry.claim for one in failed])
@@ -112,12 +85,10 @@ class CommitGroup:
     def _undecided(self) -> list[Change]:
         return [change for change in self._changes if change.path not in self._outcomes]
 
-    async def _record(self, claimed_first: Sequence[NewVersion]) -> None:
-        try:
-            await _UnclaimedVersions(self._catalog, claimed_first).claim()
-        except CapsaError as error:
-            # Only these writes fail. Removals are still committed, because they may free the space that is missing.
-            self._outcomes |= {one.entry.key: error for one in claimed_first}
+    async def _record(self, claimed_first: Sequence[Change]) -> None:
+        if claimed_first:
+            await self._refuse_early(claimed_first)
+            await self._claim([change for change in claimed_first if change.path not in self._outcomes])
         if not (changes := self._undecided()):
             return
         commit = ChangeSet(self._recorder, changes)
@@ -128,12 +99,46 @@ class CommitGroup:
         for change in self._undecided():
             self._conclude(change, changed[change.path])
 
-    def _cargo_of(self, changes: Sequence[Change]) -> _UnclaimedVersions | None:
-        cargo = _UnclaimedVersions(self._catalog, (change.arrival for change in changes))
-        return cargo if cargo.arrivals else None
+    async def _refuse_early(self, changes: Sequence[Change]) -> None:
+        """Refuse the uploads that the commit would reject, so that their blocks are not claimed."""
+        if uploads := [change for change in changes if change.arrival and change.arrival.is_upload]:
+            trial = ChangeSet(self._recorder, uploads)
+            await trial.check()
+            self._outcomes |= trial.refused
+
+    async def _claim(self, changes: Sequence[Change]) -> None:
+        """Store and claim new versions ahead of the commit, and record the error of each version that fails.
+
+        Only these writes fail. Removals are still committed, because they may free the space that is missing.
+        """
+        versions = UnclaimedVersions(self._catalog, changes)
+        is_shared = len(versions.changes) > 1 and versions.has_uploads
+        try:
+            await versions.store()
+            await versions.stage()
+            await versions.claim()
+        except CapsaError as error:
+            if is_shared and isinstance(error, NoSpaceError | ChangedError | NoHolderError):
+                await versions.withdraw()
+                await self._claim_separately(versions.changes)
+            else:
+                self._outcomes |= {change.path: error for change in versions.changes}
+
+    async def _claim_separately(self, changes: Sequence[Change]) -> None:
+        """Give each upload an outcome of its own. The smallest go first, in case space is short."""
+        sizes = {
+            change.path: change.arrival.entry.size for change in changes if change.arrival and change.arrival.is_upload
+        }
+        await self._claim([change for change in changes if change.path not in sizes])
+        for change in sorted((one for one in changes if one.path in sizes), key=lambda one: sizes[one.path]):
+            await self._claim([change])
+
+    def _cargo_of(self, changes: Sequence[Change]) -> _Cargo | None:
+        versions = UnclaimedVersions(self._catalog, changes)
+        return _Cargo(self._catalog, versions) if versions.changes else None
 
     def _conclude(self, change: Change, changed: Changed) -> None:
-        if change.arrival and changed.known_by is None:
+        if change.arrival and changed.known_by is None and not changed.edit.has_already:
             # The connection to the node broke before it reported who has the new head, so assume the minimum.
             changed = replace(changed, known_by=2 if change.is_promised else 1)
         copies, known_by = self._recorder.owner.copies, changed.known_by
@@ -141,3 +146,10 @@ class CommitGroup:
         if known_by is not None and self.has_all_copies is None:
             counts = (one.arrival.claim.durable for one in self._changes if one.arrival)
             self.has_all_copies = min((known_by, *counts)) > copies
+
+
+def _may_join_pages(arrival: NewVersion, page_copies: int) -> bool:
+    """Whether a version is small enough to be claimed together with the catalog pages, under the catalog's lock."""
+    entry = arrival.entry
+    is_small = entry.size <= CARRIED_FILE_SIZE_MAX if arrival.is_upload else entry.blocks == 1
+    return is_small and entry.copies == page_copies

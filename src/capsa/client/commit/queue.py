@@ -9,13 +9,14 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct
 
+from capsa.client.commit.budgets import CARRIED_FILE_SIZE_MAX, CarryLimit
 from capsa.core.files.names import folders_of
 from capsa.core.messages import LIST_MAX
 from capsa.errors import CapsaError, LostConnectionError
 from capsa.runtime import loop_time, shielded
 
 if TYPE_CHECKING:
-    from capsa.client.commit.changes import Change, Changed
+    from capsa.client.commit.changes import Change, Changed, NewVersion
     from capsa.client.commit.writer import Catalog
 
 _STALE_CHECK_SECONDS: Final = 60.0
@@ -26,10 +27,12 @@ _GATHER_SHARE: Final = 0.25
 _GATHER_SECONDS_MAX: Final = 0.1
 
 
-class _Waiting(Struct):
+class _Waiting(Struct, eq=False):
     change: Change
     catalog: Catalog
     done: asyncio.Future[Changed]
+    carried: int
+    """The bytes of an upload that the commit has to send."""
 
 
 class CommitQueue:
@@ -45,19 +48,53 @@ class CommitQueue:
         self._stale_checked_at: float | None = None
         self._hopeful = False
         self._busy_until = 0.0
+        self._limit = CarryLimit()
+        self._carried = 0
+        """The bytes of the queued uploads that their commits have to send."""
 
     async def submit(self, catalog: Catalog, change: Change) -> Changed:
         """Queue a change and wait until it is durably committed, or raise the error that prevented this.
 
-        The commit proceeds even if the caller is cancelled. The queue becomes responsible for the change's claim.
+        The queue becomes responsible for the change's claim. If the caller is cancelled, a new version that is only in
+        memory is dropped unless its commit has begun. Any other change is still committed.
         """
-        done: asyncio.Future[Changed] = asyncio.get_running_loop().create_future()
-        self._waiting.append(_Waiting(change, catalog, done))
+        arrival, carried = change.arrival, 0
+        if arrival is not None and arrival.is_upload:
+            carried = arrival.unsent_size
+            if not self._may_carry(arrival):
+                await self._send_ahead(catalog, change, carried)
+                carried = 0
+        waiting = _Waiting(change, catalog, asyncio.get_running_loop().create_future(), carried)
+        self._waiting.append(waiting)
+        self._carried += carried
         if len(self._waiting) >= self._expected:
             self._arrived.set()
         if self._running is None:
             self._running = asyncio.create_task(self._run())
-        return await shielded(done)
+        try:
+            return await shielded(waiting.done)
+        except asyncio.CancelledError:
+            if arrival is not None and not arrival.is_open and waiting in self._waiting:
+                self._waiting.remove(waiting)
+                self._carried -= carried
+            raise
+
+    def _may_carry(self, upload: NewVersion) -> bool:
+        """Whether an upload's commit would still be short enough for the other writes that wait for it."""
+        if upload.entry.size > CARRIED_FILE_SIZE_MAX:
+            return False
+        if not upload.unsent:
+            # The local node may still be uploading packs in the background.
+            return upload.entry.packing is None
+        return self._carried + upload.unsent_size <= self._limit.size
+
+    async def _send_ahead(self, catalog: Catalog, change: Change, size: int) -> None:
+        # This is imported late, because every command creates a queue, but most commands only read.
+        from capsa.client.commit.unclaimed import send_ahead
+
+        began = loop_time()
+        await send_ahead(catalog, change)
+        self._limit.note_sent(size, loop_time() - began)
 
     async def close(self) -> None:
         """Cancel the task that commits the queued changes, and wait until it has ended."""
@@ -71,10 +108,17 @@ class CommitQueue:
             while self._waiting:
                 await self._gather()
                 taken, began = self._take(), loop_time()
+                if not taken:
+                    continue
+                carried = sum(one.carried for one in taken)
+                self._carried -= carried
                 for one, outcome in zip(taken, await self._record(taken), strict=True):
                     _set_outcome(one.done, outcome)
+                self._limit.note_carried(carried, loop_time() - began)
                 self._expected = min(LIST_MAX, len(taken) + len(self._waiting))
                 self._patience = min(_GATHER_SECONDS_MAX, _GATHER_SHARE * (loop_time() - began))
+                # The blocks of these writes no longer count against the memory budget.
+                taken.clear()
         finally:
             self._running = None
             for one in (*taken, *self._waiting):
@@ -82,6 +126,7 @@ class CommitQueue:
                     one.done, LostConnectionError("The client was closed before this was stored.", "Send it again.")
                 )
             self._waiting.clear()
+            self._carried = 0
 
     async def _gather(self) -> None:
         """Wait briefly for the writers of the last commit to submit their next changes.

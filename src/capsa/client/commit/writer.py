@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 
 from msgspec.structs import replace
@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.versions import Expected, version_id
 from capsa.client.claim.journal import Journal
-from capsa.client.commit.changes import Change, ChangeSet, NewVersion
+from capsa.client.commit.changes import Change, Changed, ChangeSet, NewVersion
 from capsa.client.commit.recorder import CatalogTransaction, Recorder
 from capsa.client.copies.counts import VersionCopies, ask_copies
 from capsa.client.copies.forecast import prove_remains
@@ -35,6 +35,7 @@ from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import ClaimId
 from capsa.core.messages import LIST_MAX
 from capsa.errors import (
+    CapsaError,
     IntegrityError,
     NotFoundError,
     SurpriseError,
@@ -56,6 +57,8 @@ class Catalog:
         self._out_of_reach: set[ClaimId] = set()
         """The claims of the versions that are treated as lost, although an offline node may still have their data."""
         self._expected: dict[str, Expected] = {}
+        self.join_group: Callable[[Change], Awaitable[Changed]] | None = None
+        """Submits a change to a group commit. If it is set, a put of one file may share its commit."""
         self.needs_holder = False
         """Whether new versions are refused unless they have a copy outside this computer."""
         self.asked_copies: int | None = None
@@ -168,7 +171,17 @@ class Catalog:
         restarts meanwhile, the commit is repeated, without sending blocks and claims again.
         """
         commit = ChangeSet(self.recorder, sorted(changes, key=lambda change: change.path))
-        changed = await commit.publish()
+        return await self._outcomes(changes, await commit.publish(), commit.refused)
+
+    async def add_in_group(self, change: Change) -> Stored:
+        """Claim and commit an uploaded version together with concurrent writes, or raise its error."""
+        assert self.join_group is not None
+        [(stored, _)] = await self._outcomes([change], {change.path: await self.join_group(change)}, {})
+        return stored
+
+    async def _outcomes(
+        self, changes: Sequence[Change], changed: Mapping[str, Changed], refused: Mapping[str, CapsaError]
+    ) -> list[tuple[Stored, VersionEntry | None]]:
         # A path already has the new content if another put has committed it first.
         others = [one.edit.has_already for one in changed.values() if one.edit.has_already]
         kept = {one.path: one for one in await self.describe(others)}
@@ -180,7 +193,7 @@ class Catalog:
                     new = new.with_goal(self._owner.lowered_goal)
                 outcomes.append((kept.get(path, new), one.version))
             else:
-                outcomes.append((Stored(path, error=commit.refused[path]), None))
+                outcomes.append((Stored(path, error=refused[path]), None))
         return outcomes
 
     async def describe(self, versions: Sequence[VersionEntry]) -> list[Stored]:

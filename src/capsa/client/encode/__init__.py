@@ -3,6 +3,7 @@
 - `sender` takes a batch of files, and has each file either packed or stored in blocks of its own.
 - `pack_writer` writes packs. It deduplicates with `piece_index`, uses `compression`, and sends through `outbox`.
 - `sealer` and `upload` store a file in blocks of its own. `intake` does so for streams that programs send.
+- `whole_file` encodes a file that a program has in memory, within the budgets of `shared_writes`.
 - `local_copy_dropper` drops local copies, and `roots` reads and rewrites the root pages of files.
 
 May use, of the packages beside it: `catalog`, `claim`, `commit`, `copies`, `files`, `needs`, `scan`.

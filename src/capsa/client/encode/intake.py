@@ -1,6 +1,7 @@
 """Encrypt a stream of bytes as it arrives in the event loop, and store it on the local node as a new file version.
 
 No thread waits for a sender. All senders share one pool of buffers, and only a slow sender gets buffers of its own.
+The last chunks of a file stay in memory, and travel with its group commit.
 """
 
 from __future__ import annotations
@@ -9,21 +10,19 @@ import asyncio
 import sys
 from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Final, TypeAlias
+from typing import Final, Self, TypeAlias
 
 from blake3 import blake3
 from msgspec import Struct
-from msgspec.structs import replace
 
-from capsa.client.claim.signer import Block, OpenClaim, store_small_blocks
+from capsa.client.claim.signer import Block, OpenClaim
+from capsa.client.commit.budgets import CARRIED_FILE_SIZE_MAX, memory_budget
 from capsa.client.commit.changes import NewVersion
-from capsa.client.commit.holders import stage_on_target
 from capsa.client.commit.writer import Catalog
 from capsa.client.encode.sealer import Chunk, SealedFile, seal_chunk
 from capsa.client.encode.upload import BUFFERS, Buffers, Upload
 from capsa.client.files.media import HEAD_SIZE, media_type_of
 from capsa.core.batches import BATCH_MAX
-from capsa.core.claims import PART_BLOCKS_MAX
 from capsa.core.encryption import sealed_size
 from capsa.core.files.names import last_part
 from capsa.core.files.pages import MEDIA_TYPE_FOLDER, BlockRef, Root, Shape, name_on_page
@@ -60,11 +59,13 @@ class Content(Struct, frozen=True):
     inline: bytes = b""
     """The whole content of a small file."""
     chunks: Sequence[BlockRef] = ()
-    """The chunks of a large file, which are already on the local node."""
+    """The chunks of a large file. Those that are not in `unsent` are on the local node already."""
     digest: bytes = b""
     """The BLAKE3 hash of a large file."""
     head: bytes = b""
     """The first bytes of the file, from which its media type is detected."""
+    unsent: Sequence[Block] = ()
+    """The encrypted chunks that are still in memory."""
 
     @property
     def size(self) -> int:
@@ -78,6 +79,7 @@ class IntakeBuffers:
         self.shape = shape
         self.plain = Buffers(PLAIN_BUFFERS, shape.chunk_size)
         self.sealed = Buffers(BUFFERS, sealed_size(shape.chunk_size))
+        self.unsent = memory_budget()
         self.senders = 0
         self._last_ns = 0
 
@@ -112,7 +114,10 @@ class _BorrowedBuffers:
 
 
 class Intake:
-    """Receives, encrypts and stores the bytes of one uploaded file, or of one part of a multipart upload."""
+    """Receives, encrypts and stores the bytes of one uploaded file, or of one part of a multipart upload.
+
+    A caller of `take` uses it as a context manager until the file is committed, because it holds a share of the memory.
+    """
 
     def __init__(self, catalog: Catalog, destination: Destination, room: IntakeBuffers, workers: Workers) -> None:
         self._link = catalog.recorder.link
@@ -122,13 +127,24 @@ class Intake:
         self._room = room
         self._to = destination
         self._rest = memoryview(b"")
+        self._unsent: list[Block] = []
+        self._held = 0
+        """The bytes of the shared memory budget that the unsent chunks occupy."""
         self.is_open = False
         """Whether this upload has been registered, by its claim id, in the node's journal of unfinished puts."""
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        if self._held:
+            self._room.unsent.leave(self._held)
+        self._unsent, self._held = [], 0
 
     async def take(self, pieces: AsyncIterator[Buffer], observe: Observer) -> Content:
         """Receive a whole file from `pieces`.
 
-        A large file's chunks are stored on the local node, but not yet claimed.
+        A large file's chunks are stored on the local node, but not yet claimed. Its last chunks may stay in memory.
 
         Errors of `pieces` are raised.
         """
@@ -140,13 +156,12 @@ class Intake:
         else:
             observe(first)
             return Content(bytes(first))
-        await self.open()
         # Avoid a copy where possible, because many uploads may hold these bytes while they wait for a buffer.
         self._rest = memoryview(first + piece if first else piece)
         digest, head = blake3(), bytes(self._rest[:HEAD_SIZE])
         del first, piece
-        chunks = await self.take_part(pieces, lambda data: (digest.update(data), observe(data)))
-        return Content(chunks=chunks, digest=digest.digest(), head=head)
+        chunks = await self._take(pieces, lambda data: (digest.update(data), observe(data)), is_file=True)
+        return Content(chunks=chunks, digest=digest.digest(), head=head, unsent=self._unsent)
 
     async def open(self) -> None:
         """Record the upload's claim in the journal of unfinished puts, unless it is recorded already."""
@@ -161,6 +176,9 @@ class Intake:
 
     async def take_part(self, pieces: AsyncIterator[Buffer], observe: Observer) -> list[BlockRef]:
         """Store a stream on the local node as encrypted chunks, however short it is, and return references to them."""
+        return await self._take(pieces, observe, is_file=False)
+
+    async def _take(self, pieces: AsyncIterator[Buffer], observe: Observer, *, is_file: bool) -> list[BlockRef]:
         refs, to, room = list[BlockRef](), self._to, self._room
         upload = Upload(self._link, self._signer, OpenClaim(to.claim, to.copies), part_blocks=sys.maxsize)
         sending: asyncio.Task[None] | None = None
@@ -176,10 +194,17 @@ class Intake:
                         loan.filling.cancel()
                         if sending is not None:
                             await sending
+                        is_last = chunks[-1].length < len(chunks[-1].buffer)
+                        is_kept = is_file and is_last and len(refs) * room.shape.chunk_size < CARRIED_FILE_SIZE_MAX
+                        if is_file and not is_kept:
+                            await self.open()
                     except BaseException:
                         loan.end()
                         raise
-                    sending = upload.start(self._send([one for one in chunks if one.length], observe, upload, refs))
+                    chunks = [one for one in chunks if one.length]
+                    sending = upload.start(
+                        self._keep(chunks, observe, refs) if is_kept else self._send(chunks, observe, upload, refs)
+                    )
                     sending.add_done_callback(loan.end)
         finally:
             room.senders -= 1
@@ -199,6 +224,21 @@ class Intake:
             buffer[filled : filled + len(taken)] = taken
             filled += len(taken)
         return Chunk(buffer, filled)
+
+    async def _keep(self, chunks: Sequence[Chunk], observe: Observer, refs: list[BlockRef]) -> None:
+        """Encrypt the last chunks of a file, once the memory budget has space for them."""
+
+        def seal() -> list[tuple[Block, BlockRef]]:
+            for chunk in chunks:
+                observe(chunk.buffer[: chunk.length])
+            return [seal_chunk(chunk, bytearray(sealed_size(chunk.length)), self._to.secret) for chunk in chunks]
+
+        size = sum(sealed_size(chunk.length) for chunk in chunks)
+        await self._room.unsent.enter(size)
+        self._held = size
+        for block, ref in await self._workers.run(Lane.SEAL, seal):
+            self._unsent.append(block)
+            refs.append(ref)
 
     async def _send(self, chunks: Sequence[Chunk], observe: Observer, upload: Upload, refs: list[BlockRef]) -> None:
         def add_up() -> None:
@@ -220,30 +260,24 @@ class Intake:
         return self._arrival(folder_root(metadata, self._room.shape))
 
     async def file(self, content: Content, mtime_ns: int) -> NewVersion:
-        """Return a new file version with the received content, ready to be committed.
-
-        Raises `NoHolderError` if the file needs copies and no holder accepts its chunks. The blocks of a very large
-        file are claimed at once.
-        """
-        name, shape, to = last_part(self._to.path), self._room.shape, self._to
-        media_type = media_type_of(name, content.head or content.inline)
-        metadata = Metadata(name_on_page(name), media_type, mtime_ns, FILE_MODE)
+        """Return a new file version with the received content, ready to be committed."""
+        shape, to = self._room.shape, self._to
+        metadata = metadata_of_upload(to.path, content.head or content.inline, mtime_ns)
         if not content.chunks:
             return self._arrival(inline_root(metadata, content.inline, shape))
-        await self.open()
-        root, pages = await self._workers.run(Lane.CIPHER, self._tree, content, metadata)
+        if len(content.unsent) < len(content.chunks):
+            await self.open()
+        if len(content.chunks) < shape.fanout:
+            root, pages = self._tree(content, metadata)
+        else:
+            root, pages = await self._workers.run(Lane.CIPHER, self._tree, content, metadata)
         claim = OpenClaim(to.claim, to.copies, to.retain_until)
         claim.unsigned += [(chunk.id, sealed_size(chunk.length)) for chunk in content.chunks]
         claim.unsigned += [Block.of(page).sized for page in pages]
         arrival = self._arrival(root, claim, len(content.chunks) + len(pages))
-        assert arrival.root is not None
-        await store_small_blocks(self._link, to.claim, to.copies, [*map(Block.of, pages), arrival.root])
-        if not await self._signer.stage([claim]):
-            await stage_on_target(self._link, to.path, claim)
-        # A very large file is claimed now, so that it does not delay the other writes that share its commit.
-        if len(claim.unsigned) >= PART_BLOCKS_MAX:
-            await self._signer.commit_all([claim])
-        return replace(arrival, root=None)
+        arrival.unsent = [*content.unsent, *map(Block.of, pages), *arrival.unsent]
+        arrival.is_upload = True
+        return arrival
 
     def _tree(self, content: Content, metadata: Metadata) -> tuple[Root, list[SealedPage]]:
         tree = TreeBuilder(self._to.secret, shape=self._room.shape)
@@ -256,4 +290,10 @@ class Intake:
         claim = claim or OpenClaim(to.claim, to.copies, to.retain_until)
         claim.unsigned.append((block := Block.of(page)).sized)
         entry = SealedFile.of(root, page).entry(to.path, claim, blocks=blocks_below + 1)
-        return NewVersion(entry, claim, root=block, is_open=self.is_open)
+        return NewVersion(entry, claim, unsent=[block], is_open=self.is_open)
+
+
+def metadata_of_upload(path: str, head: bytes, mtime_ns: int) -> Metadata:
+    """Return the metadata for the root page of a file that a program writes. `head` is the file's first bytes."""
+    name = last_part(path)
+    return Metadata(name_on_page(name), media_type_of(name, head), mtime_ns, FILE_MODE)

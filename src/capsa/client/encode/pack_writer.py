@@ -391,13 +391,7 @@ class _Batch:
             self._streams.release()
 
     def _is_worth_chunking(self, source: Source, media_type: str, head: memoryview) -> bool:
-        """Whether to chunk and pack a large file.
-
-        Videos and photos gain nothing, and are faster in blocks of their own.
-        """
-        if len(head) <= self._always_cut_max or media_type in _ARCHIVES or source.is_mostly_holes:
-            return True
-        return not media_type.startswith(_MEDIA) and self._sampler.may_shrink(head)
+        return source.is_mostly_holes or is_worth_chunking(media_type, head, self._shape, self._sampler)
 
     def _similarity_names(self, task: Task, source: Source) -> list[bytes]:
         return [] if source.size is None else self._index.similarity_names(task.path, source.size, source.mtime_ns or 0)
@@ -515,6 +509,16 @@ class _ChunkReader:
 
     def _chunk(self, plain: memoryview) -> _Chunk:
         return _name_chunk(plain, self._index)
+
+
+def is_worth_chunking(media_type: str, head: memoryview, shape: Shape, sampler: Compressor) -> bool:
+    """Whether to chunk and pack a file, given its first `shape.chunk_size` bytes.
+
+    Large videos and photos gain nothing, and are faster in blocks of their own.
+    """
+    if len(head) < shape.chunk_size // 4 or media_type in _ARCHIVES:
+        return True
+    return not media_type.startswith(_MEDIA) and sampler.may_shrink(head)
 
 
 def _name_chunk(plain: memoryview, index: PieceIndex) -> _Chunk:

@@ -18,6 +18,8 @@ from capsa.client.encode.local_copy_dropper import LocalCopyDropper
 from capsa.client.encode.pack_writer import PackWriter
 from capsa.client.encode.roots import RootReader
 from capsa.client.encode.sender import Draft, Sender
+from capsa.client.encode.shared_writes import SharedWrites
+from capsa.client.encode.whole_file import WholeFile
 from capsa.client.link import ControlClient
 from capsa.client.puts.metadata import MetadataUpdater
 from capsa.client.puts.moves import Mover
@@ -122,6 +124,12 @@ class FileWriter:
         Concurrent uploads share the buffers of `room`.
         """
         return Intake(self.catalog, destination, room or IntakeBuffers(self.shape), self.workers)
+
+    def whole_file(self, intake: Intake, destination: Destination, shared: SharedWrites) -> WholeFile:
+        """Return an encoder for a file that is in memory. `intake` is the receiver for the same destination."""
+        return WholeFile(
+            self.catalog, intake, destination, shared, workers=self.workers, entropy=self.entropy, shape=self.shape
+        )
 
     def put_unlisted(
         self, jobs: Iterable[Job], options: PutOptions, progress: Progress

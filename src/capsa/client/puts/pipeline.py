@@ -42,6 +42,8 @@ from capsa.errors import ChangedError, NoSpaceError
 from capsa.runtime import flat_task_group, loop_time
 
 _TRIES = 3
+_GROUPED_SIZE_MAX = 64 * 1024 * 1024
+"""The largest file that joins a group commit. Larger files gain nothing, and their claims could delay the group."""
 _BLOCK_COST = 256
 """The approximate overhead, in bytes, of storing a file as a separate block instead of in a pack."""
 
@@ -295,6 +297,9 @@ class PutPipeline:
         )
         if not drafts:
             return failed
+        if self._may_join_group(drafts):
+            drafts[0].is_upload = True
+            return [*failed, _outcome(drafts[0], await self._catalog.add_in_group(self._change_of(drafts[0])), set())]
         if self._options.needs_holder and not await self._recorder.signer.stage([one.claim for one in drafts]):
             await self._give_up(sent)
             return failed + [Stored(one.path, error=NoHolderError(one.path)) for one in drafts]
@@ -309,6 +314,14 @@ class PutPipeline:
             raise
         await self._give_up([draft for draft, (stored, _) in added if isinstance(stored.error, NoHolderError)])
         return failed + [_outcome(draft, stored, noted) for draft, (stored, _) in added]
+
+    def _may_join_group(self, drafts: Sequence[Draft]) -> bool:
+        """Whether to leave the claim and the commit to a group commit. That is done for one new or changed file."""
+        if self._catalog.join_group is None or not self._options.wait or len(drafts) != 1:
+            return False
+        entry, before = drafts[0].entry, drafts[0].policy.follows
+        is_new = before is None or before.digest != entry.digest
+        return is_new and entry.size <= _GROUPED_SIZE_MAX and bool(drafts[0].claim.unsigned)
 
     async def _announce_origins(self, jobs: Sequence[Planned], drafts: Sequence[Draft]) -> set[str]:
         """Record from where on disk the new versions were read, so that a later backup can mirror their deletion.

@@ -48,6 +48,19 @@ async def holdings(grid: Grid, name: str, owner: str = "ann") -> set[Holding]:
     return found
 
 
+async def present_among(grid: Grid, name: str, blocks: Iterable[BlockId]) -> set[BlockId]:
+    """Return those of the blocks that are on a member's disk, whether they are claimed, unclaimed or in the bin."""
+    found = set(blocks)
+
+    async def look(host: Host) -> None:
+        async with _opened(host) as store:
+            found.difference_update(await store.missing(sorted(found)))
+
+    grid.host(name).start(look)
+    await grid.host(name).ended()
+    return found
+
+
 async def copies(grid: Grid, names: Iterable[str], owner: str = "ann") -> Counter[Holding]:
     """Count on how many of the named members' disks each of an owner's blocks is intact, by claim id and block id."""
     counts: Counter[Holding] = Counter()

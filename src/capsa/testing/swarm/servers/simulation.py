@@ -13,13 +13,15 @@ from typing import Final
 from msgspec.structs import asdict
 
 from capsa.api.catalog.conflicts import acknowledge_conflicts
+from capsa.api.files.put import write
 from capsa.api.files.remove import remove
 from capsa.api.home.connection import CommandContext
 from capsa.api.results import File
-from capsa.client.scan.jobs import Job, PutOptions
+from capsa.client.commit.holders import NoHolderError
+from capsa.client.scan.jobs import Job, PutOptions, ignore_progress
 from capsa.core.control.status import Holders, HoldersReply
 from capsa.core.health.files import Safety
-from capsa.errors import IncompleteError, NotFoundError, UnreachableError
+from capsa.errors import CapsaError, IncompleteError, NoSpaceError, NotFoundError, RefusedError, UnreachableError
 from capsa.testing.swarm.coverage import Coverage
 from capsa.testing.swarm.results import RunResult, run_simulation
 from capsa.testing.swarm.servers.cluster import TICK_SECONDS, Answers, Servers, ask_everything
@@ -30,12 +32,30 @@ from capsa.testing.swarm.servers.shared_key import SharedKeyTrial
 from capsa.testing.swarm.violations import Invariant, bound_seconds, ending_within, violated
 from capsa.testing.swarm.years.folders import scratch_folder
 from capsa.testing.world.members import Content
+from capsa.testing.world.sources import seeded_rng
 from capsa.testing.world.world import World
 
 _SIZES: Final = (100, 100, 3_000)
+_MEDIUM_SIZES: Final = (70_000, 300_000)
 _LARGE_SIZE: Final = 1_100_000
 _CLOCK_ERROR_SECONDS: Final = 120.0
 _READING_SECONDS: Final = 30.0
+
+
+async def _put_file(connection: CommandContext, path: str, data: bytes, options: PutOptions) -> int | CapsaError:
+    """Store a file as a command does, with a commit of its own, and return its number of copies or its error."""
+    files = connection.files()
+    files.catalog.needs_holder = options.needs_holder
+    [stored] = [one async for one in files.put([Job(path, partial(Content, data), len(data))], options)]
+    return stored.error or stored.durable
+
+
+async def _write_object(connection: CommandContext, path: str, data: bytes, options: PutOptions) -> int | CapsaError:
+    """Store a file as a program does, through the group commit, and return its number of copies or its error."""
+    try:
+        return (await write(connection, path, data, options, ignore_progress)).copies.durable
+    except (NoHolderError, NoSpaceError, RefusedError) as error:
+        return error
 
 
 class ServersSimulation:
@@ -48,6 +68,7 @@ class ServersSimulation:
         if plan.has_remote_site:
             self._servers.move_to_remote_site(plan.homes[-1])
         self._shared_key = SharedKeyTrial(self._servers) if plan.has_shared_key else None
+        self._programs_rng = seeded_rng(plan.seed, "writes of programs")
         self._seen = set[bytes]()
         """The ids of the versions that a later writer of their path has seen, or whose conflict was acknowledged."""
 
@@ -133,21 +154,22 @@ class ServersSimulation:
         """Store a version. If a healthy node is within reach, demand a remote copy as S3 does, and a prompt end."""
         servers, home, rng = self._servers, action.home, self._servers.world.rng
         data = rng.randbytes(_LARGE_SIZE if action.is_large else rng.choice(_SIZES))
-        job = Job(action.path, partial(Content, data), len(data))
+        is_by_program = self._programs_rng.random() < 0.5
+        if is_by_program and not action.is_large:
+            data = self._draw_object(data)
         sick = [other for other in servers.reached_by(home) if other in servers.sick]
         copies = min(self._plan.copies, len(servers.reached_by(home)) - len(sick))
         is_bounded = copies > 0 and not (sick and await self._needs_sick_node(action, connection))
         detection_seconds = servers.detection_seconds(home)
         bound = bound_seconds(copies * len(data), servers.bytes_per_second, detection_seconds=detection_seconds)
-        files, options = connection.files(), PutOptions(new_version=True, needs_holder=copies > 0)
-        files.catalog.needs_holder = options.needs_holder
+        options = PutOptions(new_version=True, needs_holder=copies > 0)
         async with ending_within(bound if is_bounded else None, f"a write on {home}"):
-            [stored] = [one async for one in files.put([job], options)]
-        servers.backlog_size += (1 + self._plan.copies - stored.durable) * len(data)
-        if stored.error is not None:
-            violated(Invariant.CAN_PUT, f"{home}: {stored.error.message}")
-        if stored.durable < 1 + copies:
-            violated(Invariant.LIVENESS, f"a write on {home} made {stored.durable} of {1 + copies} possible copies")
+            outcome = await (_write_object if is_by_program else _put_file)(connection, action.path, data, options)
+        if isinstance(outcome, CapsaError):
+            violated(Invariant.CAN_PUT, f"{home}: {outcome.message}")
+        servers.backlog_size += (1 + self._plan.copies - outcome) * len(data)
+        if outcome < 1 + copies:
+            violated(Invariant.LIVENESS, f"a write on {home} made {outcome} of {1 + copies} possible copies")
         for other in sick:
             servers.sick[other].add(home)
         written = {one.id for one in (await (await connection.contents()).look_up(action.path)).versions[:1]}
@@ -155,6 +177,13 @@ class ServersSimulation:
             # The read may be refused.
             with suppress(IncompleteError, UnreachableError):
                 await servers.command(other, partial(self._check_fresh, action, written))
+
+    def _draw_object(self, small: bytes) -> bytes:
+        """Return the content that a program writes: the small content, or a medium object that begins with it."""
+        rng = self._programs_rng
+        size = rng.choice((0, *_MEDIUM_SIZES))
+        # Text is compressed and packed at any size, while noise is stored in blocks of its own from 256 KiB on.
+        return small + (rng.randbytes(size // 2).hex().encode() if rng.random() < 0.5 else rng.randbytes(size))
 
     async def _needs_sick_node(self, action: Action, connection: CommandContext) -> bool:
         """Whether a write must read something that no healthy node has: a catalog, or the path's current version."""
