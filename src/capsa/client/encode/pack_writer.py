@@ -2,7 +2,7 @@
 
 One job reads and hashes a few hundred files, all cores compress their chunks, and these are encrypted into packs.
 These steps take turns. Reading releases the interpreter's lock for each system call, so beside another step it would
-cost more in handovers of that lock than it gains. Only large files are read while they are packed.
+lose most of its gain to handovers of that lock. Only large files are read while they are packed.
 """
 
 from __future__ import annotations
