@@ -142,6 +142,18 @@ def test_copies_that_are_offline_count_and_lost_ones_do_not(reopen: Reopen) -> N
     assert reopen().under_replicated_count() == 0
 
 
+def test_the_under_replicated_claims_are_scanned_again_only_after_a_change(reopen: Reopen) -> None:
+    copies, part = reopen(), part_of((FILM, 2))
+    copies.expect(part, BOTH)
+    with mock.patch.object(copies.database, "rows", wraps=copies.database.rows) as queries:
+        assert copies.under_replicated_lines() == copies.under_replicated_lines() == [(1, 3, 1, 1, 1)]
+    assert queries.call_count == 1
+    copies.note(part.digest, {BEN: HeldBlocks(3, 3)}, BOTH, 1.0)
+    assert copies.under_replicated_lines() == [(2, 3, 1, 2, 1)]
+    copies.end([FILM])
+    assert copies.under_replicated_lines() == []
+
+
 def test_a_holder_that_answers_without_the_blocks_has_them_no_more(reopen: Reopen) -> None:
     part = part_of((FILM, 2))
     reopen().expect(part, BOTH)

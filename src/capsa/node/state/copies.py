@@ -482,7 +482,8 @@ class CopyRecords:
         A row contains the claims' lowest number of copies, their highest wanted number, the number of claims, the sum
         of their copies, and the claim part's row number.
         """
-        rows = self.database.rows(
+        # On a computer that backs up only to targets, this scans all claims, and one backup asks a dozen times.
+        rows = self.database.cached_rows(
             "SELECT min(durable), max(wanted), count(*), sum(durable),"
             f" ifnull((SELECT number FROM parts WHERE digest = part), 0) FROM {_short(rule)} GROUP BY part"
         )

@@ -31,6 +31,9 @@ class Database:
         self._reserve: Reserve | None = None
         self._writing = False
         self._after_commit: list[Callable[[], None]] = []
+        self._cached: dict[str, Sequence[tuple[apsw.SQLiteValue, ...]]] = {}
+        self._cached_at = 0
+        """The connection's count of changed rows for which the cached results are valid."""
 
     def close(self) -> None:
         """Close the connection."""
@@ -44,6 +47,20 @@ class Database:
         """Return the rows of a statement."""
         with _own_errors():
             return list(self._connection.execute(sql, values))
+
+    def cached_rows(self, sql: str) -> Sequence[tuple[apsw.SQLiteValue, ...]]:
+        """Return the rows of a costly query, which runs again only once any row of the database has changed.
+
+        Do not call this within `write`, because a rollback does not count as a change.
+        """
+        assert not self._writing
+        with _own_errors():
+            changes = self._connection.total_changes()
+        if changes != self._cached_at:
+            self._cached, self._cached_at = {}, changes
+        if sql not in self._cached:
+            self._cached[sql] = self.rows(sql)
+        return self._cached[sql]
 
     def blobs(self, sql: str, *values: apsw.SQLiteValue) -> list[bytes]:
         """Return the first column of a statement's rows, where it holds bytes."""
