@@ -114,7 +114,7 @@ class CommitQueue:
                 self._carried -= carried
                 for one, outcome in zip(taken, await self._record(taken), strict=True):
                     _set_outcome(one.done, outcome)
-                self._limit.note_carried(carried, loop_time() - began)
+                self._limit.note_commit(carried, loop_time() - began)
                 self._expected = min(LIST_MAX, len(taken) + len(self._waiting))
                 self._patience = min(_GATHER_SECONDS_MAX, _GATHER_SHARE * (loop_time() - began))
                 # The blocks of these writes no longer count against the memory budget.

@@ -1,7 +1,7 @@
 """Encrypt a stream of bytes as it arrives in the event loop, and store it on the local node as a new file version.
 
 No thread waits for a sender. All senders share one pool of buffers, and only a slow sender gets buffers of its own.
-The last chunks of a file stay in memory, and travel with its group commit.
+A file that is shorter than a chunk stays in memory, and travels with its group commit.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from blake3 import blake3
 from msgspec import Struct
 
 from capsa.client.claim.signer import Block, OpenClaim
-from capsa.client.commit.budgets import CARRIED_FILE_SIZE_MAX, memory_budget
+from capsa.client.commit.budgets import memory_budget
 from capsa.client.commit.changes import NewVersion
 from capsa.client.commit.writer import Catalog
 from capsa.client.encode.sealer import Chunk, SealedFile, seal_chunk
@@ -144,7 +144,7 @@ class Intake:
     async def take(self, pieces: AsyncIterator[Buffer], observe: Observer) -> Content:
         """Receive a whole file from `pieces`.
 
-        A large file's chunks are stored on the local node, but not yet claimed. Its last chunks may stay in memory.
+        A large file's chunks are stored on the local node, but not yet claimed. A single chunk stays in memory.
 
         Errors of `pieces` are raised.
         """
@@ -194,8 +194,8 @@ class Intake:
                         loan.filling.cancel()
                         if sending is not None:
                             await sending
-                        is_last = chunks[-1].length < len(chunks[-1].buffer)
-                        is_kept = is_file and is_last and len(refs) * room.shape.chunk_size < CARRIED_FILE_SIZE_MAX
+                        # A longer file is sent to its end, so that the connection to the holders is never idle.
+                        is_kept = is_file and sending is None and chunks[-1].length < len(chunks[-1].buffer)
                         if is_file and not is_kept:
                             await self.open()
                     except BaseException:
@@ -226,7 +226,7 @@ class Intake:
         return Chunk(buffer, filled)
 
     async def _keep(self, chunks: Sequence[Chunk], observe: Observer, refs: list[BlockRef]) -> None:
-        """Encrypt the last chunks of a file, once the memory budget has space for them."""
+        """Encrypt a whole file, once the memory budget has space for it."""
 
         def seal() -> list[tuple[Block, BlockRef]]:
             for chunk in chunks:
