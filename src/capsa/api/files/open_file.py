@@ -11,6 +11,7 @@ from typing import Final, Self
 from capsa.api.home.read_ahead import ReadAheadBudget
 from capsa.client.gets.reader import FileReader, check_is_file
 from capsa.core.files.pages import Root
+from capsa.core.ids import Buffer
 
 _FIRST_SIZE: Final = 1024 * 1024
 """The bytes to fetch after a seek. Each further sequential fetch is twice as large, up to `_LARGEST_SIZE`."""
@@ -29,13 +30,13 @@ class AsyncStoredFile:
         self._budget = room
         self._position = 0
         self._end = root.size
-        self._buffer = b""
+        self._buffer: Buffer = b""
         """The read buffer, with the file's bytes from the offset `_start`."""
         self._start = 0
         self._held = 0
         """The bytes of the shared read-ahead budget that the read buffer occupies."""
         self._step = _FIRST_SIZE
-        self._ahead: tuple[asyncio.Task[bytes], int] | None = None
+        self._ahead: tuple[asyncio.Task[Buffer], int] | None = None
         """The task that prefetches the bytes after the buffer, and the bytes of the budget that it occupies."""
         self._busy = False
         self._read_at = 0.0
@@ -132,11 +133,9 @@ class AsyncStoredFile:
                 self._ahead = asyncio.create_task(self._fetch(end, taken)), taken
         return memoryview(self._buffer)[self._position - self._start :]
 
-    async def _fetch(self, start: int, size: int) -> bytes:
-        out = io.BytesIO()
+    async def _fetch(self, start: int, size: int) -> Buffer:
         async with self._budget.fetches:
-            await self._reader.read(self._root, out, start=start, stop=min(start + size, self._end))
-        return out.getvalue()
+            return await self._reader.read_range(self._root, start, min(start + size, self._end))
 
     def _drop_idle(self, loop: asyncio.AbstractEventLoop) -> None:
         """Free the buffers if the file was not read recently, or else schedule another check."""
@@ -183,13 +182,13 @@ class AsyncStoredFile:
         await self.close()
 
 
-async def _end(task: asyncio.Task[bytes]) -> None:
+async def _end(task: asyncio.Task[Buffer]) -> None:
     task.cancel()
     await asyncio.wait([task])
     _ignore(task)
 
 
-def _ignore(task: asyncio.Task[bytes]) -> None:
+def _ignore(task: asyncio.Task[Buffer]) -> None:
     if not task.cancelled():
         # Nobody awaits the task, so retrieve its exception to keep asyncio from logging it.
         task.exception()

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from capsa.advice import Hint, at_terminal
 from capsa.client.gets.blocks import BlockSource, PageCache
 from capsa.client.gets.runs import WINDOW, RunFetcher
-from capsa.client.gets.sinks import DirectSink, Sink, Writable
+from capsa.client.gets.sinks import DirectSink, MemorySink, Sink, Writable
 from capsa.client.gets.target_file import PartFile
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.batches import batched
@@ -97,6 +97,14 @@ class FileReader:
         stop = root.size if stop is None else min(stop, root.size)
         whole = start == 0 and stop == root.size
         await self._copy(root, Sink(out, root, blake3() if whole else None, self._workers), start, stop, progress)
+
+    async def read_range(self, root: Root, start: int, stop: int) -> memoryview:
+        """Return the bytes from `start` up to `stop` of a file, with fewer copies than `read`. Raises like `read`."""
+        stop = min(stop, root.size)
+        whole = start == 0 and stop == root.size
+        sink = MemorySink(max(0, stop - start), root, blake3() if whole else None, self._workers)
+        await self._copy(root, sink, start, stop, ignore_progress)
+        return sink.content.toreadonly()
 
     async def read_back(self, cap: Cap) -> None:
         """Read all of a file, link or folder, and discard it; raise as `open` and `read` if that is impossible now."""

@@ -63,9 +63,12 @@ class Sink:
         await self._workers.run(Lane.SEAL, self._write, memoryview(self._root.inline)[start:stop])
 
     def _write_chunks(self, chunks: Fetched) -> None:
+        for chunk in chunks:
+            self._write_chunk(*chunk)
+
+    def _write_chunk(self, entry: BlockRef, block: memoryview, wanted: slice) -> None:
         self._buffer = self._buffer or memoryview(bytearray(padme(min(self._root.chunk_size, self._root.size))))
-        for entry, block, wanted in chunks:
-            self._write(open_chunk(entry, block, self._buffer)[wanted])
+        self._write(open_chunk(entry, block, self._buffer)[wanted])
 
     def _write_pieces(self, pieces: FetchedPieces) -> None:
         for entry, piece, wanted in pieces:
@@ -75,6 +78,39 @@ class Sink:
         if self.digest is not None:
             self.digest.update(plain)
         self._out.write(plain)
+
+
+class _Filling:
+    """A `Writable` that fills a buffer from its start."""
+
+    def __init__(self, buffer: memoryview) -> None:
+        self._room = buffer
+
+    def take(self, size: int) -> memoryview:
+        """Return the next `size` bytes of the buffer, which the caller must fill."""
+        taken, self._room = self._room[:size], self._room[size:]
+        return taken
+
+    def write(self, data: memoryview, /) -> None:
+        self.take(len(data))[:] = data
+
+
+class MemorySink(Sink):
+    """Collects a range of a file in `content`. Chunks that lie wholly in it are decrypted in place, without a copy."""
+
+    def __init__(self, size: int, root: Root, digest: blake3 | None, workers: Workers) -> None:
+        self.content = memoryview(bytearray(size))
+        self._filling = _Filling(self.content)
+        super().__init__(self._filling, root, digest, workers)
+        self.together = BATCH_MAX
+
+    def _write_chunk(self, entry: BlockRef, block: memoryview, wanted: slice) -> None:
+        if wanted.stop - wanted.start < padme(entry.length):
+            super()._write_chunk(entry, block, wanted)
+            return
+        plain = open_chunk(entry, block, self._filling.take(entry.length))
+        if self.digest is not None:
+            self.digest.update(plain)
 
 
 class DirectSink(Sink):
