@@ -344,7 +344,7 @@ class Released(Message, frozen=True, array_like=True):
 # --- get
 
 
-class Get(Message, frozen=True, array_like=True, omit_defaults=True):
+class Get(Message, frozen=True, array_like=True):
     """Request one block. The reply is `Got` with the block as its payload, or a `not_found` failure."""
 
     code = 30
@@ -357,7 +357,7 @@ class Got(Message, frozen=True, array_like=True):
     code = 31
 
 
-class GetSeveral(Message, frozen=True, array_like=True, omit_defaults=True):
+class GetSeveral(Message, frozen=True, array_like=True):
     """Request several small blocks, or a run of a large file's blocks, at once. The reply is `GotSeveral`."""
 
     code = 34

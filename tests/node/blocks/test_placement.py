@@ -40,3 +40,13 @@ def test_a_node_with_a_bad_disk_is_asked_for_a_block_last() -> None:
     links = Mock(reachable=lambda: {one.node for one in order}, distrusted=lambda node: node == "distrusted")
     placement = Placement(members, links, Mock(states={"hung": DiskState.HUNG}))
     assert placement.readers(bytes(32)) == ["good", "distrusted", "hung"]
+
+
+@pytest.mark.parametrize(
+    ("copies", "expected"), [(0, {"a": [1], "b": [2], "d": [3]}), (1, {"a": [1, 2], "d": [3]}), (3, {"a": [1, 2, 3]})]
+)
+def test_a_run_is_requested_from_few_nodes_that_are_likely_to_have_it(copies: int, expected: dict) -> None:
+    orders = {1: "abcd", 2: "bacd", 3: "dcba"}
+    members = Mock(orders=lambda: Mock(of=lambda block: [Mock(node=name) for name in orders[block]]))
+    links = Mock(reachable=lambda: set("abcd"), distrusted=lambda node: False)
+    assert Placement(members, links, Mock(states={})).group_readers(orders, copies) == expected

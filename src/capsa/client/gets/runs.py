@@ -23,6 +23,8 @@ _RUNS_AT_ONCE: Final = 8
 _RUN_RATE: Final = 128
 """The number of blocks per second from which runs are requested. For full blocks, it exceeds a gigabit a second."""
 _MEASURED_SECONDS: Final = 0.25
+_PAUSE_SECONDS: Final = 30.0
+"""How long only single blocks are requested after an empty run. Buckets and targets give no runs."""
 
 
 class RunFetcher:
@@ -31,10 +33,12 @@ class RunFetcher:
     def __init__(self, blocks: BlockSource) -> None:
         self._blocks = blocks
         self._rate = RecentRate(_MEASURED_SECONDS)
+        self._paused_until = float("-inf")
 
     def plan(self, chunk_size: int) -> tuple[int, int]:
         """Return the number of blocks for the next request, and the maximum number of blocks in flight."""
-        if self._rate.at(loop_time()) < _RUN_RATE:
+        now = loop_time()
+        if now < self._paused_until or self._rate.at(now) < _RUN_RATE:
             return 1, WINDOW
         length = min(BATCH_MAX, PAYLOAD_SIZE_MAX // sealed_size(chunk_size))
         return length, max(WINDOW, length * _RUNS_AT_ONCE)
@@ -45,11 +49,9 @@ class RunFetcher:
             return [await self._fetch_one(run[0])]
         entries = {entry.id: entry for entry in run}
         found = dict(await self._blocks.fetch_run({block: entry.length for block, entry in entries.items()}))
-        if found:
-            self._rate.note(len(found), loop_time())
-        else:
-            # Buckets and targets give no runs. Single blocks follow, until the rate has been measured again.
-            self._rate = RecentRate(_MEASURED_SECONDS)
+        self._rate.note(len(found), loop_time())
+        if not found:
+            self._paused_until = loop_time() + _PAUSE_SECONDS
         # A run is best effort. Only the request for a single block searches all holders, waits, and reports errors.
         if lacking := [entry for block, entry in entries.items() if block not in found]:
             async with flat_task_group() as group:

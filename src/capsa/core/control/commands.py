@@ -383,7 +383,7 @@ class Fetch(Message, frozen=True, array_like=True):
     """Whether to leave out the nodes that count as gone, instead of waiting for a dial to each."""
 
 
-class FetchSeveral(Message, frozen=True, array_like=True, omit_defaults=True):
+class FetchSeveral(Message, frozen=True, array_like=True):
     """Get those of several blocks that the local store or a holder provides at once.
 
     The reply is `GotSeveral`.

@@ -429,12 +429,12 @@ class Fetcher(Component):
         self._transfers.fetched(node, sum(len(data) for _, data in right))
         if wrong:
             self._verifying.add(session)
-            # The blocks are fetched singly anyway, so a node that stalls now must not delay that for long.
+            # One block tells rot from a lie. A node that stalls now must not delay the search for other copies.
             with suppress(TimeoutError):
                 async with asyncio.timeout(self._timing.hedge):
-                    for block, size in wrong.items():
-                        if not session.closed and (found := await self._get(node, block, size, set(), verify=True)):
-                            right.append((block, found))
+                    block, size = wrong.popitem()
+                    if found := await self._get(node, block, size, set(), verify=True):
+                        right.append((block, found))
         return right
 
     async def _request_several(self, session: Session, request: GetSeveral, run_size: int) -> Reply:
