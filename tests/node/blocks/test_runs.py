@@ -107,11 +107,15 @@ def flags(liar: Liar) -> list[bool]:
 
 async def test_a_run_takes_one_request_to_one_holder(tmp_path) -> None:
     honest = holder(lambda message: False)
-    async with live(tmp_path, "ann") as network, lying(network, "eve", honest) as eve:
-        async with lying(network, "fay", honest) as fay, network.client("ann") as ann:
-            await network.acquainted("ann", "eve", "fay")
-            assert await as_run(ann.link) == BLOCKS
-            assert flags(eve) + flags(fay) == [True]
+    async with (
+        live(tmp_path, "ann") as network,
+        lying(network, "eve", honest) as eve,
+        lying(network, "fay", honest) as fay,
+        network.client("ann") as ann,
+    ):
+        await network.acquainted("ann", "eve", "fay")
+        assert await as_run(ann.link) == BLOCKS
+        assert flags(eve) + flags(fay) == [True]
 
 
 @pytest.mark.safety
