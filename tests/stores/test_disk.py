@@ -6,6 +6,7 @@ import os
 import stat
 import sys
 from collections.abc import Callable
+from contextlib import closing
 from functools import partial
 from pathlib import Path
 
@@ -99,6 +100,16 @@ def test_a_database_syncs_what_it_must(tmp_path: Path, durable: bool, synchronou
         connection.close()
 
 
+def test_a_database_compiles_a_statement_once_for_all_its_parameters(tmp_path: Path) -> None:
+    compiled = []
+    with closing(SystemDisk(tmp_path).database("some.db", durable=False)) as connection:
+        connection.execute("CREATE TABLE numbers(number INTEGER PRIMARY KEY)")
+        connection.authorizer = lambda action, *names: compiled.append(action) or apsw.SQLITE_OK
+        for limit in (1, 2, 3):
+            connection.execute("SELECT number FROM numbers LIMIT ?", (limit,)).fetchall()
+    assert compiled.count(apsw.SQLITE_SELECT) == 1
+
+
 def test_a_database_reaches_the_platter_on_macos(tmp_path: Path) -> None:
     """`fullfsync` is for all that is synced, `checkpoint_fullfsync` for checkpoints; elsewhere they mean nothing."""
     for durable in (True, False):
@@ -119,6 +130,8 @@ def test_a_file_system_that_maps_no_files_is_not_called_a_failing_disk(
         def __init__(self, path: str) -> None: ...
 
         def set_busy_timeout(self, milliseconds: int) -> None: ...
+
+        def config(self, option: int, value: int) -> None: ...
 
         def close(self) -> None: ...
 

@@ -315,6 +315,8 @@ class SystemDisk:
         # Without this, a sync on macOS only reaches the drive's cache.
         connection.pragma("fullfsync", durable)
         connection.pragma("checkpoint_fullfsync", True)
+        # Otherwise SQLite compiles some statements again for each new parameter, which takes longer than running them.
+        connection.config(apsw.SQLITE_DBCONFIG_ENABLE_QPSG, 1)
         # Reading from the database reveals now whether it can be used.
         connection.pragma("user_version")
 

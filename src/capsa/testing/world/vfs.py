@@ -148,6 +148,7 @@ class SimVfs(apsw.VFS):
             self._durable.add(name)
         connection = SimConnection(name, vfs=self._name)
         connection.checkpointed = partial(self._checkpointed, name, still_open=True)
+        connection.config(apsw.SQLITE_DBCONFIG_ENABLE_QPSG, 1)
         connection.pragma("temp_store", "memory")
         journal_mode = "truncate" if durable else "delete"
         connection.pragma("journal_mode", journal_mode if self._disk.has_journals else "memory")
