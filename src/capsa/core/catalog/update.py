@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator, Sequence
+from operator import attrgetter
 from typing import Final, TypeVar
 
 from msgspec import Struct
@@ -27,7 +28,6 @@ from capsa.core.catalog.pages import (
     NewPage,
     Page,
     PageRef,
-    Place,
     Steps,
     fetch,
     fetch_root,
@@ -43,6 +43,8 @@ from capsa.errors import IntegrityError
 PAGE_SIZE_MIN: Final = 1024
 """The lowest allowed limit for a catalog page's size. A smaller page could not list two children with usual paths."""
 
+_ITEMS_AT_ONCE: Final = 256
+"""The most items whose total size is measured at once. More items probably need several pages."""
 _INNER_ITEMS_MIN: Final = 2
 
 Item = TypeVar("Item", bound=StoredEntry | Child)
@@ -126,13 +128,14 @@ class _Writer:
             self._replaced.append(known_as.page)
             return self.write_leaves(merged)
         children: list[Child] = []
-        places = places_in(page, below)
-        for place, share in zip(places, _entries_per_child(places, added), strict=True):
-            if share:
-                child = yield from fetch(place)
-                children += yield from self.insert_into(child, place.child, place.below, share)
-            else:
-                children.append(place.child)
+        copied = 0
+        for index, share in _entries_per_child(page.items, added):
+            [place] = places_in(page, below, index, index + 1)
+            child = yield from fetch(place)
+            children += page.items[copied:index]
+            children += yield from self.insert_into(child, place.child, place.below, share)
+            copied = index + 1
+        children += page.items[copied:]
         if children == list(page.items):
             return [known_as]
         self._replaced.append(known_as.page)
@@ -175,17 +178,20 @@ def _merge(present: Sequence[StoredEntry], added: Sequence[StoredEntry]) -> list
     return [*merged, *present[start:]]
 
 
-def _entries_per_child(places: Sequence[Place], added: Sequence[StoredEntry]) -> Iterator[Sequence[StoredEntry]]:
-    """Distribute sorted entries among child pages, yielding one slice for each.
+def _entries_per_child(
+    children: Sequence[Child], added: Sequence[StoredEntry]
+) -> Iterator[tuple[int, Sequence[StoredEntry]]]:
+    """Distribute sorted entries among child pages, and yield the index and the entries of each child that gets any.
 
-    The first also gets all lower entries.
+    The first child also gets all lower entries.
     """
     start = 0
-    for place in places[1:]:
-        end = bisect_left(added, place.child.first, lo=start, key=order_of)
-        yield added[start:end]
+    while start < len(added):
+        following = bisect_right(children, order_of(added[start]), lo=1, key=attrgetter("first"))
+        is_last = following == len(children)
+        end = len(added) if is_last else bisect_left(added, children[following].first, lo=start, key=order_of)
+        yield following - 1, added[start:end]
         start = end
-    yield added[start:]
 
 
 def _split_into_pages(items: Sequence[Item], size_max: int, items_min: int) -> Iterator[Sequence[Item]]:
@@ -195,6 +201,11 @@ def _split_into_pages(items: Sequence[Item], size_max: int, items_min: int) -> I
     before it, so that none exceeds full size. Pages with a smaller `size_max` may exceed that by one item, and by
     having `items_min`.
     """
+    # Most commits change pages that still fit, which one call of the encoder shows. Its result is a little too long.
+    is_plain = 0 < len(items) <= _ITEMS_AT_ONCE and NewerEntry not in map(type, items)
+    if is_plain and page_size(len(encode(tuple(items)))) <= size_max:
+        yield items
+        return
     sizes = [len(item.written if isinstance(item, NewerEntry) else encode(item)) for item in items]
     if items and page_size(sum(sizes)) <= size_max:
         yield items
