@@ -20,6 +20,7 @@ from capsa.core.members.features import ABILITIES, CLAIM_BLOCKS
 from capsa.core.messages import Claim
 from capsa.errors import UnknownKindError
 from capsa.node.control.server import CommandHandlers
+from capsa.node.disk_watch import WatchedWorkers
 from capsa.node.peer_handlers import PeerHandlers
 from capsa.node.state.database import Database
 from capsa.node.state.tables import State
@@ -63,6 +64,7 @@ def counting():
         stack.enter_context(spy(CommandHandlers, "handle", name_of_request))
         stack.enter_context(spy(SegmentLog, "append", lambda *_: "syncs of segments"))
         stack.enter_context(spy(Database, "_once", lambda *_: "transactions of state.db"))
+        stack.enter_context(spy(WatchedWorkers, "run", lambda *_: "jobs in threads"))
         stack.enter_context(spy(signatures, "verify", lambda *_: "verifications"))
         stack.enter_context(spy(Ed25519Key, "sign", lambda *_: "signatures"))
         yield counts
@@ -87,12 +89,11 @@ def passes_of_one_write(folder):
 
 def test_a_small_write_to_two_holders_makes_no_further_passes(tmp_path):
     passes = passes_of_one_write(tmp_path)
-    # The node answers these questions without the socket if the program is its S3 server.
     questions = {"Heads": 2, "TellChain": 1, "CheckFormats": 1}
     control = {"TakeHeadLock": 1, "OpenPuts": 1, "CommitBlocks": 1, "PublishHead": 1, "FreeHeadLock": 1}
     peers = {"Claim with blocks": 2, "Sync": 2}
     work = {"syncs of segments": 4, "transactions of state.db": 8, "signatures": 4, "verifications": 8}
-    assert passes == questions | control | peers | work
+    assert passes == questions | control | peers | work | {"jobs in threads": 13}
 
 
 def test_a_holder_of_an_older_release_gets_the_blocks_once_and_before_their_claim(tmp_path, monkeypatch):

@@ -96,7 +96,8 @@ class IncomingBlocks(TaskOwner):
         try:
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._keep_here(here, claim, blocks, kept))
-                group.create_task(self._sender.spread(claim, copies, new))
+                if copies:
+                    group.create_task(self._sender.spread(claim, copies, new))
         except ExceptionGroup as errors:
             done.set_exception(leading(errors))
             # Mark the exception as retrieved, because the caller may no longer be waiting.

@@ -189,12 +189,16 @@ class CatalogHandlers(Component):
                 told = await self._gossiper.spread(self._news_of(head))
         finally:
             self.publishing -= 1
-        return c.HeadPublished(told, not await self._releases.release_withheld(told=told)), ()
+        is_withheld = self._releases.may_withhold and not await self._releases.release_withheld(told=told)
+        return c.HeadPublished(told, is_withheld), ()
 
     async def _commit_head(self, head: Head, request: c.PublishHead) -> None:
         change = PageChange(head.previous, request.complete, request.written, request.replaced)
         withheld = [self._releases.parse(signed) for signed in request.releases]
-        await self._members.publish(head, request.closes, withheld, change, request.folds)
+        try:
+            await self._members.publish(head, request.closes, withheld, change, request.folds)
+        finally:
+            self._releases.may_withhold |= bool(withheld)
 
     def _news_of(self, head: Head) -> Sync:
         return replace(Learned(heads=(head,)).news(), statements=self._members.chain.own.statements)

@@ -47,6 +47,8 @@ class PendingReleases(Component):
         )
         self._waiting_since = math.inf
         """The event loop time since which releases have been waiting for catalog pages to be replicated."""
+        self.may_withhold = True
+        """False if no release is held back, which spares a commit the query. Set it after saving such a release."""
         self._to_review = set[NodeId]()
         """The nodes that still have to be asked to check for missed releases of this owner's claims."""
         self._reviewing = set[OwnerId]()
@@ -82,6 +84,7 @@ class PendingReleases(Component):
         """
         while True:
             notes, only_here = await self._on_disk(self._read_withheld)
+            self.may_withhold = bool(notes)
             if not notes:
                 self._waiting_since = math.inf
                 return True

@@ -6,7 +6,7 @@ from collections.abc import Collection
 
 from capsa.core.control.claims import OLD_BIN_DAYS
 from capsa.core.ids import NodeId
-from capsa.core.members.features import FEATURES, bin_days_of, bin_feature, latest_features, nodes_without
+from capsa.core.members.features import FEATURES, bin_days_of, bin_feature, nodes_without
 from capsa.core.members.named_nodes import NamedNode
 from capsa.core.members.statements import sign_features
 from capsa.core.signatures import encode_signed
@@ -36,7 +36,7 @@ class NodeFeatures(Component):
 
     async def tell(self) -> None:
         """Publish this node's supported features and its bin's retention period, if they have changed."""
-        said = latest_features(self._members.gossip.statements()).get(self._config.node)
+        said = self._members.features().get(self._config.node)
         names = (*FEATURES, bin_feature(self._timing.bin_days))
         if not self._members.admitted or (said is not None and set(said.names) == set(names)):
             return
@@ -59,16 +59,14 @@ class NodeFeatures(Component):
 
     def lacking(self, feature: str, nodes: Collection[NodeId]) -> list[NodeId]:
         """Return those of these nodes that do not have a feature, as far as is known."""
-        can: dict[NodeId, Collection[str]] = {
-            node: said.names for node, said in latest_features(self._members.gossip.statements()).items()
-        }
+        can: dict[NodeId, Collection[str]] = {node: said.names for node, said in self._members.features().items()}
         can |= {node: session.hello.features for node, session in self._pool.sessions.items() if session.hello}
         can[self._config.node] = FEATURES
         return nodes_without(feature, nodes, can)
 
     def shortest_bin(self, nodes: Collection[NodeId]) -> int:
         """Return the fewest days for which any of these nodes says that it keeps removed blocks; 0 without nodes."""
-        said = latest_features(self._members.gossip.statements())
+        said = self._members.features()
         return min((bin_days_of(said[node].names if node in said else ()) or OLD_BIN_DAYS for node in nodes), default=0)
 
     def _is_there(self, node: NodeId) -> bool:

@@ -28,7 +28,7 @@ from capsa.core.ids import NodeId, OwnerId
 from capsa.core.members.choices import CopyRule
 from capsa.core.members.features import latest_features
 from capsa.core.members.roster import InviteConflict, Roster
-from capsa.core.members.statements import NodeRecord
+from capsa.core.members.statements import Features, NodeRecord
 from capsa.core.messages import Sync
 from capsa.core.peers.absences import away_until
 from capsa.core.peers.failure_detector import FailureDetector, NodeView, Settings
@@ -108,8 +108,9 @@ class Members(Component):
         self.on_change: Callable[[], None] = lambda: None
         """Called when the membership statements change, and when the record of a rejoined node arrives."""
         self._revoked: frozenset[NodeId] | None = None
-        self._homes: dict[NodeId, NodeId] | None = None
-        """A cache that maps a catalog's device id to the id of the computer that writes that catalog."""
+        self._features: dict[NodeId, Features] | None = None
+        self._own_heads: tuple[object, list[Head]] = None, []
+        """The last result of `own_heads`, after the state from which it was computed."""
         self.chain = CatalogChainStore(context)
         self.offers = OfferedHeads(context)
         self.floods = FloodGuard(config.owner, self.name_of)
@@ -228,6 +229,12 @@ class Members(Component):
         device's branches come with the last fully replicated heads that they name, in case their own catalog pages
         reached no holder.
         """
+        state = self.gossip.heads(), self.chain.own, self._folds
+        if state != self._own_heads[0]:
+            self._own_heads = state, self._find_own_heads()
+        return self._own_heads[1].copy()
+
+    def _find_own_heads(self) -> list[Head]:
         known = {head.digest: head for head in self.gossip.heads() if head.owner == self._config.owner}
         best = newest(known.values())
         own = best.get((self._config.owner, self.chain.own.device))
@@ -278,10 +285,14 @@ class Members(Component):
 
     def home_of(self, device: NodeId) -> NodeId:
         """Return the computer that writes a catalog under a device id: usually the one with that id."""
-        if self._homes is None:
-            said = latest_features(self.gossip.statements())
-            self._homes = {chain: NodeId(one.home) for chain, one in said.items() if one.home}
-        return self._homes.get(device, device)
+        said = self.features().get(device)
+        return NodeId(said.home) if said and said.home else device
+
+    def features(self) -> Mapping[NodeId, Features]:
+        """Return each device's newest statement of the features that it supports."""
+        if self._features is None:
+            self._features = latest_features(self.gossip.statements())
+        return self._features
 
     def revoked_devices(self) -> frozenset[NodeId]:
         """Return the owner's revoked computers, whose files this node takes over; none if it is revoked itself."""
@@ -570,7 +581,7 @@ class Members(Component):
         self._outdone += (head.digest for head in learned.replaced if head.owner == self._config.owner)
         if learned.statements or learned.gone:
             self.changes += 1
-            self._revoked = self._homes = None
+            self._revoked = self._features = None
             self.on_change()
         elif any(self.roster.has_rejoined(record.node) for record in learned.records):
             # A rejoined node appears in `others` only once its record has arrived, so that counts as a change too.

@@ -45,8 +45,11 @@ class Database:
 
     def rows(self, sql: str, *values: apsw.SQLiteValue) -> list[tuple[apsw.SQLiteValue, ...]]:
         """Return the rows of a statement."""
-        with _own_errors():
+        # A context manager would cost as much as a short statement.
+        try:
             return list(self._connection.execute(sql, values))
+        except apsw.Error as error:
+            raise _own_error(error) from error
 
     def cached_rows(self, sql: str) -> Sequence[tuple[apsw.SQLiteValue, ...]]:
         """Return the rows of a costly query, which runs again only once any row of the database has changed.
@@ -73,13 +76,17 @@ class Database:
         """
         if not values:
             return []
-        with _own_errors():
+        try:
             return list(self._connection.execute(sql, (apsw.carray(tuple(values)), *others)))
+        except apsw.Error as error:
+            raise _own_error(error) from error
 
     def each(self, sql: str, lines: Iterable[Sequence[apsw.SQLiteValue]]) -> None:
         """Execute a statement for each row of values."""
-        with _own_errors():
+        try:
             self._connection.executemany(sql, lines)
+        except apsw.Error as error:
+            raise _own_error(error) from error
 
     def value(self, key: str) -> bytes | None:
         """Return the value of a key in the key-value table `meta`, or None."""
@@ -157,9 +164,11 @@ def _own_errors() -> Iterator[None]:
     """Turn the database's errors into ours."""
     try:
         yield
-    except apsw.FullError as error:
-        raise NoSpaceError("The data directory's disk is full.", "Free some space on it.") from error
     except apsw.Error as error:
-        raise DiskError(
-            f"The data directory's state.db cannot be used ({error}).", "Check the data directory's disk."
-        ) from error
+        raise _own_error(error) from error
+
+
+def _own_error(error: apsw.Error) -> NoSpaceError | DiskError:
+    if isinstance(error, apsw.FullError):
+        return NoSpaceError("The data directory's disk is full.", "Free some space on it.")
+    return DiskError(f"The data directory's state.db cannot be used ({error}).", "Check the data directory's disk.")
