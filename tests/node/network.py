@@ -35,7 +35,7 @@ from capsa.net.base import Transport
 from capsa.net.lan import Discovery
 from capsa.net.local import connect
 from capsa.net.router.base import RouterLink
-from capsa.net.session import Session
+from capsa.net.session import Handler, Session
 from capsa.net.transports.http import HttpTransport
 from capsa.net.transports.tcp import TcpTransport
 from capsa.net.transports.unix import UnixTransport
@@ -314,6 +314,10 @@ class Network:
     def shutdown(self, name: str) -> Shutdown:
         """Where a running node is asked to end."""
         return self._running[name].node.shutdown
+
+    def answer(self, name: str) -> Handler | None:
+        """Return a running node's handler for the requests of clients in its own process."""
+        return self._running[name].node.answer
 
     def address(self, name: str) -> str:
         """Where a running node listens."""

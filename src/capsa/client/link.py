@@ -16,7 +16,7 @@ from capsa.core.batches import unpack
 from capsa.core.catalog.chains import TellChain
 from capsa.core.catalog.entries import Entry
 from capsa.core.control.catalog import Gather, Gathered
-from capsa.core.control.commands import Fetch, FetchSeveral, Heads
+from capsa.core.control.commands import COMMIT_REQUESTS, Fetch, FetchSeveral, Heads, PairSession
 from capsa.core.control.packs import CheckFormats
 from capsa.core.control.status import DescribeStanding
 from capsa.core.control.visits import Outages
@@ -75,6 +75,7 @@ class ControlClient:
         """A callback that gets the new entries after each catalog commit over this connection."""
         self.shortcut: Handler | None = None
         """The node's request handler, if it runs in this event loop. Calling it halves the cost of a small read."""
+        self._paired: Session | None = None
         self.waits = WaitWatcher(connect, ANSWER_SECONDS)
         """Extends the timeouts of requests during slow transfers, if the client's owner runs it."""
         self.outages = OutageWaiter(lambda message: self.ask(message, Outages))
@@ -179,9 +180,22 @@ class ControlClient:
         try:
             async with asyncio.timeout(ANSWER_SECONDS) as deadline:
                 with self.waits.watching(deadline):
+                    if self.shortcut is not None and type(message) in COMMIT_REQUESTS:
+                        return await self._call_directly(self.shortcut, session, message, payload)
                     return await session.call(message, payload, timeout=None)
         except TimeoutError:
             raise DeadlineError(f"No answer came within {ANSWER_SECONDS:g} seconds.") from None
+
+    async def _call_directly(
+        self, shortcut: Handler, session: Session, message: Message, payload: Sequence[Buffer]
+    ) -> Reply:
+        """Pass a request to the node in this event loop, which handles it as if it had come over the session."""
+        if self._paired is not session:
+            await session.call(PairSession(id(session)), timeout=None)
+            self._paired = session
+        # The payload is copied, because the node goes on using it if this caller is cancelled.
+        body, _ = await shortcut(session, message, memoryview(b"".join(payload)))
+        return Reply(body, memoryview(b""))
 
     def close(self) -> None:
         """End the session."""

@@ -114,6 +114,7 @@ class Session:
         self._reply_bytes = 0
         self._tasks: asyncio.TaskGroup | None = None
         self._handlers: dict[int, asyncio.Task[None]] = {}
+        self._direct_handlers: set[asyncio.Task[Answer | Failure]] = set()
         self._timers: list[asyncio.TimerHandle] = []
         self._spare = False
         self._linger: asyncio.TimerHandle | None = None
@@ -192,6 +193,25 @@ class Session:
         except TimeoutError:
             raise DeadlineError(f"No answer came within {timeout:g} seconds.") from None
 
+    async def handle_directly(self, message: Message, payload: memoryview) -> Answer:
+        """Answer a request of the other side without the connection, because that side runs in this event loop.
+
+        The outcome is the same as that of the other side's `call`. The handler continues if the caller is cancelled,
+        and is cancelled when the session ends.
+        """
+        if self._tasks is None or self.closed:
+            raise self._lost()
+        self.used_at = self._loop.time()
+        task = self._tasks.create_task(self._outcome_of(message, payload))
+        self._direct_handlers.add(task)
+        task.add_done_callback(self._direct_handlers.discard)
+        await asyncio.wait((task,))
+        if task.cancelled():
+            raise self._lost()
+        if isinstance(outcome := task.result(), Failure):
+            raise outcome.as_error()
+        return outcome
+
     def close(self) -> None:
         """Close the session after sending the queued messages. Unanswered calls fail."""
         self.channel.close()
@@ -220,7 +240,7 @@ class Session:
                 try:
                     self._start_handlers()
                     await self.wait_closed()
-                    for task in self._handlers.values():
+                    for task in (*self._handlers.values(), *self._direct_handlers):
                         task.cancel()
                 finally:
                     # A task group that is shutting down accepts no new tasks.
@@ -385,16 +405,27 @@ class Session:
         except asyncio.CancelledError:
             self.abort()
             raise
-        except CapsaError as error:
-            answer = self._encode(number, self._codec.failure.of(error))
         except Exception as error:  # noqa: BLE001 - a handler's bug does not end the session
-            _log.error("a handler failed", exc_info=error)
-            message = "The other side failed to handle the request; its log says more."
-            answer = self._encode(number, Failure(CapsaError.kind, message))
+            answer = self._encode(number, self._failure_of(error))
         del self._handlers[number]
         if not self.closed:
             self._reply(number, answer)
             self._start_handlers()
+
+    async def _outcome_of(self, message: Message, payload: memoryview) -> Answer | Failure:
+        try:
+            return await self._handler(self, message, payload)
+        except asyncio.CancelledError:
+            self.abort()
+            raise
+        except Exception as error:  # noqa: BLE001 - a handler's bug does not end the session
+            return self._failure_of(error)
+
+    def _failure_of(self, error: Exception) -> Failure:
+        if isinstance(error, CapsaError):
+            return self._codec.failure.of(error)
+        _log.error("a handler failed", exc_info=error)
+        return Failure(CapsaError.kind, "The other side failed to handle the request; its log says more.")
 
     def _encode(self, number: int, body: Message, payload: Sequence[Buffer] = ()) -> Sequence[Buffer]:
         payload_size = sum(memoryview(part).nbytes for part in payload)

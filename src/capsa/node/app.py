@@ -27,6 +27,7 @@ from capsa.net.throttle import RateLimit
 from capsa.node.blocks.pause import MachineProbe, Pause
 from capsa.node.context import NodeContext
 from capsa.node.control.server import CommandHandlers, Shutdown
+from capsa.node.control.shortcuts import Shortcuts
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.disk_watch import DiskWatch, WatchedWorkers
 from capsa.node.maintenance import Maintenance
@@ -98,7 +99,7 @@ class Node:
         self._peers: PeerStack | None = None
         self._commands: CommandServer | None = None
         self.answer: Handler | None = None
-        """The handler for control requests; None until the node has started."""
+        """The handler for the control requests of clients in this process; None until the node has started."""
         self._observer: NodeObserver | None = None
         self._maintenance: Maintenance | None = None
         self._control: CommandHandlers | None = None
@@ -154,9 +155,10 @@ class Node:
         )
         self._observer = NodeObserver(context, peers, replication, maintenance, targets)
         handlers = PeerHandlers(context, peers, replication, maintenance, disk_watch)
-        self.answer = control.handle
+        shortcuts = Shortcuts(control.handle)
+        self.answer = shortcuts.answer
         self._maintenance, self._control = maintenance, control
-        commands = self._commands = CommandServer(control.handle, COMMAND_MESSAGES, on_close=control.closed)
+        commands = self._commands = CommandServer(shortcuts.handle, COMMAND_MESSAGES, on_close=control.closed)
 
         async with asyncio.TaskGroup() as group:
             group.create_task(context.storage.guests.run())

@@ -127,6 +127,17 @@ class Greeted(Message, frozen=True, array_like=True):
         return CopyRule(self.copies, self.copies - self.raised_by, self.lowered)
 
 
+class PairSession(Message, frozen=True, array_like=True):
+    """Tell the node which session of its own process is this connection's other end. The reply is `Done`.
+
+    That session's `COMMIT_REQUESTS` may then bypass the socket (`capsa.node.control.shortcuts`).
+    """
+
+    code = 382
+    session: Count
+    """The identity of the sender's session object, as Python's `id` gives it."""
+
+
 class End(Message, frozen=True, array_like=True):
     """Shut the node down cleanly, and restart it if `again` is true. The reply is `Done`, sent before it stops."""
 
@@ -668,7 +679,11 @@ class KeysKept(Message, frozen=True, array_like=True):
     seconds: Count
 
 
+COMMIT_REQUESTS: Final = frozenset((TakeHeadLock, OpenPuts, CommitBlocks, PublishHead, FreeHeadLock))
+"""The requests of a small commit. Their replies have no payload."""
+
 _REPLIES: Replies = {
+    PairSession: Done,
     Greet: Greeted,
     End: Done,
     OpenPuts: PutsOpened,
