@@ -7,8 +7,9 @@ from random import Random
 
 import pytest
 
+from capsa.core.batches import batched
 from capsa.core.bucket.objects import ObjectName
-from capsa.runtime import in_parallel
+from capsa.runtime import concurrently, in_parallel
 from capsa.stores.bucket.ranges import OBJECTS_AHEAD, RangeReader
 from capsa.stores.bucket.table import StoredObject
 from tests.stores.bucket.steps import virtual
@@ -67,3 +68,45 @@ async def test_a_wide_reader_needs_about_one_request_for_each_window():
 @virtual
 async def test_a_wide_reader_of_every_other_block_downloads_only_these():
     assert sum((await restore(every=2)).sizes) == OBJECT_SIZE * len(OBJECTS) // 2
+
+
+class Line(Server):
+    """Its answers share a connection of `rate` bytes per second."""
+
+    def __init__(self, rate):
+        super().__init__()
+        self._rate = rate
+        self._line = asyncio.Lock()
+
+    async def get(self, name, start, stop):
+        found = await super().get(name, start, stop)
+        for _ in range(start, stop, 250):
+            async with self._line:
+                await asyncio.sleep(250 / self._rate)
+        return found
+
+
+async def restore_photos(rate, is_wide):
+    """Return the traffic per byte of a restore that reads two batches of twelve blocks at once, each out of order."""
+    server, rng = Line(rate), Random(1)
+    reader = RangeReader(server, 16 * 1024, is_wide=is_wide)
+
+    async def read(stored, start):
+        await asyncio.sleep(rng.uniform(0, 0.05))
+        data = await reader.read_block(stored, start, start + BLOCK_SIZE, objects[stored.number + 1 :][:OBJECTS_AHEAD])
+        assert data == server.contents[str(stored.name)][start : start + BLOCK_SIZE]
+
+    objects = OBJECTS[:12]
+    blocks = [(one, start) for one in objects for start in range(0, OBJECT_SIZE, BLOCK_SIZE)]
+    async with asyncio.TaskGroup() as group:
+        running = group.create_task(reader.run())
+        await in_parallel(lambda some: concurrently(read(*block) for block in some), list(batched(blocks, 12)), 2)
+        running.cancel()
+    return sum(server.sizes) / (BLOCK_SIZE * len(blocks))
+
+
+@pytest.mark.parametrize("rate", [1250, 12_500, 125_000], ids=["10 Mbit", "100 Mbit", "1 Gbit"])
+@pytest.mark.parametrize("is_wide", [False, True])
+@virtual
+async def test_blocks_that_are_requested_out_of_order_are_seldom_downloaded_twice(rate, is_wide):
+    assert await restore_photos(rate, is_wide) <= 1.05

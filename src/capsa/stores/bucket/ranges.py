@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Final, TypeAlias
 
@@ -20,6 +20,10 @@ from capsa.stores.bucket.table import StoredObject
 
 _WINDOW_SIZE: Final = 4 * 1024 * 1024
 _WINDOWS_AHEAD: Final = 6
+_WINDOWS_BEHIND: Final = 5
+"""How far the reads may be ahead of a window that still has unread blocks, before it is dropped."""
+_USED_UP_SHARE: Final = 0.98
+"""The fraction of a window from which it counts as completely read. The rest is the headers of records."""
 _WINDOWS_MAX: Final = 8
 _WIDE_WINDOWS_MAX: Final = 16
 """The maximum number of read-ahead windows if `is_wide` is set: twice the 32 MiB that a restore requests at once."""
@@ -48,7 +52,7 @@ class RangeReader(TaskOwner):
         self._segment_size = segment_size
         self._size = min(_WINDOW_SIZE, segment_size // _WINDOWS_JUDGED)
         self._windows_max = _WIDE_WINDOWS_MAX if is_wide else _WINDOWS_MAX
-        self._trail_size = self._size * (2 * _WIDE_WINDOWS_MAX if is_wide else _WINDOWS_JUDGED)
+        self._trail_size = self._size * (2 * _WIDE_WINDOWS_MAX if is_wide else _WINDOWS_BEHIND + 2)
         """How many bytes behind the current read the prefetched data is evicted as already consumed.
 
         Data further back stays, since it may serve other reads.
@@ -77,13 +81,13 @@ class RangeReader(TaskOwner):
         if position in recent:
             return await self.read(stored, start, stop)
         offsets, span = range(start - start % self._size, stop, self._size), _WINDOWS_JUDGED * self._size
-        for key, (at, task, timer) in list(self._windows.items()):
-            if position - self._trail_size < at <= position - 2 * self._size and task.done():
-                timer.cancel()
-                del self._windows[key]
+        self._evict_behind(position, recent)
         if sum(size for at, size in recent.items() if -self._size < position - at <= span) >= _DENSE_SHARE * span:
             for one, offset in islice(self._windows_after(stored, start, following), _WINDOWS_AHEAD):
-                self._prefetch(one, offset)
+                # Reads come out of order, so most of a window ahead may have been downloaded block by block already.
+                is_read = 2 * _size_read(recent, self._position(one, offset), self._size) > self._size
+                if (one.name, offset) in self._windows or not is_read:
+                    self._prefetch(one, offset)
         tasks = [window[1] for offset in offsets if (window := self._windows.get((stored.name, offset)))]
         if tasks and len(tasks) == len(offsets):
             if pending := [task for task in tasks if not task.done()]:
@@ -95,6 +99,15 @@ class RangeReader(TaskOwner):
             if sum(map(len, pieces)) == stop - start:
                 return pieces[0] if len(pieces) == 1 else b"".join(pieces)
         return await self.read(stored, start, stop)
+
+    def _evict_behind(self, position: int, recent: Mapping[int, int]) -> None:
+        """Drop the windows that the reads have passed, but wait a while for blocks that are requested out of order."""
+        for key, (at, task, _) in list(self._windows.items()):
+            if position - self._trail_size < at <= position - 2 * self._size and task.done():
+                size = len(task.result())
+                is_used_up = _size_read(recent, at, size) >= _USED_UP_SHARE * size
+                if is_used_up or at <= position - _WINDOWS_BEHIND * self._size:
+                    self._drop(key)
 
     def _position(self, stored: StoredObject, offset: int) -> int:
         return stored.number * self._segment_size + offset
@@ -138,3 +151,8 @@ class RangeReader(TaskOwner):
         # `read_block` then makes a request of its own, which raises the error if it persists.
         except BucketError:
             return b""
+
+
+def _size_read(recent: Mapping[int, int], start: int, size: int) -> int:
+    """Return how many bytes of a range some reads have covered. `recent` maps their positions to their sizes."""
+    return sum(max(0, min(at + length, start + size) - max(at, start)) for at, length in recent.items())
