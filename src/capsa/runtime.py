@@ -48,7 +48,7 @@ class Lane(StrEnum):
     SEAL = "seal"
     """The lane on which a command reads, hashes and encrypts files."""
     CIPHER = "cipher"
-    """The lane that encrypts a large file's chunks while the `SEAL` lane reads the next chunks."""
+    """The lane that encrypts, or writes, a large file's chunks while the `SEAL` lane reads or decrypts the next."""
     PARALLEL = "parallel"
     """Computations that share no state. As many may run at once as there are cores."""
 

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from capsa.api.runtime import ThreadWorkers
 from capsa.client.gets import target_file
 from capsa.client.gets.reader import FileReader
-from capsa.client.gets.target_file import PartFile, part_path
+from capsa.client.gets.target_file import part_path
 from capsa.errors import IntegrityError, NoSpaceError, NotFoundError
 from tests.client.vault import Vault
 from tests.node.network import SMALL, noise
@@ -33,7 +33,7 @@ class Download:
         self.reader = FileReader(self.vault, workers=workers, shape=SMALL)
         self.before_write = lambda offset: None
         self.write_direct = target_file.write_direct
-        monkeypatch.setattr(PartFile, "takes_direct_writes", lambda part: True)
+        monkeypatch.setattr(target_file, "_is_safe", lambda device: True)
         monkeypatch.setattr(target_file, "write_direct", self._write)
 
     def _write(self, descriptor: int, offset: int, data: memoryview) -> int:
@@ -94,7 +94,7 @@ async def test_a_cancelled_get_closes_its_file_only_after_its_writes(download) -
     try:
         await writing.wait()
         getting.cancel()
-        # A job of the lane that closes the file takes as many turns as the closing would.
+        # These reads use the lane that closes the file, so a get that did not wait would have ended after them.
         for _ in range(20):
             await download.reader.read_range(await download.reader.open(download.cap), 0, 1)
         assert not getting.done()

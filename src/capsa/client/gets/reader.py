@@ -34,7 +34,7 @@ _STRETCH_SIZE = 24 * 1024 * 1024
 """The memory budget for a packed file's fetched chunks, in bytes. Each chunk also counts `_PIECE_COST`."""
 _PIECE_COST = 1024
 _DIRECT_CHUNKS_MIN = 32
-"""The number of chunks from which a file is written with direct I/O. Smaller files do not repay its buffers."""
+"""The number of chunks from which a file gets a `DirectSink`. Smaller files do not repay its buffers."""
 FLUSH_SIZE = 32 * 1024 * 1024
 """The number of bytes by which a partly downloaded file grows between two flushes to the disk."""
 
@@ -150,7 +150,7 @@ class FileReader:
         is_large = not isinstance(root, PackedRoot) and root.size - kept >= _DIRECT_CHUNKS_MIN * root.chunk_size
         async with flat_task_group() as group:
             progress = _Flusher(part, self._workers, group).following(progress)
-            if is_large and await self._workers.run(Lane.SEAL, part.takes_direct_writes):
+            if is_large:
                 sink = DirectSink(part, root, digest, self._workers)
                 async with sink.writing():
                     await self._copy(root, sink, kept, root.size, progress)

@@ -114,9 +114,10 @@ class MemorySink(Sink):
 
 
 class DirectSink(Sink):
-    """Decrypts whole chunks into aligned buffers, from which a second thread appends them with direct I/O.
+    """Decrypts whole chunks into aligned buffers, from which a second thread appends them to a part file.
 
-    A direct write waits for the drive, so the next chunks are decrypted meanwhile. Use it only within `writing`.
+    That thread uses direct I/O where possible, which waits for the drive, so the next chunks are decrypted meanwhile.
+    Use this sink only within `writing`.
     """
 
     def __init__(self, part: PartFile, root: Root, digest: blake3, workers: Workers) -> None:

@@ -249,17 +249,12 @@ class PartFile(OpenTarget):
         """The current size of the partial file, in bytes."""
         return self._size
 
-    def takes_direct_writes(self) -> bool:
-        """Whether `write_aligned` pays. On network and copy-on-write file systems, direct I/O is often slower."""
-        try:
-            return HAS_DIRECT_IO and not self.sparse and _is_safe(read_status(self._descriptor).st_dev)
-        except OSError as error:
-            raise self._failed(error, self.path) from error
-
     def write_aligned(self, data: memoryview) -> None:
         """Append verified bytes from `allocate_aligned`, bypassing the page cache if possible. Raises like `write`."""
         try:
-            count = write_direct(self._descriptor, self._size, data)
+            # On network and copy-on-write file systems, direct I/O is often slower.
+            is_direct = HAS_DIRECT_IO and not self.sparse and _is_safe(read_status(self._descriptor).st_dev)
+            count = write_direct(self._descriptor, self._size, data) if is_direct else 0
         except OSError as error:
             raise self._failed(error) from error
         self._size += count

@@ -51,7 +51,7 @@ _DIAL_AGAIN_SECONDS = 30.0
 """How long `gather` refrains from redialling nodes after a failed search, so that not every command waits for them."""
 _NOT_FOUND_MAX = 65_536
 _PACED_AT_ONCE = 6
-"""The number of concurrent large fetches. Fewer slow down large files; more only delay small files."""
+"""The number of concurrent large fetches and runs. Fewer slow down large files; more only delay small files."""
 _PACED_SECONDS = 0.05
 """The time after which a running fetch gives up its concurrency slot.
 
@@ -441,7 +441,7 @@ class Fetcher(Component):
         """Ask a node for blocks, and return its reply. Raises `TimeoutError` if it is overdue, and as `Session.call`.
 
         A reply that has not begun is overdue after the hedge delay. A reply that is arriving gets a transfer timeout,
-        because its bytes would be discarded. A run does not, because it is only requested on a fast connection.
+        because its bytes would be discarded. An arriving run gets only the hedge delay, as its connection was fast.
         """
         node = session.peer.node
         patience = self._timing.hedge if run_size else self._timing.transfer

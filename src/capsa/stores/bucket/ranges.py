@@ -102,12 +102,13 @@ class RangeReader(TaskOwner):
 
     def _evict_behind(self, position: int, recent: Mapping[int, int]) -> None:
         """Drop the windows that the reads have passed, but wait a while for blocks that are requested out of order."""
-        for key, (at, task, _) in list(self._windows.items()):
+        for key, (at, task, timer) in list(self._windows.items()):
             if position - self._trail_size < at <= position - 2 * self._size and task.done():
                 size = len(task.result())
                 is_used_up = _size_read(recent, at, size) >= _USED_UP_SHARE * size
                 if is_used_up or at <= position - _WINDOWS_BEHIND * self._size:
-                    self._drop(key)
+                    timer.cancel()
+                    del self._windows[key]
 
     def _position(self, stored: StoredObject, offset: int) -> int:
         return stored.number * self._segment_size + offset
