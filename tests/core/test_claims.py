@@ -222,3 +222,13 @@ def test_every_flipped_byte_of_a_receipt_is_refused() -> None:
             check_receipt(
                 bad, network=NETWORK, holder=DEVICE.node, part_digest=bytes(32), ids=[block(1)], nonce=b"n" * 16
             )
+
+
+def test_a_part_that_was_verified_is_checked_for_all_but_its_signature():
+    part = make_part(OWNER, NETWORK, HOME, 0, vector_items())
+    unsigned = part.signed[:-1] + bytes([part.signed[-1] ^ 1])
+    assert ClaimPart.parse(unsigned, NETWORK, was_verified=True).items == part.items
+    with pytest.raises(SignatureError):
+        ClaimPart.parse(unsigned, NETWORK)
+    with pytest.raises(SignatureError):
+        ClaimPart.parse(part.signed, OTHER_NETWORK, was_verified=True)

@@ -102,13 +102,14 @@ class ClaimPart:
     """The BLAKE3-256 hash of the signed encoding."""
 
     @classmethod
-    def parse(cls, signed: Buffer, network: NetworkId) -> ClaimPart:
+    def parse(cls, signed: Buffer, network: NetworkId, *, was_verified: bool = False) -> ClaimPart:
         """Decode and verify a claim part, which is an owner's signed list of blocks to keep.
 
         Raises `FormatError` if it is malformed or too large, and `SignatureError` if it is not validly signed.
+        `was_verified` skips the signature, for bytes that match the digest of a part which was verified before.
         """
         verbatim = bytes(signed)
-        envelope = _open(verbatim, _KIND_CLAIM, network)
+        envelope = (_unwrap if was_verified else _open)(verbatim, _KIND_CLAIM, network)
         body = decode(_PartBody, envelope.body, size_max=SIGNED_SIZE_MAX, grows=True)
         items = tuple([_item(item) for item in body.items])
         _check_counts(items)
@@ -236,12 +237,18 @@ def _seal(key: SigningKey, kind: str, network: NetworkId, body: msgspec.Struct) 
 
 
 def _open(signed: bytes, kind: str, network: NetworkId) -> Signed:
+    envelope = _unwrap(signed, kind, network)
+    check(envelope)
+    return envelope
+
+
+def _unwrap(signed: bytes, kind: str, network: NetworkId) -> Signed:
+    """Decode a signed value of a given kind and network, without checking its signature."""
     envelope = decode_signed(signed)
     if envelope.kind != kind:
         raise FormatError(f"A signed value is a {envelope.kind[:32]!r} where a {kind} is expected.")
     if envelope.network != network:
         raise SignatureError(f"A {kind} belongs to another network.")
-    check(envelope)
     return envelope
 
 

@@ -198,7 +198,13 @@ class Storage:
 
     async def load_part(self, digest: bytes) -> ClaimPart:
         """Return a claim part of this store; `IntegrityError` if it is damaged, `NotFoundError` if it is not here."""
-        return self.parse_part(await self.store.part(digest))
+        part = await self.load_part_as_signed(digest)
+        return self.copy_rule(part.owner).apply(part)
+
+    async def load_part_as_signed(self, digest: bytes) -> ClaimPart:
+        """Return a claim part like `load_part`, but with the numbers of copies that its owner has signed."""
+        # The store indexes only verified parts, and compares the bytes that it reads with the digest.
+        return ClaimPart.parse(await self.store.part(digest), self._config.network, was_verified=True)
 
     async def readable_part(self, digest: bytes) -> ClaimPart | None:
         """Load a signed list of blocks to keep (a claim part) by its digest; None if it is missing or damaged.
