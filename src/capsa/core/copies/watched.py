@@ -107,7 +107,10 @@ class WatchedPart(Struct):
         `first` is the index of the first block in the claim part, `blocks` their number, and `copies` the wanted
         copies.
         """
-        return self._kept_as(ClaimRange(claim, first, blocks, copies).bits, claim, first, blocks, copies)
+        plain = ClaimRange(claim, first, blocks, copies)
+        if not (self.offloaded or self.without_local_copy):
+            return plain
+        return self._kept_as(plain.bits, claim, first, blocks, copies)
 
     def groups(self, claimed: int, copies: int) -> Iterator[tuple[int, ClaimRange]]:
         """Split the blocks in the bit mask `claimed` into groups whose replication is judged separately.

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import cache, partial
 from typing import Final
 
 from blake3 import blake3
@@ -284,8 +285,9 @@ class GradeHandlers(Component):
             ]
         if self._targets is not None and self._targets.registry.records:
             having, target_rule = await self._targets.locations.find_targets(claims), self._targets.locations.rule()
-            pairs = zip(claims, details, strict=True)
-            details = [grade_with_targets(one, having.get(claim, ()), target_rule) for claim, one in pairs]
+            # Most claims of a request are replicated alike.
+            with_targets = cache(partial(grade_with_targets, rule=target_rule))
+            details = [with_targets(one, having.get(claim, ())) for claim, one in zip(claims, details, strict=True)]
         return g.Grades(tuple(one.grade for one in details), tuple(details)), ()
 
     async def _read_own_records(

@@ -15,16 +15,15 @@ import logging
 import math
 from collections import Counter, deque
 from collections.abc import AsyncIterator, Hashable, Mapping, Sequence, Set
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from itertools import product
-from typing import Final
+from typing import Final, TypeAlias, cast
 
 import apsw
 from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.core.batches import batched
-from capsa.core.claims import ClaimPart
 from capsa.core.copies.grades import (
     SHORT_LINES_MAX,
     Grade,
@@ -42,7 +41,7 @@ from capsa.core.copies.watched import WatchedPart
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.members.features import GROWTH, SUMS
 from capsa.core.messages import HOLDERS_MAX, SUMMED_MAX, Find, Found, GetPartHolders, GetPartSums, PartHolders, PartSums
-from capsa.errors import CapsaError, ProtocolError, RefusedError
+from capsa.errors import CapsaError, IntegrityError, NotFoundError, ProtocolError, RefusedError
 from capsa.net.session import Session
 from capsa.node.blocks.placement import Placement
 from capsa.node.context import Component, NodeContext
@@ -69,6 +68,9 @@ SELECT durable, wanted, count(*) FROM (SELECT min(durable) AS durable, wanted FR
     GROUP BY durable, wanted ORDER BY wanted - durable DESC, durable LIMIT ?
 """
 _ASKED: Final = "SELECT ranges.* FROM carray(?1) AS asked CROSS JOIN ranges ON claim = asked.value"
+
+_RangeRow: TypeAlias = tuple[ClaimId, bytes, int, int, int]
+"""A row of the table `ranges`."""
 
 
 class Fault(Struct, frozen=True):
@@ -381,15 +383,16 @@ class Census(Component):
             remote = count_copies([one], elsewhere, members)[one.claim].durable - 1
             return Replication(grade, remote, one.copies, waived=waived)
 
+        holdings: dict[bytes, list[int]] = {}
         for digest, part, one in ranges:
-            if (
-                kind := (digest, _grade_cache_key(one, [*part.held.values(), *part.holders(statuses).values()]))
-            ) not in alike:
-                alike[kind] = grade_range(part, one)
-            new = alike[kind]
+            if digest not in holdings:
+                holdings[digest] = [*part.held.values(), *part.holders(statuses).values()]
+            if (new := alike.get(kind := (digest, _grade_cache_key(one, holdings[digest])))) is None:
+                new = alike[kind] = grade_range(part, one)
             before, known = found.get(one.claim, (new, 0))
-            worse = replace(new, grade=max(before.grade, new.grade), remote=min(before.remote, new.remote))
-            found[one.claim] = worse, known + one.blocks
+            if before is not new:
+                new = replace(new, grade=max(before.grade, new.grade), remote=min(before.remote, new.remote))
+            found[one.claim] = new, known + one.blocks
         return found
 
     async def count(self, claims: Sequence[bytes], *, only_part: bytes = b"") -> dict[bytes, WatchedCopies]:
@@ -433,16 +436,20 @@ class Census(Component):
 
     async def spans(self, claims: Sequence[bytes]) -> list[ClaimSpan]:
         """Locate the blocks of other computers' claims, as index ranges within claim parts (signed block lists)."""
-        return [ClaimSpan(one.claim, digest, one.first, one.blocks) for digest, _, one in await self._ranges_of(claims)]
+        rows = await self._rows_of(claims)
+        return [ClaimSpan(claim, digest, first, blocks) for claim, digest, first, blocks, _ in rows]
 
     async def _ranges_of(self, claims: Sequence[bytes]) -> list[tuple[bytes, WatchedPart, ClaimRange]]:
         """Return the block ranges of claims in the monitored claim parts, each with its part and that part's digest."""
-        rows = await self._on_disk(self._ranges.among, _ASKED, sorted(set(claims))) if self._ranges else []
         return [
-            (digest, part, part.range_of(ClaimId(claim), *(int(str(number)) for number in numbers)))
-            for claim, digest, *numbers in rows
-            if isinstance(claim, bytes) and isinstance(digest, bytes) and (part := self._parts.get(digest))
+            (digest, part := self._parts[digest], part.range_of(claim, first, blocks, copies))
+            for claim, digest, first, blocks, copies in await self._rows_of(claims)
         ]
+
+    async def _rows_of(self, claims: Sequence[bytes]) -> list[_RangeRow]:
+        """Return the rows of the table `ranges` for the given claims, in the claim parts that are still monitored."""
+        rows = await self._on_disk(self._ranges.among, _ASKED, sorted(set(claims))) if self._ranges else []
+        return [row for row in cast("list[_RangeRow]", rows) if row[1] in self._parts]
 
     def claimed_blocks(self) -> dict[bytes, int]:
         """Return a bitmask of the blocks with unreleased claims for each monitored claim part that has any."""
@@ -538,12 +545,13 @@ class Census(Component):
         released, known = set(await self._storage.segments.released_in(digest)), self._parts.get(digest)
         if known is not None and known.released == len(released):
             return
-        if (part := await self._storage.readable_part(digest)) is None or part.home == self._config.node:
+        part = None
+        # The signed numbers of copies are read, because the owner's setting may change before the part is graded.
+        with suppress(IntegrityError, NotFoundError):
+            part = await self._storage.load_part_as_signed(digest)
+        if part is None or part.home == self._config.node:
             self._parts.pop(digest, None)
             return
-        # The part is parsed again for its signed numbers of copies, because the owner's setting may change before it is
-        # graded.
-        part = ClaimPart.parse(part.signed, self._config.network)
         lines, claimed, first = [], dict[int, int](), 0
         for item in part.items:
             if item.claim not in released:
@@ -598,7 +606,7 @@ class Census(Component):
         """Return a bitmask of the blocks of a claim part that a node says it has."""
         ids = (await self._storage.load_part(digest)).ids
         if node == self._config.node:
-            missing = set(await self._storage.store.missing(ids))
+            missing = set(await self._storage.store.missing(list(dict.fromkeys(ids))))
             return bits_of(index for index, block in enumerate(ids) if block not in missing)
         if not isinstance(reply := await self._peers.links.ask(node, Find(ids)), Found):
             raise ProtocolError("A node sent an unexpected answer when asked for blocks.")
@@ -640,7 +648,7 @@ class Census(Component):
 
         `digests` identifies the claim parts that list the data.
         """
-        for digest in sorted(digests):
+        for digest in sorted(digests) if nodes else ():
             part = await self._storage.load_part(digest)
             if await self._releases.learn(part, dict.fromkeys(nodes, frozenset(range(len(part.ids))))):
                 await self._watch(digest)
