@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import deque
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from functools import partial
 from queue import SimpleQueue
 from threading import Thread
@@ -40,10 +40,16 @@ class ThreadWorkers:
 
     def __init__(self, *started: Lane) -> None:
         self._lanes = {lane: _LaneThreads(lane) for lane in started}
+        self._inline: Lane | None = None
 
     async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         if lane not in self._lanes:
             self._lanes[lane] = _LaneThreads(lane)
+        if lane is self._inline and self._lanes[lane].is_idle:
+            result = fn(*args, **kwargs)
+            # Other tasks get their turn, as they would while a thread runs the job.
+            await asyncio.sleep(0)
+            return result
         done: asyncio.Future[R] = asyncio.get_running_loop().create_future()
         self._lanes[lane].put(done, partial(fn, *args, **kwargs))
         try:
@@ -51,6 +57,20 @@ class ThreadWorkers:
         finally:
             # Break the reference cycle between an error and its future, as `_LaneThreads._do` explains.
             del done
+
+    @contextmanager
+    def running_inline(self, lane: Lane) -> Iterator[None]:
+        """Within the context, run the jobs of a serial lane on the event loop, whenever its thread has none left.
+
+        Switching to a thread and back takes longer than a small query. Use this only for a chain of short jobs, beside
+        which the event loop has nothing urgent to do.
+        """
+        assert lane is not Lane.PARALLEL
+        before, self._inline = self._inline, lane
+        try:
+            yield
+        finally:
+            self._inline = before
 
     def close(self) -> None:
         """Wait for all submitted jobs, and stop the threads."""
@@ -70,13 +90,21 @@ class _LaneThreads:
         self._jobs: SimpleQueue[tuple[asyncio.Future[Any], Callable[[], Any]] | None] = SimpleQueue()
         self._ended: deque[tuple[asyncio.Future[Any], Any, BaseException | None]] = deque()
         self._waking: asyncio.AbstractEventLoop | None = None
+        self._submitted = 0
+        self._finished = 0
         count = min(usable_cores(), _PARALLEL_MAX) if lane is Lane.PARALLEL else 1
         self._threads = [Thread(target=self._work, name=f"capsa-{lane}", daemon=True) for _ in range(count)]
         for thread in self._threads:
             thread.start()
 
+    @property
+    def is_idle(self) -> bool:
+        """Whether no job is queued or running. This is only exact for a pool of one thread."""
+        return self._submitted == self._finished
+
     def put(self, done: asyncio.Future[R], work: Callable[[], R]) -> None:
         """Queue a job whose result or error will be set on `done`. It is skipped if that future is cancelled first."""
+        self._submitted += 1
         self._jobs.put((done, work))
 
     def close(self) -> None:
@@ -94,6 +122,7 @@ class _LaneThreads:
 
     def _do(self, done: asyncio.Future[Any], work: Callable[[], Any]) -> None:
         if done.cancelled():
+            self._finished += 1
             return
         loop = done.get_loop()
         try:
@@ -107,6 +136,7 @@ class _LaneThreads:
             # Break the reference cycle from the error through this frame and the future back to the error. It would
             # keep the callers' data, such as blocks, in memory until the garbage collector runs.
             del done, work
+            self._finished += 1
         if self._waking is not loop:
             self._waking = loop
             # If the event loop is closed, nobody is waiting for the result.

@@ -48,6 +48,7 @@ from capsa.core.text.quantities import count_of
 from capsa.core.text.quantities import join as join_words
 from capsa.core.text.times import show_moment
 from capsa.errors import CapsaError, RefusedError, UnreachableError, UsageError
+from capsa.runtime import Lane
 from capsa.suppression import suppress_and_log
 
 T = TypeVar("T")
@@ -376,7 +377,8 @@ async def recovering(
                 *_warnings(recovered, roster, connection.home.owner, has_source=source is not None),
             )
             counts = recovered.paths, recovered.answered, recovered.others
-            search = await _count_once(connection, with_search=source is not None) if passphrase else None
+            with connection.workers.running_inline(Lane.READ):
+                search = await _count_once(connection, with_search=source is not None) if passphrase else None
             missing = Missing(is_catalog_whole=True)
             if source is not None:
                 missing = await _find_missing(connection, recovered, search)

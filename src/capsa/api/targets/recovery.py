@@ -29,6 +29,7 @@ from capsa.core.targets.state import state_key
 from capsa.core.text.quantities import count_of, show_age, show_size
 from capsa.core.text.times import rfc3339, show_moment
 from capsa.errors import FormatError, IntegrityError, NotFoundError, RefusedError
+from capsa.runtime import Lane
 from capsa.stores.bucket.base import BucketRefusedError, UnreadableError
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import Places, read_descriptor
@@ -69,7 +70,9 @@ class TargetSource:
             request = AddTarget(self.address, state_key(connection.keys), shares_disk=shares_disk)
             line = (await connection.link.ask(request, TargetAdded)).line
             line = await note_shared_disk(connection, line, connection.home.root)
-        done = await run_task(connection, Task.RECOVER, line.id, progress=self.progress)
+        # A temporary node now makes many small queries of its local indexes. It reads the target in other threads.
+        with connection.workers.running_inline(Lane.READ):
+            done = await run_task(connection, Task.RECOVER, line.id, progress=self.progress)
         age = show_age(max(0.0, connection.clock.now() - done.as_of))
         notes: list[Hint]
         if done.may_lack_newer:
