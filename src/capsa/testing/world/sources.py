@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import random
 from collections.abc import Callable, Container
+from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from typing import Any, Final, ParamSpec, TypeVar
 
@@ -110,6 +111,10 @@ class InlineWorkers:
         self._free_at[lane] = end
         self._waiting[done] = loop.call_at(end, self._perform, lane, partial(fn, *args, **kwargs), done)
         return await done
+
+    def running_inline(self, lane: Lane) -> AbstractContextManager[None]:
+        """Do nothing, because all simulated jobs run on the event loop. Their seeded delays stay."""
+        return nullcontext()
 
     def hang(self, *lanes: Lane) -> None:
         """Finish no job of these queues until `resume`, as if the disk had stopped responding."""
