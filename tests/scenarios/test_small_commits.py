@@ -111,6 +111,42 @@ def test_a_node_of_an_older_release_gets_the_blocks_and_their_claim_in_two_reque
     assert (passes["StoreBlocks"], passes["Commit"], passes["Put"], passes["Claim"]) == (1, 1, 2, 2)
 
 
+def test_small_writes_alone_reveal_a_slow_uplink_and_are_then_forwarded_by_holders(tmp_path):
+    async def main(world):
+        street = Street(world, tmp_path)
+        street.grid.change("ann", uplink_period=16 * 1024)
+        world.network.narrow("ann", ["bob", "cat"], 4_000)
+        await street.grid.gather()
+
+        async def work(program):
+            for number in range(8):
+                await program.put(f"b/{number}", noise(900, f"{number}"))
+
+        await street.run("ann", work)
+
+    with counting() as counts:
+        simulate(main, 0)
+    assert counts["Claim with blocks"] and counts["PassOn"]
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize("damage", [lambda data: bytes(len(data)), lambda data: data[1:]], ids=["changed", "short"])
+def test_a_holder_confirms_nothing_if_the_blocks_in_a_claim_are_wrong(tmp_path, monkeypatch, damage):
+    honest = PeerHandlers._claim
+
+    async def claim(handlers, session, message, payload):
+        return await honest(handlers, session, message, memoryview(damage(payload)))
+
+    async def work(program):
+        await warm_up(program, 1)
+        with pytest.raises(NoHolderError):
+            await program.put("b/k", b"damaged on its way")
+        assert await program.history("b/k") == []
+
+    monkeypatch.setattr(PeerHandlers, "_claim", claim)
+    in_street(tmp_path, lambda street: street.run("ann", work))
+
+
 class PowerCutAtReceipt:
     """Cuts Bob's power as soon as Ann's node counts his copy, and lets none of his unsynced changes survive."""
 
