@@ -27,7 +27,7 @@ def test_a_node_reads_a_large_file_from_a_holder_of_the_other_version(
         assert same(network, "ben", cap, file)
         if reader == "new" or old.name == "0.5.0":
             # Today's client asks for runs from the first block on, whatever the speed of this computer.
-            monkeypatch.setattr(runs, "_RUN_RATE", 0)
+            monkeypatch.setattr(runs, "RUN_RATE", 0)
             network.stop("cleo")
             with capsa.Client(tmp_path / "ben") as client:
                 assert client.read(cap) == file.read_bytes()

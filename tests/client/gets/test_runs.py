@@ -121,7 +121,7 @@ async def test_a_range_in_memory_has_the_right_bytes_at_all_edges_of_chunks() ->
 
 
 async def test_a_run_of_equal_chunks_is_fetched_once(monkeypatch) -> None:
-    monkeypatch.setattr("capsa.client.gets.runs._RUN_RATE", 0)
+    monkeypatch.setattr("capsa.client.gets.runs.RUN_RATE", 0)
     vault, zeros = Vault(), bytes(6 * SMALL.chunk_size)
     reader = FileReader(vault, workers=Inline(), shape=SMALL)
     root = await reader.open(vault.file("zeros", zeros).cap)

@@ -176,7 +176,7 @@ class Dying(Liar):
 @pytest.mark.full
 @pytest.mark.parametrize("kind", [Frozen, Dying])
 async def test_the_runs_of_a_failing_holder_come_from_another(tmp_path, monkeypatch, kind) -> None:
-    monkeypatch.setattr(runs, "_RUN_RATE", 0)
+    monkeypatch.setattr(runs, "RUN_RATE", 0)
     content = noise(100 * SMALL.chunk_size)
     async with live(tmp_path, "ann bob", copies=0) as network:
         async with network.client("bob") as bob:

@@ -51,9 +51,12 @@ class Discard:
 class FileReader:
     """Reads files by cap, from any source of blocks. Returns exactly the bytes that were put, or raises an error."""
 
-    def __init__(self, blocks: BlockSource, *, workers: Workers, shape: Shape = DEFAULT_SHAPE) -> None:
+    def __init__(
+        self, blocks: BlockSource, *, workers: Workers, shape: Shape = DEFAULT_SHAPE, run_rate: int | None = None
+    ) -> None:
+        """Create a reader. `run_rate` replaces `RUN_RATE`, the speed from which blocks are requested in runs."""
         self._blocks = blocks
-        self._runs = RunFetcher(blocks)
+        self._runs = RunFetcher(blocks, run_rate)
         self._pages = PageCache(blocks)
         self._workers = workers
         self._shape = shape

@@ -20,9 +20,10 @@ from capsa.runtime import flat_task_group, loop_time
 WINDOW: Final = 16
 """The maximum number of single blocks of one file that are fetched concurrently."""
 _RUNS_AT_ONCE: Final = 8
-_RUN_RATE: Final = 128
+RUN_RATE: Final = 128
 """The number of blocks per second from which runs are requested. For full blocks, it exceeds a gigabit a second."""
 _MEASURED_SECONDS: Final = 0.25
+"""The time constant of the rate. With it, a whole window that arrives at once does not count as a fast connection."""
 _PAUSE_SECONDS: Final = 30.0
 """How long only single blocks are requested after an empty run. Buckets and targets give no runs."""
 
@@ -30,15 +31,16 @@ _PAUSE_SECONDS: Final = 30.0
 class RunFetcher:
     """Fetches consecutive blocks, and chooses from their recent rate how many to request together."""
 
-    def __init__(self, blocks: BlockSource) -> None:
+    def __init__(self, blocks: BlockSource, run_rate: int | None = None) -> None:
         self._blocks = blocks
+        self._run_rate = RUN_RATE if run_rate is None else run_rate
         self._rate = RecentRate(_MEASURED_SECONDS)
         self._paused_until = float("-inf")
 
     def plan(self, chunk_size: int) -> tuple[int, int]:
         """Return the number of blocks for the next request, and the maximum number of blocks in flight."""
         now = loop_time()
-        if now < self._paused_until or self._rate.at(now) < _RUN_RATE:
+        if now < self._paused_until or self._rate.at(now) < self._run_rate:
             return 1, WINDOW
         length = min(BATCH_MAX, PAYLOAD_SIZE_MAX // sealed_size(chunk_size))
         return length, max(WINDOW, length * _RUNS_AT_ONCE)

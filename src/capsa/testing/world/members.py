@@ -362,7 +362,9 @@ class Grid:
                     shape=SHAPE,
                     packs=self.packs,
                 )
-                await work(SimulatedClient(link, files, FileReader(link, workers=host.workers, shape=SHAPE), host))
+                # Simulated files are too short for a reader to measure its speed, so it asks for runs at once.
+                reader = FileReader(link, workers=host.workers, shape=SHAPE, run_rate=0)
+                await work(SimulatedClient(link, files, reader, host))
             except CapsaError as error:
                 if failed is None:
                     raise
