@@ -165,13 +165,14 @@ class UnionCursor:
 
     def next_entries(self) -> Steps[tuple[str, list[StoredEntry]] | None]:
         """Return the next path with its raw entries from all trees; None at the end."""
+        path: str | None = None
         for source in self._sources:
             if not source.ahead:
                 yield from source.fill()
-        paths = [source.ahead[0].key for source in self._sources if source.ahead]
-        if not paths:
+            if source.ahead and (path is None or source.ahead[0].key < path):
+                path = source.ahead[0].key
+        if path is None:
             return None
-        path = min(paths)
         entries: list[StoredEntry] = []
         for source in self._sources:
             while source.ahead and source.ahead[0].key == path:
