@@ -67,6 +67,8 @@ class FileMetadata(Struct):
     rules: AttributeRules | None = None
     lacking: list[str] = field(default_factory=list)
     """Descriptions of the attributes that could not be restored."""
+    is_as_created: bool = False
+    """Whether the file is known to have had the stored owner, mode and extended attributes from its creation."""
 
     @property
     def is_sparse(self) -> bool:
@@ -87,6 +89,7 @@ class FileMetadata(Struct):
 
         Raises `OSError`.
         """
+        permissions = permissions and not self.is_as_created
         if permissions and self.attributes is not None and self.rules is not None:
             if HAS_OWNERS:
                 self._set_attributes(target, self.attributes, self.rules)
@@ -123,6 +126,7 @@ class FileMetadata(Struct):
         user, group = rules.number_of(Tag.USER, stored.user), rules.number_of(Tag.GROUP, stored.group)
         is_same = (user, group, mode) == (found.st_uid, found.st_gid, stat.S_IMODE(found.st_mode))
         if is_same and stored.rare is None and not list_extended(target):
+            self.is_as_created = True
             return
         has_user = user == found.st_uid or (user is not None and set_owner(target, user, -1))
         has_group = group == found.st_gid or (group is not None and set_owner(target, -1, group))

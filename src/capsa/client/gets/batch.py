@@ -230,8 +230,7 @@ class BatchWriter:
     def _finish(self, opened: Sequence[_OpenFile], folders: _OpenFolders) -> None:
         """Write, sync and name open files, and make their names durable."""
         witness = _choose_witness(opened, folders)
-        for file, target in opened:
-            file.error = _failure(_fill, target, file)
+        _fill_all(opened, folders)
         # A part file is always synced alone, because it may have been written before the witness was opened.
         together = [(file, target) for file, target in opened if witness and isinstance(target, UnnamedFile)]
         self._finish_alone([(file, target) for file, target in opened if not witness or isinstance(target, PartFile)])
@@ -318,6 +317,22 @@ def _has_part_file(file: PendingFile, folder: OpenFolder) -> bool:
         return False
     name = part_name(file.place.name, file.version.root)
     return has_name(name, folder=folder.descriptor)
+
+
+def _fill_all(opened: Sequence[_OpenFile], folders: _OpenFolders) -> None:
+    """Give open files their content and metadata.
+
+    Unnamed files that were just created with the same mode, in a folder that this restore has made, start with the same
+    owner and permissions. If the first of them needs no correction, the following ones are therefore not examined.
+    """
+    model: PendingFile | None = None
+    for file, target in opened:
+        is_fresh = isinstance(target, UnnamedFile) and folders[file.place.folders].is_new
+        if is_fresh and model is not None and model.place.folders == file.place.folders:
+            file.outfit.is_as_created = model.outfit.attributes is file.outfit.attributes
+        file.error = _failure(_fill, target, file)
+        if is_fresh and file.outfit.is_as_created:
+            model = file
 
 
 def _fill(target: OpenTarget, file: PendingFile) -> None:

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import os
+import stat
 from collections import Counter
+from pathlib import Path
 
 import pytest
 
 from capsa.api.files import get
 from capsa.client.claim.journal import Journal
 from capsa.client.gets import restore
+from capsa.client.gets.attributes import FileMetadata
 from capsa.client.gets.batch import BatchWriter
 from capsa.client.gets.blocks import RequiredBlocks
 from capsa.client.gets.origins import RestoredOrigins
@@ -61,3 +65,26 @@ def test_a_folder_gets_its_exact_name_although_its_files_were_placed_before(ann,
     monkeypatch.setattr(get, "_open_origins", as_on_another_computer)
     ann.restore("docs", "-o", "out")
     assert read("out/docs") == read("docs")
+
+
+@pytest.mark.full
+def test_like_files_in_a_new_folder_are_examined_once_unless_they_need_a_correction(ann, monkeypatch):
+    modes = {f"many/{number:02}": 0o600 if number < 20 else 0o666 for number in range(30)}
+    write(ann.docs, dict.fromkeys(modes, "content"))
+    for name, mode in modes.items():
+        (ann.docs / name).chmod(mode)
+    ann.backup()
+    examined, set_attributes = Counter(), FileMetadata._set_attributes
+
+    def note(self, target, stored, rules):
+        examined[stat.S_IMODE(stored.mode)] += 1
+        set_attributes(self, target, stored, rules)
+
+    monkeypatch.setattr(FileMetadata, "_set_attributes", note)
+    umask = os.umask(0o022)
+    try:
+        ann.restore("docs", "-o", "out")
+    finally:
+        os.umask(umask)
+    assert {name: stat.S_IMODE(Path("out/docs", name).stat().st_mode) for name in modes} == modes
+    assert (examined[0o600], examined[0o666]) == (1, 10)
