@@ -23,7 +23,7 @@ from capsa.client.scan.jobs import PutOptions, ignore_progress
 from capsa.core.catalog.labels import Labels
 from capsa.core.claims import ClaimPart
 from capsa.core.control.commands import CommitBlocks, StoreBlocks
-from capsa.errors import CapsaError, IntegrityError, NoSpaceError, SurpriseError
+from capsa.errors import CapsaError, IntegrityError, NoSpaceError, SurpriseError, UnknownKindError
 from capsa.testing.world.inspection import present_among
 from capsa.testing.world.wires import Link
 from tests.scenarios.programs import in_street, pieces_of
@@ -308,6 +308,101 @@ def test_a_write_that_is_cancelled_in_the_queue_is_never_sent_and_frees_its_memo
                 await send(program, "b/later", noise(100_000, 1))
         assert len(requests.file_blocks) == 1
         assert await program.history("b/k") == []
+
+    in_street(tmp_path, lambda street: street.run("ann", work))
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize(("send", "size"), [(by_s3, 900_000), (by_s3, MIB + 100_000), (by_python, 900_000)])
+@pytest.mark.parametrize("is_sent", [False, True])
+def test_a_cancelled_write_that_was_sent_ahead_leaves_no_block(tmp_path, send, size, is_sent):
+    stage, reached = unclaimed.UnclaimedVersions.stage, asyncio.Event()
+
+    async def stage_and_tell(versions):
+        await stage(versions)
+        if versions.has_uploads:
+            reached.set()
+            await (asyncio.sleep(0) if is_sent else asyncio.Event().wait())
+
+    async def work(program):
+        with (
+            counting_requests(program) as requests,
+            mock.patch.object(CommitQueue, "_may_carry", return_value=False),
+            mock.patch.object(unclaimed.UnclaimedVersions, "stage", stage_and_tell),
+        ):
+            async with program.connection.link.recording:
+                first = asyncio.create_task(send(program, "b/first", b"small"))
+                await asyncio.sleep(1)
+                cancelled = asyncio.create_task(send(program, "b/k", noise(size)))
+                await reached.wait()
+                await asyncio.sleep(1)
+                cancelled.cancel()
+            await asyncio.wait([first, cancelled])
+        await asyncio.sleep(10)
+        assert await program.history("b/k") == []
+        return requests.file_blocks
+
+    async def main(street):
+        sent = await street.run("ann", work)
+        assert sent
+        assert await left_on_nodes(street, sent) == [0, 0, 0]
+
+    in_street(tmp_path, main)
+
+
+@pytest.mark.safety
+def test_a_large_write_that_is_cancelled_in_the_queue_is_not_stored(tmp_path):
+    async def work(program):
+        async with program.connection.link.recording:
+            first = asyncio.create_task(by_python(program, "b/first", b"small"))
+            await asyncio.sleep(1)
+            cancelled = asyncio.create_task(by_python(program, "b/k", noise(4 * MIB + 2)))
+            await asyncio.sleep(10)
+            cancelled.cancel()
+        await asyncio.wait([first, cancelled])
+        await by_python(program, "b/k", b"later")
+        assert await program.history("b/k") == [b"later"]
+
+    in_street(tmp_path, lambda street: street.run("ann", work))
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize("size", [10, 100_000])
+def test_a_condition_that_raises_fails_no_other_write(tmp_path, size):
+    def is_new(version):
+        return {None: True}[version]
+
+    async def work(program):
+        await warm_up(program)
+        options = PutOptions(new_version=True)
+        async with program.connection.link.recording:
+            writes = [asyncio.create_task(by_python(program, "b/k", b"first"))]
+            await asyncio.sleep(1)
+            faulty = write(program.connection, "b/k", noise(size), options, ignore_progress, expected=is_new)
+            writes += map(asyncio.create_task, (faulty, by_python(program, "b/other", noise(100_000, 1))))
+            await asyncio.sleep(1)
+        outcomes = await asyncio.gather(*writes, return_exceptions=True)
+        assert [isinstance(one, KeyError) for one in outcomes] == [False, True, False]
+        assert await program.history("b/other") == [noise(100_000, 1)]
+
+    in_street(tmp_path, lambda street: street.run("ann", work))
+
+
+@pytest.mark.full
+def test_objects_share_their_requests_under_a_node_of_an_older_release(tmp_path):
+    ask = ControlClient.ask
+
+    async def ask_older_node(link, request, *args, **kwargs):
+        if isinstance(request, CommitBlocks):
+            raise UnknownKindError("The node does not know this request.")
+        return await ask(link, request, *args, **kwargs)
+
+    async def work(program):
+        await warm_up(program)
+        with counting_requests(program) as requests, mock.patch.object(ControlClient, "ask", ask_older_node):
+            await asyncio.gather(*(by_s3(program, f"b/{number}", noise(100, number)) for number in range(16)))
+        assert requests["StoreBlocks"] == requests["PublishHead"] <= 3
+        assert await program.history("b/7") == [noise(100, 7)]
 
     in_street(tmp_path, lambda street: street.run("ann", work))
 

@@ -151,7 +151,9 @@ class AsyncClient(OpenHome):
 
         `expected` makes the write conditional. When the file is added to the catalog, this function is called with the
         id of the path's current version, or with None if there is no version. If it returns false, nothing is stored
-        and `SurpriseError` is raised.
+        and `SurpriseError` is raised. The function may be called more than once.
+
+        A write that is cancelled or interrupted stores nothing, unless its commit has already begun.
         """
         connection = await self._unlocked()
         put_options = put.make_put_options(connection.clock.now(), options)

@@ -141,10 +141,13 @@ class Signer:
 
             return (await self._link.outages.repeat(request, lambda reply: _lacks_holder(items, reply.durable))).durable
 
+        numbers = {claim: claim.parts for claim in claims}
         try:
             await _sign_remaining(PartBuilder(commit), claims)
         except UnknownKindError:
-            # A running node of an older release does not know this request.
+            # A running node of an older release does not know this request, so the claims are still unsigned.
+            for claim, number in numbers.items():
+                claim.parts = number
             return None
         return new
 

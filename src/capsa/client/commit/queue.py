@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
+from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.client.commit.budgets import CARRIED_FILE_SIZE_MAX, CarryLimit
 from capsa.core.files.names import folders_of
@@ -18,6 +21,9 @@ from capsa.runtime import loop_time, shielded
 if TYPE_CHECKING:
     from capsa.client.commit.changes import Change, Changed, NewVersion
     from capsa.client.commit.writer import Catalog
+    from capsa.core.catalog.histories import Edit
+    from capsa.core.catalog.view import PathView
+    from capsa.core.ids import ClaimId
 
 _STALE_CHECK_SECONDS: Final = 60.0
 _BUSY_SECONDS: Final = 1.0
@@ -33,6 +39,14 @@ class _Waiting(Struct, eq=False):
     done: asyncio.Future[Changed]
     carried: int
     """The bytes of an upload that the commit has to send."""
+
+
+class _DecisionError(CapsaError):
+    """Carries an unexpected error of one change, as from a program's condition, past the other changes of its group."""
+
+    def __init__(self, error: Exception) -> None:
+        super().__init__(str(error))
+        self.error = error
 
 
 class CommitQueue:
@@ -51,13 +65,32 @@ class CommitQueue:
         self._limit = CarryLimit()
         self._carried = 0
         """The bytes of the queued uploads that their commits have to send."""
+        self._abandoned: list[tuple[Catalog, ClaimId]] = []
+        """The claims of cancelled uploads whose blocks have yet to be freed."""
+        self._is_closed = False
 
     async def submit(self, catalog: Catalog, change: Change) -> Changed:
         """Queue a change and wait until it is durably committed, or raise the error that prevented this.
 
-        The queue becomes responsible for the change's claim. If the caller is cancelled, a new version that is only in
-        memory is dropped unless its commit has begun. Any other change is still committed.
+        The queue becomes responsible for the change's claim. If the caller is cancelled before the commit has begun, a
+        version with new content is dropped. Any other change is still committed.
         """
+        arrival = change.arrival
+        # An upload without blocks in memory comes from a put, whose repetition reuses the blocks that it has sent.
+        is_resumable = arrival is not None and not arrival.unsent
+        waiting = None
+        try:
+            waiting = await self._enqueue(catalog, replace(change, decide=partial(_decide_alone, change.decide)))
+            return await shielded(waiting.done)
+        except _DecisionError as failed:
+            raise failed.error from None
+        except asyncio.CancelledError:
+            if arrival is not None and (arrival.is_upload or not arrival.is_open):
+                self._drop(catalog, arrival, waiting, is_resumable=is_resumable)
+            raise
+
+    async def _enqueue(self, catalog: Catalog, change: Change) -> _Waiting:
+        """Append a change to the queue. An upload that its commit cannot carry is sent first."""
         arrival, carried = change.arrival, 0
         if arrival is not None and arrival.is_upload:
             carried = arrival.unsent_size
@@ -69,15 +102,24 @@ class CommitQueue:
         self._carried += carried
         if len(self._waiting) >= self._expected:
             self._arrived.set()
+        self._start()
+        return waiting
+
+    def _start(self) -> None:
         if self._running is None:
             self._running = asyncio.create_task(self._run())
-        try:
-            return await shielded(waiting.done)
-        except asyncio.CancelledError:
-            if arrival is not None and not arrival.is_open and waiting in self._waiting:
-                self._waiting.remove(waiting)
-                self._carried -= carried
-            raise
+
+    def _drop(self, catalog: Catalog, arrival: NewVersion, waiting: _Waiting | None, *, is_resumable: bool) -> None:
+        """Drop a cancelled version unless its commit has begun. `waiting` is None if it was still being sent ahead."""
+        if waiting is not None:
+            if waiting not in self._waiting:
+                return
+            self._waiting.remove(waiting)
+            self._carried -= waiting.carried
+        # The queue's task frees the blocks, because a cancelled caller must not wait for the node.
+        if arrival.is_open and not is_resumable and not self._is_closed:
+            self._abandoned.append((catalog, arrival.entry.claim))
+            self._start()
 
     def _may_carry(self, upload: NewVersion) -> bool:
         """Whether an upload's commit would still be short enough for the other writes that wait for it."""
@@ -98,6 +140,7 @@ class CommitQueue:
 
     async def close(self) -> None:
         """Cancel the task that commits the queued changes, and wait until it has ended."""
+        self._is_closed = True
         if (running := self._running) is not None:
             running.cancel()
             await asyncio.wait([running])
@@ -105,7 +148,8 @@ class CommitQueue:
     async def _run(self) -> None:
         taken: list[_Waiting] = []
         try:
-            while self._waiting:
+            while self._waiting or self._abandoned:
+                await self._free_abandoned()
                 await self._gather()
                 taken, began = self._take(), loop_time()
                 if not taken:
@@ -127,6 +171,12 @@ class CommitQueue:
                 )
             self._waiting.clear()
             self._carried = 0
+
+    async def _free_abandoned(self) -> None:
+        abandoned, self._abandoned = self._abandoned, []
+        if abandoned:
+            catalog, _ = abandoned[-1]
+            await catalog.recorder.signer.give_up([claim for _, claim in abandoned])
 
     async def _gather(self) -> None:
         """Wait briefly for the writers of the last commit to submit their next changes.
@@ -170,6 +220,16 @@ class CommitQueue:
             return [*outcomes]
         except Exception as error:  # noqa: BLE001 - the waiting callers get the error
             return [error] * len(taken)
+
+
+def _decide_alone(decide: Callable[[PathView], Edit], view: PathView) -> Edit:
+    """Decide a change, and turn any unexpected error into a refusal of only that change."""
+    try:
+        return decide(view)
+    except CapsaError:
+        raise
+    except Exception as error:
+        raise _DecisionError(error) from error
 
 
 def _set_outcome(done: asyncio.Future[Changed], outcome: Changed | Exception) -> None:
