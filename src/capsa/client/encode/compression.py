@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from capsa.core.batches import batched
@@ -32,13 +32,14 @@ class ParallelCompressor:
         """
 
         async def run(job: Sequence[Buffer]) -> list[bytes]:
-            return await self._workers.run(Lane.PARALLEL, self._compress, job, quickly=quickly)
+            return await self._workers.run(Lane.PARALLEL, self.compress_now, job, quickly=quickly)
 
         jobs = list(batched(chunks.values(), size_max=_JOB_SIZE, size=len))
         done = await in_parallel(run, jobs, len(jobs))
         return dict(zip(chunks, (content for contents in done for content in contents), strict=True))
 
-    def _compress(self, chunks: Sequence[Buffer], *, quickly: bool) -> list[bytes]:
+    def compress_now(self, chunks: Iterable[Buffer], *, quickly: bool) -> list[bytes]:
+        """Compress chunks in the calling thread, and return their stored forms in order."""
         try:
             quick, thorough = self._idle.pop()
         except IndexError:

@@ -21,6 +21,14 @@ from capsa.client.commit.recorder import Recorder
 from capsa.client.encode.compression import ParallelCompressor
 from capsa.client.encode.local_copy_dropper import LocalCopyDropper
 from capsa.client.encode.outbox import Outbox, PackClaim
+from capsa.client.encode.packing import (
+    NamedChunk,
+    add_chunks,
+    is_worth_chunking,
+    medium_size_max,
+    name_chunk,
+    similar_packed_files,
+)
 from capsa.client.encode.piece_index import DEDUPLICATED_SIZE_MIN, PieceIndex, unless_hint_is_unreadable
 from capsa.client.encode.sealer import SealedFile, SealOptions, SecondReading, read_small
 from capsa.client.encode.sender import Draft, FileFailedError, OpenedSource, Sender, Task, in_batches
@@ -50,9 +58,6 @@ STREAMS_AT_ONCE: Final = 6
 """How many incompressible files are sent concurrently. Each takes up to 6 MiB of memory, and they share disk syncs."""
 _HOLES_TOGETHER: Final = 128
 """The maximum number of zero chunks of a sparse file in one step. They are neither read nor chunked."""
-_MEDIA: Final = ("video/", "audio/mpeg", "audio/mp4", "image/jpeg", "image/heic")
-_ARCHIVES: Final = ("application/x-tar",)
-"""The media types that are chunked and packed even if the beginning of the file is incompressible."""
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -76,13 +81,13 @@ class _MediumFile(Struct, frozen=True):
     opened: OpenedSource
     data: memoryview
     digest: bytes
-    chunks: Sequence[_Chunk]
+    chunks: Sequence[NamedChunk]
 
 
 class _Portion(Struct, frozen=True):
     """The next chunks of a file, with the Merkle tree and the claim to which they are added."""
 
-    chunks: Sequence[_Chunk]
+    chunks: Sequence[NamedChunk]
     tree: PackedTree
     claim: PackClaim
 
@@ -97,8 +102,6 @@ class _PackedFile(Struct, frozen=True):
 
 
 _Twin: TypeAlias = tuple[Piece, PackedRoot]
-_Chunk: TypeAlias = tuple[memoryview, bytes, bytes]
-"""A chunk's plaintext, its hash, and its name in the deduplication index."""
 
 
 class PackWriter:
@@ -161,8 +164,6 @@ class _Batch:
         self._others: list[Draft | Stored] = []
         self._chunks: dict[tuple[Packer, bytes], Piece] = {}
         """The chunks of this batch's small files, by packer and content hash, for deduplication within the batch."""
-        self._always_cut_max = self._shape.chunk_size // 4 - 1
-        """The size in bytes up to which a file is packed even if it cannot be compressed."""
         self._sampler = Compressor()
         self._sources: set[Source] = set()
         """The open files that this batch has to close. A file that a separate task streams is not included."""
@@ -170,7 +171,7 @@ class _Batch:
 
     async def pack(self, tasks: Sequence[Task], group: asyncio.TaskGroup) -> None:
         """Pack all files, in order, and begin to send the last packs."""
-        whole_max = max(self._shape.inline_max, self._always_cut_max)
+        whole_max = max(self._shape.inline_max, medium_size_max(self._shape))
         for batch in in_batches([task.size for task in tasks], whole_max, _READ_TOGETHER):
             found = await self._workers.run(Lane.SEAL, self._writer.plain.read_all, tasks[batch], self._read, whole_max)
             self._sources = {one.source for one in found if isinstance(one, OpenedSource)}
@@ -224,7 +225,7 @@ class _Batch:
         data = read_small(opened.source, opened.source.size or 0)
         if len(data) <= self._shape.inline_max:
             return self._small(task, opened.source, opened.seal_options, bytes(data))
-        chunks = [_name_chunk(plain, self._index) for plain in self._cutter.cut(data, last=True)]
+        chunks = [name_chunk(plain, self._index) for plain in self._cutter.cut(data, last=True)]
         return _MediumFile(task, opened, data, blake3(data).digest(), chunks)
 
     @cached_property
@@ -356,7 +357,8 @@ class _Batch:
             known, contents = await self._prepare(portions, packer)
             # Each root follows its own chunks, so that most files lie within one pack.
             for file, portion in zip(some, portions, strict=True):
-                await self._note_added(portion, _add_chunks(portion, packer, known, contents), packer)
+                new = add_chunks(portion.chunks, portion.tree, packer, known, contents)
+                await self._note_added(portion, new, packer)
                 metadata = file.opened.seal_options.metadata(file.opened.source, bytes(file.data[:HEAD_SIZE]))
                 await self._add_root(file.task, file.opened, portion, metadata, file.digest)
 
@@ -406,14 +408,9 @@ class _Batch:
         return [await self._learn_from(task, [known[one] for one in names if one in known]) for task, names in named]
 
     async def _learn_from(self, task: Task, kin: Sequence[Piece]) -> bool:
-        before = task.policy.follows
-        caps = [before.cap] if before is not None and before.packing else []
-        if not caps and any(not piece.stored for piece in kin):
-            return True
-        caps += [piece.cap for piece in kin if piece.stored]
-        for cap in dict.fromkeys(caps):
-            await self._index.learn_chunks(cap)
-        return False
+        caps = similar_packed_files(task.policy.follows, kin)
+        await self._index.learn_chunks(caps or ())
+        return caps is None
 
     async def _cut(self, task: Task, opened: OpenedSource, metadata: Metadata, group: asyncio.TaskGroup) -> None:
         """Chunk and pack a large file. Each portion is packed while the next portion is read and chunked."""
@@ -467,7 +464,7 @@ class _Batch:
 
     async def _add_portion(self, portion: _Portion, packer: Packer) -> None:
         claim, (known, contents) = portion.claim, await self._prepare([portion], packer, quickly=True)
-        new = await self._workers.run(Lane.CIPHER, _add_chunks, portion, packer, known, contents)
+        new = await self._workers.run(Lane.CIPHER, add_chunks, portion.chunks, portion.tree, packer, known, contents)
         await self._note_added(portion, new, packer)
         if not self._options.upload:
             await claim.claim_above()
@@ -490,7 +487,7 @@ class _ChunkReader:
         self.digest = blake3()
         self.ended = False
 
-    def next_chunks(self) -> list[_Chunk]:
+    def next_chunks(self) -> list[NamedChunk]:
         """Read the next part of the file, and return its chunks with their hashes and index names."""
         holes = 0
         while holes < _HOLES_TOGETHER and self._source.skip_hole(self._zeros_size):
@@ -504,42 +501,11 @@ class _ChunkReader:
         return [*map(self._chunk, self._cutter.cut(portion, last=self.ended))]
 
     @cached_property
-    def _zeros(self) -> _Chunk:
+    def _zeros(self) -> NamedChunk:
         return self._chunk(memoryview(bytes(self._zeros_size)))
 
-    def _chunk(self, plain: memoryview) -> _Chunk:
-        return _name_chunk(plain, self._index)
-
-
-def is_worth_chunking(media_type: str, head: memoryview, shape: Shape, sampler: Compressor) -> bool:
-    """Whether to chunk and pack a file, given its first `shape.chunk_size` bytes.
-
-    Large videos and photos gain nothing, and are faster in blocks of their own.
-    """
-    if len(head) < shape.chunk_size // 4 or media_type in _ARCHIVES:
-        return True
-    return not media_type.startswith(_MEDIA) and sampler.may_shrink(head)
-
-
-def _name_chunk(plain: memoryview, index: PieceIndex) -> _Chunk:
-    digest = blake3(plain).digest()
-    return plain, digest, index.chunk_name(digest)
-
-
-def _add_chunks(
-    portion: _Portion, packer: Packer, known: dict[bytes, Piece], contents: dict[bytes, bytes]
-) -> dict[bytes, Piece]:
-    """Append chunks to their file's Merkle tree, and write those that are not stored yet into packs.
-
-    `known` has the locations of stored chunks, and `contents` the compressed new chunks, both by keyed hash. The
-    locations of the new chunks are returned, and also added to `known`.
-    """
-    new: dict[bytes, Piece] = {}
-    for plain, digest, name in portion.chunks:
-        if name not in known:
-            known[name] = new[name] = packer.add_content(contents[name], len(plain), digest)
-        portion.tree.add(replace(known[name], length=len(plain), digest=digest))
-    return new
+    def _chunk(self, plain: memoryview) -> NamedChunk:
+        return name_chunk(plain, self._index)
 
 
 def _read(source: Source, size: int) -> memoryview:

@@ -145,17 +145,21 @@ class PieceIndex:
         """Return the row which says that the chunks of a packed file are in the index."""
         return self._name(b"k" + cap.root + cap.key), _NOTHING
 
-    async def learn_chunks(self, cap: Cap) -> None:
-        """Add the chunks of a packed file to the index, unless that was done before or its pages are unavailable."""
-        done = self.learnt_row(cap)
-        if await self.find([done[0]]):
-            return
+    async def learn_chunks(self, caps: Iterable[Cap]) -> bool:
+        """Add the chunks of packed files to the index, and return whether any of these files was not indexed yet."""
+        marks = {self.learnt_row(cap)[0]: cap for cap in caps}
+        indexed = await self.find(marks)
+        for cap in (cap for mark, cap in marks.items() if mark not in indexed):
+            await self._learn_file(cap)
+        return len(indexed) < len(marks)
+
+    async def _learn_file(self, cap: Cap) -> None:
         with unless_hint_is_unreadable():
             async for some in abatched(entries_of(cap, self._link.fetch, self._shape), LIST_MAX):
                 chunks = [one.entry for one in some if isinstance(one, WantedChunk)]
                 pieces = [Piece.of(chunk) for chunk in chunks if isinstance(chunk, PieceRef)]
                 await self.note((self.chunk_name(piece.digest), piece) for piece in pieces)
-            await self.note([done])
+            await self.note([self.learnt_row(cap)])
 
     async def learn(self, contents: CatalogView) -> None:
         """Index the other computers' new versions for deduplication, and this computer's if the index is new.
@@ -192,7 +196,7 @@ class PieceIndex:
         for version in (one for one in leaf.items if isinstance(one, VersionEntry) and one.dot not in ended):
             self._learnt += self.rows_of(version)
             if version.packing and version.size > self._shape.inline_max and version.dot.device == self._device:
-                await self.learn_chunks(version.cap)
+                await self.learn_chunks([version.cap])
 
 
 @contextmanager

@@ -1,6 +1,6 @@
 """Encode one file that is in memory, and leave its blocks there until its group commit sends them.
 
-The file is compressed, deduplicated and packed by the rules of `capsa.client.encode.pack_writer`. It gets packs of its
+The file is compressed, deduplicated and packed by the rules of `capsa.client.encode.packing`. It gets packs of its
 own, so that removing it frees its space.
 """
 
@@ -8,39 +8,40 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from functools import cached_property
-from typing import TypeAlias
 
 from blake3 import blake3
-from msgspec.structs import replace
 
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.claim.signer import Block, OpenClaim
 from capsa.client.commit.changes import NewVersion
 from capsa.client.commit.writer import Catalog
+from capsa.client.encode.compression import ParallelCompressor
 from capsa.client.encode.intake import Content, Destination, Intake, metadata_of_upload
 from capsa.client.encode.outbox import Outbox
-from capsa.client.encode.pack_writer import is_worth_chunking
+from capsa.client.encode.packing import (
+    NamedChunk,
+    add_chunks,
+    is_worth_chunking,
+    medium_size_max,
+    name_chunk,
+    similar_packed_files,
+)
 from capsa.client.encode.piece_index import PieceIndex, Row
 from capsa.client.encode.sealer import Chunk, SealedFile, seal_chunk
 from capsa.client.encode.shared_writes import SharedWrites
 from capsa.client.files.media import HEAD_SIZE
 from capsa.core.catalog.entries import Packing, VersionEntry
 from capsa.core.catalog.notes import with_packing
-from capsa.core.compression import QUICK_LEVEL, THOROUGH_LEVEL, Compressor
+from capsa.core.compression import Compressor
 from capsa.core.encryption import padme, sealed_size
-from capsa.core.files.caps import Cap
 from capsa.core.files.chunker import Chunker
 from capsa.core.files.packer import PackedTree, Packer, Piece
-from capsa.core.files.packs import content_of
 from capsa.core.files.pages import Kind, Shape
 from capsa.core.files.tree import Metadata
 from capsa.core.keys import ENTROPY_SIZE
 from capsa.errors import CapsaError
 from capsa.runtime import Entropy, Lane, Workers, flat_task_group
 from capsa.suppression import suppress_and_log
-
-_Chunk: TypeAlias = tuple[memoryview, bytes, bytes]
-"""A chunk's plaintext, its hash, and its name in the deduplication index."""
 
 
 class WholeFile:
@@ -131,32 +132,19 @@ class WholeFile:
         names = [name for _, _, name in chunks]
         similar = self._index.similarity_names(self._to.path, len(data), metadata.mtime_ns)
         found = await self._index.find([*similar, *names])
-        kin = [found[name] for name in similar if name in found]
-        caps = [before.cap] if before is not None and before.packing else []
-        if not caps and any(not piece.stored for piece in kin):
+        if (caps := similar_packed_files(before, [found[name] for name in similar if name in found])) is None:
             return None
-        caps += [piece.cap for piece in kin if piece.stored]
-        if unindexed := await self._find_unindexed(caps):
-            for cap in unindexed:
-                await self._index.learn_chunks(cap)
+        if await self._index.learn_chunks(caps):
             found = await self._index.find(names)
         known = await self._keep_usable({name: found[name] for name in names if name in found})
         seed = self._entropy.take(ENTROPY_SIZE)
         return await self._workers.run(Lane.PARALLEL, self._fill_packs, chunks, known, metadata, digest, seed)
 
-    async def _find_unindexed(self, caps: Sequence[Cap]) -> list[Cap]:
-        """Return those of the similar files whose chunks are not in the index yet."""
-        marks = {self._index.learnt_row(cap)[0]: cap for cap in caps}
-        indexed = await self._index.find(marks)
-        return [cap for mark, cap in marks.items() if mark not in indexed]
-
-    def _cut(self, data: bytes) -> tuple[bytes, list[_Chunk]]:
+    def _cut(self, data: bytes) -> tuple[bytes, list[NamedChunk]]:
         """Return a file's hash and its chunks."""
         is_small = len(data) <= self._shape.inline_max
         plains = [memoryview(data)] if is_small else Chunker(self._to.secret, self._shape).cut(data, last=True)
-        digests = [blake3(plain).digest() for plain in plains]
-        chunks = [(plain, one, self._index.chunk_name(one)) for plain, one in zip(plains, digests, strict=True)]
-        return digests[0] if len(chunks) == 1 else blake3(data).digest(), chunks
+        return blake3(data).digest(), [name_chunk(plain, self._index) for plain in plains]
 
     async def _keep_usable(self, found: Mapping[bytes, Piece]) -> dict[bytes, Piece]:
         """Return those of the indexed chunks whose packs the local node has, or could get back."""
@@ -169,17 +157,15 @@ class WholeFile:
         return {name: piece for name, piece in found.items() if outbox.is_usable(piece.pack.id)}
 
     def _fill_packs(
-        self, chunks: Sequence[_Chunk], known: Mapping[bytes, Piece], metadata: Metadata, digest: bytes, seed: bytes
+        self, chunks: Sequence[NamedChunk], known: Mapping[bytes, Piece], metadata: Metadata, digest: bytes, seed: bytes
     ) -> NewVersion:
         """Compress and encrypt the chunks that are not `known`, and return the new version."""
-        packer, new = Packer(self._to.secret, seed, self._shape), dict[bytes, Piece]()
+        is_large = sum(len(plain) for plain, _, _ in chunks) > medium_size_max(self._shape)
+        unknown = {name: plain for plain, _, name in chunks if name not in known}
+        contents = ParallelCompressor(self._workers).compress_now(unknown.values(), quickly=is_large)
+        packer = Packer(self._to.secret, seed, self._shape)
         tree = PackedTree(packer)
-        is_large = sum(len(plain) for plain, _, _ in chunks) >= self._shape.chunk_size // 4
-        compressor = Compressor(QUICK_LEVEL if is_large else THOROUGH_LEVEL)
-        for plain, chunk_digest, name in chunks:
-            if name not in known and name not in new:
-                new[name] = packer.add_content(content_of(plain, compressor), len(plain), chunk_digest)
-            tree.add(replace(known.get(name) or new[name], length=len(plain), digest=chunk_digest))
+        new = add_chunks(chunks, tree, packer, dict(known), dict(zip(unknown, contents, strict=True)))
         root = tree.finish(metadata, digest)
         packer.finish()
         pieces, to = tree.take_pieces(), self._to
