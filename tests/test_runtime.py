@@ -27,6 +27,13 @@ async def test_a_job_that_fails_cancels_the_others():
         await concurrently([asyncio.Event().wait(), after(1, ValueError())])
 
 
+async def test_a_failed_flat_group_leaves_its_parent_uncancelled():
+    with pytest.raises(NotFoundError):
+        async with flat_task_group() as group:
+            group.create_task(after(1, NotFoundError("It is gone.")))
+    assert asyncio.current_task().cancelling() == 0
+
+
 async def test_a_flat_group_raises_capsas_own_error_first():
     with pytest.raises(NotFoundError):
         async with flat_task_group() as group:

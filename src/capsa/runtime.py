@@ -8,6 +8,7 @@ replaces.
 from __future__ import annotations
 
 import asyncio
+import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Coroutine, Iterable
 from contextlib import asynccontextmanager
 from enum import StrEnum
@@ -166,10 +167,18 @@ async def concurrently(jobs: Iterable[Coroutine[Any, Any, R]]) -> list[R]:
 @asynccontextmanager
 async def flat_task_group() -> AsyncIterator[asyncio.TaskGroup]:
     """Open a task group that raises a single error, preferably a `CapsaError`, instead of an exception group."""
+    parent = asyncio.current_task()
+    assert parent is not None
+    cancellations = None
     try:
         async with asyncio.TaskGroup() as group:
             yield group
+            cancellations = parent.cancelling()
     except BaseExceptionGroup as errors:
+        # A task that fails after the group's body has ended cancels the parent, and before Python 3.13 the group does
+        # not take that back (gh-116720). An `asyncio.timeout` of the parent could then raise `CancelledError`.
+        if sys.version_info < (3, 13) and cancellations is not None and parent.cancelling() > cancellations:
+            parent.uncancel()
         raise leading(errors) from None
 
 

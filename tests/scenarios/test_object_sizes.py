@@ -272,6 +272,23 @@ def test_an_object_that_does_not_fit_leaves_no_block_and_fails_no_smaller_object
 
 
 @pytest.mark.safety
+def test_an_object_that_does_not_fit_fails_no_write_of_the_next_commit(tmp_path):
+    async def work(program, disk):
+        await warm_up(program)
+        disk.fill(free=800_000, size=20_000_000)
+        async with program.connection.link.recording:
+            writes = [asyncio.create_task(by_s3(program, "b/large", noise(900_000)))]
+            await asyncio.sleep(1)
+            writes.append(asyncio.create_task(by_s3(program, "b/small", b"small")))
+            await asyncio.sleep(1)
+        outcomes = await asyncio.gather(*writes, return_exceptions=True)
+        assert isinstance(outcomes[0], NoSpaceError)
+        assert await program.history("b/small") == [b"small"]
+
+    in_street(tmp_path, lambda street: street.run("ann", partial(work, disk=street.grid.host("ann").disk)))
+
+
+@pytest.mark.safety
 def test_an_object_with_a_wrong_checksum_is_never_sent_and_frees_its_memory(tmp_path, monkeypatch):
     monkeypatch.setattr("capsa.client.commit.budgets.MEMORY_SIZE_MAX", 150_000)
 
