@@ -171,7 +171,7 @@ def sync_file_system(descriptor: int) -> bool:
 
     Returns False, with nothing synced, if the call is not available. Raises `OSError` if any write to that file system
     has failed since the file was opened, even a write of another program. So the file must have been opened before the
-    writes that matter.
+    writes that matter. An earlier failure is raised too, however old it is, if no such sync has reported it yet.
 
     Ask `may_sync_file_system` first, and use this only on ext4, XFS and tmpfs. FUSE does not pass the call on to most
     of its servers, and network file systems need not make their servers sync.

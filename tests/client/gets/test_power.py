@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from capsa.client.gets import batch
+from capsa.client.gets import batch, target_file
+from capsa.client.gets.attributes import FileMetadata
 from capsa.errors import CapsaError, NoSpaceError
 from capsa.platform import durable_files
 from tests.client.vault import MTIME_NS, Vault
@@ -25,7 +26,8 @@ class Drive:
 
     A file or folder survives as it was at its last sync, and any name may survive as soon as it exists. After a failed
     sync, the unsynced files stay lost, although later syncs succeed. `syncfs` reaches only the drive's cache, which the
-    next `fsync` flushes. It does not report a failure from before its descriptor was opened.
+    next `fsync` flushes. It does not report a failure from before its descriptor was opened, unless no `syncfs` has
+    reported that failure yet.
     """
 
     def __init__(self, root, monkeypatch):
@@ -40,13 +42,23 @@ class Drive:
         self.has_syncfs = True
         self.loses_large_file = False
         """Whether the write-back of the large file has failed, which only a sync of that file reports."""
+        self.old_failure = 0
+        """The error number of another program's failed write, which the next `syncfs` reports."""
         self._link = os.link
+        self._open_unnamed = target_file.open_unnamed
+        monkeypatch.setattr(target_file, "open_unnamed", self._create)
         monkeypatch.setattr(os, "fsync", self._fsync)
         monkeypatch.setattr(os, "link", self._name)
         monkeypatch.setattr(durable_files, "_syncfs", self._syncfs)
         monkeypatch.setattr(batch, "may_sync_file_system", lambda: True)
         monkeypatch.setattr(batch, "may_be_unnamed", lambda folder: True)
         monkeypatch.setattr(batch, "_SYNCS_AT_ONCE", 1)
+
+    def _create(self, mode, *, folder):
+        descriptor = self._open_unnamed(mode, folder=folder)
+        # The new file may have the inode number of a lost file that was closed.
+        self.lost.discard(os.fstat(descriptor).st_ino)
+        return descriptor
 
     def _all_paths(self):
         """Return paths to everything below the root, including the open files that have no name."""
@@ -89,7 +101,8 @@ class Drive:
         if self._fails("syncfs", paths := self._all_paths()):
             return self.failure
         self.cached = self._states(paths)
-        return 0
+        failure, self.old_failure = self.old_failure, 0
+        return failure
 
     def _name(self, source, name, *, src_dir_fd=None, **options):
         inode = os.stat(source, dir_fd=src_dir_fd).st_ino
@@ -130,8 +143,35 @@ async def test_new_small_files_are_durable_after_two_syncs_of_their_file_system(
     assert (drive.calls.count("syncfs"), drive.calls.count("fsync")) == (2, 5)
 
 
-@pytest.mark.parametrize("call", range(1, 8))
-async def test_a_failure_of_any_sync_is_reported_and_names_no_lost_file(drive, call):
+@pytest.mark.parametrize("failure", [errno.EIO, errno.ENOSPC])
+async def test_an_earlier_failure_of_another_program_fails_no_file(drive, failure):
+    drive.old_failure = failure
+    assert await drive.restore() == {}
+
+
+@pytest.mark.parametrize(("call", "name"), [(2, "syncfs"), (3, "fsync")])
+async def test_files_that_were_lost_in_their_common_sync_are_written_again(drive, call, name):
+    drive.failing_call = call
+    assert await drive.restore() == {}
+    assert drive.calls[call - 1] == name
+
+
+async def test_a_file_that_is_written_again_lists_each_lacking_attribute_once(drive, monkeypatch):
+    apply_to, lists = FileMetadata.apply_to, []
+
+    def apply_partly(self, target, **options):
+        apply_to(self, target, **options)
+        self.lacking.append("owner ann")
+        lists.append(self.lacking)
+
+    monkeypatch.setattr(FileMetadata, "apply_to", apply_partly)
+    drive.old_failure = errno.EIO
+    assert await drive.restore() == {}
+    assert len(lists) > len(FILES) and all(lacking == ["owner ann"] for lacking in lists)
+
+
+@pytest.mark.parametrize("call", [1, 4, 5, 6, 7])
+async def test_a_failure_of_any_other_sync_is_reported_and_names_no_lost_file(drive, call):
     drive.failing_call = call
     errors = await drive.restore()
     assert errors and all(isinstance(error, CapsaError) for error in errors.values())
@@ -142,6 +182,18 @@ async def test_a_disk_that_turns_out_full_during_the_sync_ends_the_restore(drive
     drive.failure = errno.ENOSPC
     with pytest.raises(NoSpaceError):
         await drive.restore()
+
+
+async def test_a_disk_that_stays_full_after_the_common_sync_ends_the_restore(drive, monkeypatch):
+    def fail(file):
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+    monkeypatch.setattr(target_file, "sync_to_drive", fail)
+    monkeypatch.delitem(FILES, "t/0/large")
+    drive.old_failure = errno.ENOSPC
+    with pytest.raises(NoSpaceError):
+        await drive.restore()
+    assert not [path for path in drive.root.rglob("*") if path.is_file()]
 
 
 async def test_a_large_file_that_was_lost_before_the_batch_began_gets_no_name(drive):

@@ -36,7 +36,7 @@ from capsa.errors import CapsaError, ChangedError, IntegrityError, RefusedError,
 from capsa.platform.durable_files import flush_drives, may_sync_file_system, sync_entries, sync_file_system
 from capsa.platform.folders import HAS_WINDOWS_NAMES, has_name, open_files_max
 from capsa.platform.status import Status, is_same_file, read_status
-from capsa.suppression import suppress_and_log
+from capsa.suppression import log_suppressed, suppress_and_log
 
 Arguments = TypeVarTuple("Arguments")
 HARD_LINK: Final = "hard link"
@@ -114,7 +114,9 @@ class BatchWriter:
         """Decrypt the files that are being restored, write and sync them, and give them their final names."""
         _for_each(files, _decrypt)
         for some in batched(files, self._synced_together):
-            self._commit(some)
+            if doubtful := self._commit(some, may_sync_together=True):
+                _for_each(doubtful, _forget_metadata_outcome)
+                self._commit(doubtful, may_sync_together=False)
 
     def close_all(self, files: Sequence[PendingFile]) -> None:
         """Close the files' remaining descriptors. Partial files stay on disk, so that a retry can resume them."""
@@ -205,9 +207,11 @@ class BatchWriter:
             file.is_new = is_new and not is_same
             file.outfit.lacking += first.lacking
 
-    def _commit(self, files: Sequence[PendingFile]) -> None:
+    def _commit(self, files: Sequence[PendingFile], *, may_sync_together: bool) -> list[PendingFile]:
+        """Restore files whose content is ready. Return those that must be written again, as `_finish_together` does."""
         folders: dict[tuple[str, ...], OpenFolder] = {}
         opened: list[_OpenFile] = []
+        doubtful: list[PendingFile] = []
 
         def begin(file: PendingFile) -> None:
             if file.first is None and not self._make_without_content(file):
@@ -217,7 +221,13 @@ class BatchWriter:
 
         try:
             _for_each(files, begin)
-            self._finish(opened, folders)
+            witness = _choose_witness(opened, folders) if may_sync_together else None
+            _fill_all(opened, folders)
+            if witness is None:
+                self._finish_alone(opened)
+                _sync_folders(folders, [file for file, _ in opened])
+            else:
+                doubtful = self._finish_together(opened, folders, witness)
         finally:
             for _, target in opened:
                 target.close()
@@ -226,23 +236,34 @@ class BatchWriter:
         if (failure := _failure(self.tree.sync)) is not None:
             for file in files:
                 file.error = file.error or failure
+        return doubtful
 
-    def _finish(self, opened: Sequence[_OpenFile], folders: _OpenFolders) -> None:
-        """Write, sync and name open files, and make their names durable."""
-        witness = _choose_witness(opened, folders)
-        _fill_all(opened, folders)
-        # A part file is always synced alone, because it may have been written before the witness was opened.
-        together = [(file, target) for file, target in opened if witness and isinstance(target, UnnamedFile)]
-        self._finish_alone([(file, target) for file, target in opened if not witness or isinstance(target, PartFile)])
-        if witness and _sync_together(witness, [file for file, _ in together]):
-            for file, target in together:
-                if file.error is None:
-                    self._note_naming(file, _failure(target.take_name))
-        else:
-            self._finish_alone(together)
+    def _finish_together(
+        self, opened: Sequence[_OpenFile], folders: _OpenFolders, witness: UnnamedFile
+    ) -> list[PendingFile]:
+        """Sync written files through their file system, name them, and make their names durable.
+
+        If the sync of their content fails, the unnamed files are returned without a name, and must be written again.
+        The error may concern any program's file, and a second sync would succeed even if these files were lost.
+        """
         files = [file for file, _ in opened]
-        if witness is None or not _sync_together(witness, files):
+        # A part file is always synced alone, because it may have been written before the witness was opened.
+        self._finish_alone([(file, target) for file, target in opened if isinstance(target, PartFile)])
+        unnamed = [(file, target) for file, target in opened if isinstance(target, UnnamedFile) and file.error is None]
+        try:
+            is_supported = sync_file_system(witness.descriptor)
+        except OSError as error:
+            log_suppressed(error, reason="The files are written again, and each is synced alone.")
             _sync_folders(folders, files)
+            return [file for file, _ in unnamed]
+        if is_supported:
+            for file, target in unnamed:
+                self._note_naming(file, _failure(target.take_name))
+        else:
+            self._finish_alone(unnamed)
+        if not _sync_names_together(witness, files):
+            _sync_folders(folders, files)
+        return []
 
     def _finish_alone(self, opened: Sequence[_OpenFile]) -> None:
         """Sync each written file separately, and name it."""
@@ -343,11 +364,17 @@ def _fill(target: OpenTarget, file: PendingFile) -> None:
     target.apply_metadata(file.outfit)
 
 
+def _forget_metadata_outcome(file: PendingFile) -> None:
+    """Forget what `_fill` has learnt about the attributes of a file that was discarded."""
+    file.outfit.is_as_created = False
+    file.outfit.lacking = [what for what in file.outfit.lacking if what == HARD_LINK]
+
+
 def _choose_witness(opened: Sequence[_OpenFile], folders: _OpenFolders) -> UnnamedFile | None:
     """Return the file through which a batch's file system is synced; None if each file must be synced alone.
 
-    Call this before the files are written, because the sync reports only failures since its witness was opened. Unnamed
-    files exist only on the local file systems on which such a sync is reliable.
+    Call this before the files are written, because the sync may miss failures from before its witness was opened.
+    Unnamed files exist only on the local file systems on which such a sync is reliable.
     """
     unnamed = [target for _, target in opened if isinstance(target, UnnamedFile)]
     if len(unnamed) < _BATCH_SYNC_FILES_MIN or not may_sync_file_system():
@@ -358,8 +385,8 @@ def _choose_witness(opened: Sequence[_OpenFile], folders: _OpenFolders) -> Unnam
     return None
 
 
-def _sync_together(witness: UnnamedFile, files: Sequence[PendingFile]) -> bool:
-    """Sync the file system of some files; return False if that is not supported, so that each must be synced alone.
+def _sync_names_together(witness: UnnamedFile, files: Sequence[PendingFile]) -> bool:
+    """Make new names durable by syncing their file system; return False if that is not supported.
 
     After an error, all the files fail. The error does not say what was lost, and a second sync would not report it.
     """
