@@ -395,7 +395,7 @@ class PeerHandlers(Component):
         if message.unverified:
             found = await self._storage.read_run(blocks, verify=False)
         else:
-            found = await self._store.get_several(blocks, PAYLOAD_SIZE_MAX)
+            found = await self._storage.records.serve_several(blocks, PAYLOAD_SIZE_MAX)
         self._transfers.served(session.peer.node, sum(map(len, found.values())))
         return several(found)
 

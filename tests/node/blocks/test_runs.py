@@ -52,6 +52,13 @@ async def held_by_bob(tmp_path: Path) -> AsyncIterator[Network]:
         yield network
 
 
+async def offered_by_bob(network: Network) -> tuple[int, ...]:
+    """Return the indexes of the `BLOCKS` that Bob's node says it has."""
+    async with lying(network, "eve") as eve:
+        await network.acquainted("ann", "bob", "eve")
+        return (await (await eve.session("bob")).call(Find(tuple(BLOCKS)), timeout=10)).body.indexes
+
+
 def rot(home: Path, data: bytes) -> None:
     (segment,) = (path for path in home.rglob("*.segment") if data in path.read_bytes())
     with segment.open("r+b") as file:
@@ -74,10 +81,22 @@ async def test_a_holder_with_a_rotten_block_quarantines_it_and_is_not_blamed(tmp
     async with held_by_bob(tmp_path) as network, network.client("ann") as ann:
         rot(tmp_path / "bob", BLOCKS[FIRST])
         assert await fetch(ann.link) == {block: data for block, data in BLOCKS.items() if block != FIRST}
-        async with lying(network, "eve") as eve:
-            await network.acquainted("ann", "bob", "eve")
-            reply = await (await eve.session("bob")).call(Find(tuple(BLOCKS)), timeout=10)
-        assert reply.body.indexes == (1, 2)
+        assert await offered_by_bob(network) == (1, 2)
+    assert "wrong bytes" not in caplog.text
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize("rotting", [[(0, 1)], [(0,), (1,)]], ids=["in one run", "in a later run"])
+async def test_a_holder_quarantines_every_rotten_block_that_a_run_meets(tmp_path, caplog, rotting) -> None:
+    """A reader takes the blocks that a run lacks from other holders, so this holder is not asked for them again."""
+    contents = list(BLOCKS.values())
+    async with held_by_bob(tmp_path) as network, network.client("ann") as ann:
+        for indexes in rotting:
+            for index in indexes:
+                rot(tmp_path / "bob", contents[index])
+            found = await as_run(ann.link)
+        assert list(found.values()) == contents[2:]
+        assert await offered_by_bob(network) == (2,)
     assert "wrong bytes" not in caplog.text
 
 

@@ -397,7 +397,9 @@ class Fetcher(Component):
         without.add(node)
         return None
 
-    async def _get_several(self, node: NodeId, blocks: Sequence[BlockId], *, run_size: int = 0) -> BlockBatch:
+    async def _get_several(
+        self, node: NodeId, blocks: Sequence[BlockId], *, run_size: int = 0, verify: bool = False
+    ) -> BlockBatch:
         """Download several blocks from one node in one request; return an empty batch on failure.
 
         No other node is asked for these blocks in the meantime, so the request is given up once it is overdue.
@@ -406,7 +408,8 @@ class Fetcher(Component):
         try:
             async with asyncio.timeout(self._timing.hedge):
                 session = await self._links.session(node)
-            request = GetSeveral(tuple(blocks), unverified=run_size > 0 and session not in self._verifying)
+            unverified = run_size > 0 and not verify and session not in self._verifying
+            request = GetSeveral(tuple(blocks), unverified)
             with self._transfers.under_way(node), self._rates.measuring(node, session.channel):
                 reply = await self._request_several(session, request, run_size)
             if not isinstance(reply.body, GotSeveral):
@@ -422,19 +425,14 @@ class Fetcher(Component):
             return []
         wanted = frozenset(blocks)
         wrong = {block: len(data) for block, data in given if block_id(data) != block}
-        if not wanted.issuperset(block for block, _ in given) or (wrong and not request.unverified):
+        if not wanted.issuperset(block for block, _ in given) or (wrong and not unverified):
             self._disconnect_faulty(node, session)
             return []
         right: list[tuple[BlockId, Buffer]] = [(block, data) for block, data in given if block not in wrong]
         self._transfers.fetched(node, sum(len(data) for _, data in right))
         if wrong:
             self._verifying.add(session)
-            # One block tells rot from a lie. A node that stalls now must not delay the search for other copies.
-            with suppress(TimeoutError):
-                async with asyncio.timeout(self._timing.hedge):
-                    block, size = wrong.popitem()
-                    if found := await self._get(node, block, size, set(), verify=True):
-                        right.append((block, found))
+            right += await self._get_several(node, list(wrong), run_size=sum(wrong.values()), verify=True)
         return right
 
     async def _request_several(self, session: Session, request: GetSeveral, run_size: int) -> Reply:

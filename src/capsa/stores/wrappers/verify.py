@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
 from capsa.core.ids import BlockId, Buffer, ClaimId, block_id, format_block_id
-from capsa.errors import IntegrityError
+from capsa.errors import CapsaError, IntegrityError
 from capsa.stores.wrappers.base import StoreWrapper
+from capsa.suppression import suppress_and_log
 
 
 class VerifyingStore(StoreWrapper):
@@ -34,13 +35,26 @@ class VerifyingStore(StoreWrapper):
             raise
 
     async def get_several(self, blocks: Sequence[BlockId], size_max: int) -> dict[BlockId, Buffer]:
+        return _intact(await self._inner.get_several(blocks, size_max))
+
+    async def serve_several(self, blocks: Sequence[BlockId], size_max: int) -> dict[BlockId, Buffer]:
+        """Like `get_several`, but quarantine the damaged blocks, for a peer that will take them from other holders."""
         found = await self._inner.get_several(blocks, size_max)
-        return {block: data for block, data in found.items() if block_id(data) == block}
+        intact = _intact(found)
+        for block in found:
+            if block not in intact:
+                with suppress_and_log(CapsaError, reason="The block is left out of the reply."):
+                    intact[block] = await self.get(block)
+        return intact
 
     async def _get(self, block: BlockId) -> Buffer:
         data = await self._inner.get(block)
         check([(block, data)])
         return data
+
+
+def _intact(blocks: Mapping[BlockId, Buffer]) -> dict[BlockId, Buffer]:
+    return {block: data for block, data in blocks.items() if block_id(data) == block}
 
 
 def check(blocks: Sequence[tuple[BlockId, Buffer]]) -> None:
