@@ -64,7 +64,7 @@ from capsa.suppression import suppress_and_log
 RELEASED_MAX: Final = RELEASES_MAX * RELEASE_CLAIMS_MAX
 """The maximum number of claims (pins on stored data) that one catalog commit may release."""
 _TRIES: Final = 3
-_WAITING_PAGES: Final = 256
+_WAITING_PAGES: Final = 64
 """The number of obsolete catalog pages that may accumulate over consecutive commits before they are released."""
 
 T = TypeVar("T")
