@@ -114,7 +114,8 @@ class Session:
         self._reply_bytes = 0
         self._tasks: asyncio.TaskGroup | None = None
         self._handlers: dict[int, asyncio.Task[None]] = {}
-        self._direct_handlers: set[asyncio.Task[Answer | Failure]] = set()
+        self._direct_requests: set[asyncio.Task[Answer | Failure]] = set()
+        """The running handlers of `handle_directly`, whether this side answers the requests or has made them."""
         self._timers: list[asyncio.TimerHandle] = []
         self._spare = False
         self._linger: asyncio.TimerHandle | None = None
@@ -143,7 +144,7 @@ class Session:
     @property
     def idle(self) -> bool:
         """Whether no request is outstanding in either direction."""
-        return not self._calls and not self._handled
+        return not self._calls and not self._handled and not self._direct_requests
 
     async def opened(self) -> Peer:
         """Wait for the handshake, and return the peer's identity or raise the failure.
@@ -193,18 +194,25 @@ class Session:
         except TimeoutError:
             raise DeadlineError(f"No answer came within {timeout:g} seconds.") from None
 
-    async def handle_directly(self, message: Message, payload: memoryview) -> Answer:
+    async def handle_directly(self, other_side: Session, message: Message, payload: memoryview) -> Answer:
         """Answer a request of the other side without the connection, because that side runs in this event loop.
 
         The outcome is the same as that of the other side's `call`. The handler continues if the caller is cancelled,
-        and is cancelled when the session ends.
+        and is cancelled when the session ends. Until it has ended, neither side is idle.
         """
         if self._tasks is None or self.closed:
             raise self._lost()
         self.used_at = self._loop.time()
         task = self._tasks.create_task(self._outcome_of(message, payload))
-        self._direct_handlers.add(task)
-        task.add_done_callback(self._direct_handlers.discard)
+
+        def finish(_: object) -> None:
+            for side in (self, other_side):
+                side._direct_requests.remove(task)
+                side._close_if_retired()
+
+        for side in (self, other_side):
+            side._direct_requests.add(task)
+        task.add_done_callback(finish)
         await asyncio.wait((task,))
         if task.cancelled():
             raise self._lost()
@@ -240,7 +248,7 @@ class Session:
                 try:
                     self._start_handlers()
                     await self.wait_closed()
-                    for task in (*self._handlers.values(), *self._direct_handlers):
+                    for task in (*self._handlers.values(), *self._direct_requests):
                         task.cancel()
                 finally:
                     # A task group that is shutting down accepts no new tasks.

@@ -85,3 +85,22 @@ async def test_an_error_reaches_the_caller_and_leaves_the_session_open(tmp_path:
         with pytest.raises(FormatError):
             await ann.link.ask(c.CommitBlocks(b"no claim part"), c.BlocksCommitted, [b"block"])
         await ann.link.ask_on(session, c.FreeHeadLock(), c.Done)
+
+
+async def test_neither_end_of_a_session_is_idle_while_a_request_runs(tmp_path: Path) -> None:
+    """A session is retired after a day, and then closed as soon as it is idle."""
+    async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as outside:
+        await outside.link.ask(c.TakeHeadLock(), c.HeadLockTaken)
+        async with network.client("ann") as inside:
+            inside.link.shortcut = network.answer("ann")
+            with mock.patch.object(
+                Session, "handle_directly", autospec=True, side_effect=Session.handle_directly
+            ) as spy:
+                _, _, session = await inside.link.call(c.FreeHeadLock(), c.Done)
+            ends = session, spy.call_args.args[0]
+            waiting = asyncio.ensure_future(inside.link.ask_on(session, c.TakeHeadLock(), c.HeadLockTaken))
+            await inside.link.ask(c.Greet(), c.Greeted)
+            were_idle = [end.idle for end in ends]
+            await outside.link.ask(c.FreeHeadLock(), c.Done)
+            await waiting
+            assert (were_idle, [end.idle for end in ends]) == ([False, False], [True, True])

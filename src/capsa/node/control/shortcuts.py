@@ -38,4 +38,4 @@ class Shortcuts:
             return await self._handler(session, message, payload)
         if session.closed or (own_end := self._own_ends.get(id(session))) is None:
             raise LostConnectionError("The session ended before the request was sent.")
-        return await own_end.handle_directly(message, payload)
+        return await own_end.handle_directly(session, message, payload)
