@@ -370,6 +370,9 @@ class PeerHandlers(Component):
         async with flat_task_group() as group:
             group.create_task(self._put(session, put, payload))
             group.create_task(self._store_part(part, asked))
+        # The claims are new, so only a release that has overtaken this request can have ended them.
+        if self._unclaimed.has_recently_released(part.owner, (item.claim for item in part.items)):
+            return await self._held(session, asked)
         # The store has just confirmed both writes, so it need not be asked for them.
         return self._staying(session, set(ids))
 

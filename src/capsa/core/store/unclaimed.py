@@ -8,7 +8,7 @@ expires in the ordinary way.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from capsa.core.ids import ClaimId, OwnerId
@@ -42,6 +42,10 @@ class UnclaimedPuts:
         """Record that an owner released claims; return those of its own unfinished uploads, whose blocks can go."""
         self._released.extend((claim, owner) for claim in claims)
         return [claim for claim in claims if self._senders.get(claim) == owner]
+
+    def has_recently_released(self, owner: OwnerId, claims: Iterable[ClaimId]) -> bool:
+        """Whether any of an owner's claims is among those that were released last."""
+        return not {(claim, owner) for claim in claims}.isdisjoint(self._released)
 
     def is_abandoned(self, claim: ClaimId) -> bool:
         """Whether the sender cancelled an upload, by releasing its claim id, before its latest blocks were stored."""

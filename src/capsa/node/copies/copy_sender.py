@@ -66,6 +66,8 @@ class Delivery:
         self.part = part
         self.unsent = unsent or {}
         """The blocks that no other node had at the start, which are therefore sent without asking for them first."""
+        self.sent_unasked = set[NodeId]()
+        """The nodes to which blocks were sent without asking. Each later attempt asks which blocks the node lacks."""
         self.unasked_size = 0
         """The bytes of the blocks in `unsent` that nodes have taken, counting all copies."""
         self.is_requested = is_requested
@@ -221,6 +223,8 @@ class CopySender(Component):
         list. `as_home` says that the blocks are this node's own, so that any without a local copy are downloaded first.
         """
         part, unread = delivery.part, dict[BlockId, CapsaError]()
+        if unasked := self._unsent_for(delivery, node, indexes):
+            delivery.sent_unasked.add(node)
 
         async def ask(session: Session, some: Sequence[int], unsent: BlockBatch = ()) -> list[int]:
             held, lacking = await self._get_receipt(session, part, some, unsent)
@@ -233,7 +237,7 @@ class CopySender(Component):
 
         try:
             session = await self._links.session(node)
-            if not (lacking := await ask(session, indexes, self._unsent_for(delivery, node, indexes))):
+            if not (lacking := await ask(session, indexes, unasked)):
                 return None
             if (as_home or part.home == self._config.node) and node in self._blocks.refusing(pages=part.is_of_pages):
                 raise NoSpaceError("This node had no space for this computer's blocks.")
@@ -244,8 +248,10 @@ class CopySender(Component):
             delivery.failed.add(node)
             return None
         except CapsaError as error:
-            delivery.failed.add(node)
-            delivery.errors[node] = error
+            # The first request of a write may find the connection broken, so that node stays a candidate.
+            if not unasked:
+                delivery.failed.add(node)
+                delivery.errors[node] = error
             return error
         if unread:
             delivery.failed.add(node)
@@ -256,7 +262,7 @@ class CopySender(Component):
 
     def _unsent_for(self, delivery: Delivery, node: NodeId, indexes: Sequence[int]) -> BlockBatch:
         """Return the blocks at `indexes` to upload to a node without asking: none if it is expected to refuse them."""
-        if not delivery.unsent or node in self._blocks.refusing():
+        if not delivery.unsent or node in delivery.sent_unasked or node in self._blocks.refusing():
             return ()
         blocks = dict.fromkeys(delivery.part.ids[index] for index in indexes)
         return [(block, delivery.unsent[block]) for block in blocks if block in delivery.unsent]
