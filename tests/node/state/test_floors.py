@@ -17,7 +17,9 @@ from capsa.core.keys import DeviceKey
 from capsa.core.members import statements as st
 from capsa.core.messages import Sync
 from capsa.core.signatures import encode_signed
+from capsa.errors import NoSpaceError
 from capsa.node.members.membership import Members
+from capsa.node.state.claims import PageChange
 from capsa.node.state.tables import State
 from tests.node.network import Network, secret_of
 from tests.node.stubs import members_of
@@ -117,3 +119,24 @@ async def test_another_owner_raises_no_floor_of_ours(ann: Ann) -> None:
     ann.keys = ann.network.owner("bob")
     await told(members, ann.head(DESK, 3, laptop=12))
     assert (members.behind(), members.floor(LAPTOP.node), members.floor(DESK.node)) == ({}, 0, 0)
+
+
+@pytest.mark.safety
+async def test_a_commit_keeps_the_last_saved_head_of_a_device_whose_newer_heads_cannot_be_saved(ann, monkeypatch):
+    monkeypatch.setattr("capsa.node.members.membership._OUTDONE_BATCH", 1)
+    members = await ann.members()
+    head = ann.head(LAPTOP, 1)
+    await told(members, head)
+    own_head = ann.head(ann.network.config("ann").device, 1)
+
+    async def fail_to_save(learned):
+        if learned.heads[-1].sequence == 20:
+            await members.publish(own_head, (), (), PageChange(b"", True, (), ()))
+        raise NoSpaceError("The data directory's disk is full.")
+
+    monkeypatch.setattr(members, "_store", fail_to_save)
+    for number in range(2, 21):
+        head = ann.head(LAPTOP, number, complete=head)
+        with pytest.raises(NoSpaceError):
+            await told(members, head)
+    assert numbers(await ann.members()).get(LAPTOP.node) == 1

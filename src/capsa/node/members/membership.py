@@ -406,10 +406,14 @@ class Members(Component):
         The receiver takes a head in the reply as proof that this node stores it (`capsa.node.members.offers`).
         """
         reply = self.gossip.answer(sync)
-        if not (unsaved := {head.signed for one in (*self._being_saved, *self._unsaved) for head in one.heads}):
+        if not (unsaved := self._unsaved_heads()):
             return reply
         heads = tuple(head for head in reply.heads if head not in unsaved)
         return replace(reply, heads=heads, others=tuple(one for one in reply.others or () if one not in unsaved))
+
+    def _unsaved_heads(self) -> set[bytes]:
+        """Return the signed catalog heads that are known, but not yet on the disk."""
+        return {head.signed for learned in (*self._being_saved, *self._unsaved) for head in learned.heads}
 
     async def absorb_in_memory(self, sync: Sync) -> Learned:
         """Verify and merge a peer's gossip like `absorb`, but leave saving it to a later call of `save`."""
@@ -553,7 +557,7 @@ class Members(Component):
         mine = [head for head in heads if self._storage.capacity or head.owner == self._config.owner]
         best = newest((*self.gossip.heads(), *mine)) if mine else {}
         arrived, now = [head for head in mine if best[head.chain].digest == head.digest], self._clock.now()
-        outdone = self._take_outdone()
+        outdone = self._take_outdone(heads)
 
         def both(*args: P.args, **kwargs: P.kwargs) -> None:
             write(*args, **kwargs)
@@ -563,12 +567,13 @@ class Members(Component):
 
         return lambda *args, **kwargs: self._state.database.write(partial(both, *args, **kwargs))
 
-    def _take_outdone(self) -> list[bytes]:
-        """Return the digests of the oldest superseded heads if there are many, and forget them.
+    def _take_outdone(self, saving: Sequence[Head]) -> list[bytes]:
+        """Return the digests of a batch of superseded heads to delete, if there are enough, and forget them.
 
-        The latest ones stay, because their successors may not have been saved yet.
+        `saving` has the heads that the same transaction saves. While any other head is unsaved, nothing is returned,
+        because a superseded head could then be the only one of its device on the disk.
         """
-        if len(self._outdone) < 2 * _OUTDONE_BATCH or self._unsaved:
+        if len(self._outdone) < 2 * _OUTDONE_BATCH or self._unsaved_heads() - {head.signed for head in saving}:
             return []
         digests = [self._outdone.popleft() for _ in range(_OUTDONE_BATCH)]
         return [digest for digest in digests if not self.gossip.keeps(digest)]
