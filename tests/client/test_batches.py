@@ -1,4 +1,4 @@
-"""Batches of what an async iterator yields, and work on a few items at a time."""
+"""Batches of what an async iterator yields, merged calls, and work on a few items at a time."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from capsa.client.batches import abatched
+from capsa.client.batches import CallBatcher, abatched
 from capsa.errors import NotFoundError
 from capsa.runtime import in_parallel
 
@@ -55,3 +55,49 @@ async def test_items_come_in_batches(total, batches):
             yield number
 
     assert [batch async for batch in abatched(numbers(), 2)] == batches
+
+
+class HeldCalls:
+    """A function for a `CallBatcher` that records its calls, and returns only once it is released."""
+
+    def __init__(self):
+        self.calls = []
+        self.begun, self.released = asyncio.Event(), asyncio.Event()
+
+    async def __call__(self, items):
+        self.calls.append(list(items))
+        self.begun.set()
+        await self.released.wait()
+        if "missing" in items:
+            raise NotFoundError("It is missing.")
+        return "".join(items)
+
+
+async def test_concurrent_callers_share_a_call_and_later_ones_the_next():
+    batcher, function = CallBatcher(), HeldCalls()
+    early = asyncio.gather(batcher.call(function, "a"), batcher.call(function, "b"))
+    await function.begun.wait()
+    late = asyncio.gather(batcher.call(function, "c"), batcher.call(function, "d"))
+    function.released.set()
+    assert [await early, await late] == [["ab", "ab"], ["cd", "cd"]]
+    assert function.calls == [["a", "b"], ["c", "d"]]
+
+
+async def test_a_merged_call_is_repeated_if_its_caller_is_cancelled():
+    batcher, function = CallBatcher(), HeldCalls()
+    first, second = (asyncio.create_task(batcher.call(function, item)) for item in "ab")
+    await function.begun.wait()
+    first.cancel()
+    function.released.set()
+    assert await second == "ab"
+    assert first.cancelled()
+    assert len(function.calls) == 2
+
+
+async def test_the_error_of_a_merged_call_reaches_only_its_callers():
+    batcher, function = CallBatcher(), HeldCalls()
+    function.released.set()
+    callers = (batcher.call(function, [item]) for item in ("a", "missing"))
+    assert [type(one) for one in await asyncio.gather(*callers, return_exceptions=True)] == [NotFoundError] * 2
+    assert await batcher.call(function, "b") == "b"
+    assert len(function.calls) == 2

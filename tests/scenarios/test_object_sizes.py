@@ -125,6 +125,10 @@ def test_concurrent_medium_objects_share_their_requests(tmp_path, send, make, si
         assert requests["Stage"] <= requests["PublishHead"]
         assert requests["StoreBlocks"] <= 6
         assert requests["NotePieces"] <= 4
+        if send is by_python and size < 100_000:
+            # These writes wait for no thread before their lookups, so they ask at the same time.
+            assert requests["FindPieces"] <= 4
+            assert requests["CheckFormats"] <= 3
         assert {name: await program.history(name) for name in objects} == {name: [objects[name]] for name in objects}
 
     async def main(street):

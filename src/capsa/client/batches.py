@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from typing import Generic, TypeVar
 
 T = TypeVar("T")
@@ -49,3 +49,50 @@ class SharedAnswer(Generic[R]):
             # The result may contain secret keys, so it is dropped as soon as nobody waits for it.
             if not self._waiting:
                 self._last = None
+
+
+class _SharedCall(Generic[T, R]):
+    def __init__(self) -> None:
+        self.items: list[T] = []
+        self.outcome: tuple[R] | Exception | None = None
+        self.attempt: asyncio.Event | None = None
+        """Set when the caller that is making the call has finished or was cancelled; None if nobody is making it."""
+
+
+class CallBatcher(Generic[T, R]):
+    """Merges the items of concurrent callers into one call. Callers that arrive during a call share the next one."""
+
+    def __init__(self) -> None:
+        self._turn = asyncio.Lock()
+        self._next = _SharedCall[T, R]()
+
+    async def call(self, function: Callable[[Sequence[T]], Awaitable[R]], items: Iterable[T] = ()) -> R:
+        """Return the result, or raise the error, of a call that began after this request and included `items`.
+
+        The `function` of any of the callers is used. If that caller is cancelled, another one repeats the call.
+        """
+        shared = self._next
+        shared.items += items
+        while shared.outcome is None:
+            if shared.attempt is None:
+                await self._attempt(shared, function)
+            else:
+                await shared.attempt.wait()
+        if isinstance(shared.outcome, Exception):
+            raise shared.outcome
+        return shared.outcome[0]
+
+    async def _attempt(self, shared: _SharedCall[T, R], function: Callable[[Sequence[T]], Awaitable[R]]) -> None:
+        attempt = shared.attempt = asyncio.Event()
+        try:
+            async with self._turn:
+                # Callers that were woken together, as by one group commit, get to add their items first.
+                await asyncio.sleep(0)
+                if shared is self._next:
+                    self._next = _SharedCall()
+                shared.outcome = (await function(shared.items),)
+        except Exception as error:  # noqa: BLE001 - every caller raises it
+            shared.outcome = error
+        finally:
+            shared.attempt = None
+            attempt.set()

@@ -15,7 +15,7 @@ from blake3 import blake3
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from capsa.client.batches import abatched
+from capsa.client.batches import CallBatcher, abatched
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.current import Owner
 from capsa.client.files.blocks import entries_of, unless_unreadable
@@ -58,8 +58,17 @@ For the root of an unpacked file, `Piece.stored` is 0.
 class PieceIndex:
     """Reads and writes the encrypted deduplication index, which the local node stores."""
 
-    def __init__(self, link: ControlClient, owner: Owner, entropy: Entropy, shape: Shape) -> None:
+    def __init__(
+        self,
+        link: ControlClient,
+        owner: Owner,
+        entropy: Entropy,
+        shape: Shape,
+        lookups: CallBatcher[bytes, dict[bytes, bytes]] | None = None,
+    ) -> None:
+        """Open the index. Instances with the same `lookups` merge their concurrent lookups into one request."""
         self._link = link
+        self._lookups = lookups
         self._device = owner.device
         self._entropy = entropy
         self._shape = shape
@@ -97,13 +106,19 @@ class PieceIndex:
 
         The results lack their length and digest.
         """
-        found: dict[bytes, Piece] = {}
+        if not (wanted := list(names)):
+            return {}
+        values = await (self._lookups.call(self._fetch, wanted) if self._lookups else self._fetch(wanted))
+        pieces = ((name, self._open(name, values[name])) for name in wanted if name in values)
+        return {name: piece for name, piece in pieces if piece is not None}
+
+    async def _fetch(self, names: Iterable[bytes]) -> dict[bytes, bytes]:
+        """Return the encrypted values of those names that the index has."""
+        values: dict[bytes, bytes] = {}
         for some in batched(dict.fromkeys(names), LIST_MAX):
             reply = await self._link.ask(FindPieces(tuple(some)), PiecesFound)
-            for name, value in zip(some, reply.values, strict=True):
-                if len(value) > _NONCE_SIZE and (piece := self._open(name, value)) is not None:
-                    found[name] = piece
-        return found
+            values |= {name: value for name, value in zip(some, reply.values, strict=True) if len(value) > _NONCE_SIZE}
+        return values
 
     async def note(self, rows: Iterable[Row]) -> None:
         """Record in the deduplication index where blobs are stored, replacing entries with the same keyed hash.

@@ -7,12 +7,15 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Final
 
+from capsa.client.batches import CallBatcher
 from capsa.client.commit.budgets import memory_budget
 from capsa.core.messages import LIST_MAX
 from capsa.net.rpc import RequestLimiter
 
 if TYPE_CHECKING:
+    from capsa.client.encode.compression import ParallelCompressor
     from capsa.client.encode.piece_index import Row
+    from capsa.core.control.packs import AllowedFormats
 
 WHOLE_SIZE_MAX: Final = 4 * 1024 * 1024
 """The size of the largest file that is encoded in memory as a whole. Larger files are streamed to the node."""
@@ -23,16 +26,18 @@ RECEIVED_SIZE_MAX: Final = 16 * WHOLE_SIZE_MAX
 
 
 class SharedWrites:
-    """The memory budgets of a connection's writes, and their pending updates of the deduplication index."""
+    """The memory budgets of a connection's writes, and the requests and compressors that they share."""
 
     def __init__(self) -> None:
         self._encoded = memory_budget()
         self._received = RequestLimiter(LIST_MAX, RECEIVED_SIZE_MAX)
         self.indexed_roots: frozenset[object] | None = None
         """The roots of the other computers' catalogs when their files were last added to the deduplication index."""
-        self.rows: list[Row] = []
-        """The rows of committed files that have yet to be added to the deduplication index."""
-        self.indexing = asyncio.Lock()
+        self.format_checks: CallBatcher[None, AllowedFormats] = CallBatcher()
+        self.index_lookups: CallBatcher[bytes, dict[bytes, bytes]] = CallBatcher()
+        self.index_updates: CallBatcher[Row, None] = CallBatcher()
+        self.compressor: ParallelCompressor | None = None
+        """Created by the first write that compresses. It is kept, because a new zstd context is slow to set up."""
 
     @asynccontextmanager
     async def encoding(self, size: int) -> AsyncIterator[None]:

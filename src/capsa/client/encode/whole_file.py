@@ -65,11 +65,13 @@ class WholeFile:
         self._workers = workers
         self._entropy = entropy
         self._shape = shape
+        self._compressor = shared.compressor = shared.compressor or ParallelCompressor(workers)
         self._rows: list[Row] = []
 
     @cached_property
     def _index(self) -> PieceIndex:
-        return PieceIndex(self._recorder.link, self._recorder.owner, self._entropy, self._shape)
+        recorder = self._recorder
+        return PieceIndex(recorder.link, recorder.owner, self._entropy, self._shape, self._shared.index_lookups)
 
     async def encode(
         self, data: bytes, mtime_ns: int, contents: CatalogView, before: VersionEntry | None
@@ -85,14 +87,9 @@ class WholeFile:
 
     async def note_committed(self) -> None:
         """Add the file's chunks to the deduplication index, in one request with those of the whole group."""
-        if not self._rows:
-            return
-        shared = self._shared
-        shared.rows += self._rows
-        async with shared.indexing:
-            rows, shared.rows = shared.rows, []
+        if self._rows:
             with suppress_and_log(CapsaError, reason="The file is stored, and the index only gives hints."):
-                await self._index.note(rows)
+                await self._shared.index_updates.call(self._index.note, self._rows)
 
     # --- in blocks of its own
 
@@ -116,7 +113,7 @@ class WholeFile:
         head = memoryview(data)[: self._shape.chunk_size]
         if is_private or not is_worth_chunking(metadata.media_type, head, self._shape, Compressor()):
             return False
-        return (await self._recorder.forms()).for_members
+        return (await self._shared.format_checks.call(lambda _: self._recorder.forms())).for_members
 
     async def _index_other_computers(self, contents: CatalogView) -> None:
         """Add the files that the owner's other computers have stored since the last time to the index."""
@@ -128,7 +125,9 @@ class WholeFile:
 
     async def _pack(self, data: bytes, metadata: Metadata, before: VersionEntry | None) -> NewVersion | None:
         """Pack the file; return None if it seems to be stored unpacked already, and can share those blocks."""
-        digest, chunks = await self._workers.run(Lane.CIPHER, self._cut, data)
+        # Hashing a medium file takes less time than the handover to a thread.
+        is_medium = len(data) <= medium_size_max(self._shape)
+        digest, chunks = self._cut(data) if is_medium else await self._workers.run(Lane.CIPHER, self._cut, data)
         names = [name for _, _, name in chunks]
         similar = self._index.similarity_names(self._to.path, len(data), metadata.mtime_ns)
         found = await self._index.find([*similar, *names])
@@ -144,7 +143,8 @@ class WholeFile:
         """Return a file's hash and its chunks."""
         is_small = len(data) <= self._shape.inline_max
         plains = [memoryview(data)] if is_small else Chunker(self._to.secret, self._shape).cut(data, last=True)
-        return blake3(data).digest(), [name_chunk(plain, self._index) for plain in plains]
+        chunks = [name_chunk(plain, self._index) for plain in plains]
+        return chunks[0][1] if len(chunks) == 1 else blake3(data).digest(), chunks
 
     async def _keep_usable(self, found: Mapping[bytes, Piece]) -> dict[bytes, Piece]:
         """Return those of the indexed chunks whose packs the local node has, or could get back."""
@@ -162,7 +162,7 @@ class WholeFile:
         """Compress and encrypt the chunks that are not `known`, and return the new version."""
         is_large = sum(len(plain) for plain, _, _ in chunks) > medium_size_max(self._shape)
         unknown = {name: plain for plain, _, name in chunks if name not in known}
-        contents = ParallelCompressor(self._workers).compress_now(unknown.values(), quickly=is_large)
+        contents = self._compressor.compress_now(unknown.values(), quickly=is_large)
         packer = Packer(self._to.secret, seed, self._shape)
         tree = PackedTree(packer)
         new = add_chunks(chunks, tree, packer, dict(known), dict(zip(unknown, contents, strict=True)))
