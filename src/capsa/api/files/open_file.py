@@ -4,18 +4,23 @@ from __future__ import annotations
 
 import asyncio
 import io
-from collections.abc import AsyncGenerator
+from collections import deque
+from collections.abc import AsyncGenerator, Sequence
 from types import TracebackType
 from typing import Final, Self
 
 from capsa.api.home.read_ahead import ReadAheadBudget
 from capsa.client.gets.reader import FileReader, check_is_file
-from capsa.core.files.pages import Root
+from capsa.core.files.pages import PackedRoot, Root
 from capsa.core.ids import Buffer
 
 _FIRST_SIZE: Final = 1024 * 1024
-"""The bytes to fetch after a seek. Each further sequential fetch is twice as large, up to `_LARGEST_SIZE`."""
-_LARGEST_SIZE: Final = 8 * 1024 * 1024
+"""The bytes to fetch after a seek. The read-ahead window then doubles with each fetch, up to `_WINDOW_MAX`."""
+_WINDOW_MAX: Final = 12 * 1024 * 1024
+_FETCH_SIZE_MAX: Final = 4 * 1024 * 1024
+"""The window is filled by several fetches, so that one is read and verified while another is decrypted."""
+_PACKED_FETCH_SIZE_MAX: Final = 8 * 1024 * 1024
+"""The same for a packed file. It is larger, because each fetch may need the same packs again."""
 _IDLE_SECONDS: Final = 5.0
 """The idle time after which an open file frees its buffers, for example when a video is paused."""
 
@@ -35,9 +40,10 @@ class AsyncStoredFile:
         self._start = 0
         self._held = 0
         """The bytes of the shared read-ahead budget that the read buffer occupies."""
-        self._step = _FIRST_SIZE
-        self._ahead: tuple[asyncio.Task[Buffer], int] | None = None
-        """The task that prefetches the bytes after the buffer, and the bytes of the budget that it occupies."""
+        self._window = _FIRST_SIZE
+        self._fetch_size_max = _PACKED_FETCH_SIZE_MAX if isinstance(root, PackedRoot) else _FETCH_SIZE_MAX
+        self._ahead: deque[tuple[asyncio.Task[Buffer], int]] = deque()
+        """The tasks that prefetch the ranges after the buffer, in order, with the budget's bytes that each occupies."""
         self._busy = False
         self._read_at = 0.0
         self._idle: asyncio.TimerHandle | None = None
@@ -114,24 +120,30 @@ class AsyncStoredFile:
             self._drop()
             if not goes_on:
                 await self._cancel_read_ahead()
-            self._step = min(2 * self._step, _LARGEST_SIZE) if goes_on else _FIRST_SIZE
-            start, ahead, self._ahead = self._position, self._ahead, None
-            if ahead is None:
-                self._held = self._budget.take(self._step)
+            self._window = min(2 * self._window, _WINDOW_MAX) if goes_on else _FIRST_SIZE
+            start, size = self._position, min(self._window, self._fetch_size_max)
+            if self._ahead:
+                task, self._held = self._ahead.popleft()
+                here = await task
+            else:
+                self._held = self._budget.take(size)
                 if not goes_on and self._held == _FIRST_SIZE:
                     # Align the fetch with the start of a block.
                     start -= start % _FIRST_SIZE
                 here = await self._fetch(start, self._held)
-            else:
-                task, self._held = ahead
-                here = await task
             self._buffer, self._start = here, start
-            end = start + len(here)
             # Read ahead only during sequential reads, because the next read after a seek may be anywhere.
-            if goes_on and end < self._end:
-                taken = self._budget.take(self._step)
-                self._ahead = asyncio.create_task(self._fetch(end, taken)), taken
+            if goes_on:
+                self._read_ahead(size)
         return memoryview(self._buffer)[self._position - self._start :]
+
+    def _read_ahead(self, size: int) -> None:
+        """Fill the window with fetches of up to `size` bytes. While many files are being read, each gets only one."""
+        start = self._start + len(self._buffer) + sum(taken for _, taken in self._ahead)
+        while start < self._end and len(self._ahead) < (self._window // size if self._budget.is_ample else 1):
+            taken = self._budget.take(size)
+            self._ahead.append((asyncio.create_task(self._fetch(start, taken)), taken))
+            start += taken
 
     async def _fetch(self, start: int, size: int) -> Buffer:
         async with self._budget.fetches:
@@ -140,13 +152,13 @@ class AsyncStoredFile:
     def _drop_idle(self, loop: asyncio.AbstractEventLoop) -> None:
         """Free the buffers if the file was not read recently, or else schedule another check."""
         until = self._read_at + _IDLE_SECONDS
-        if self._busy or until > loop.time() or (self._ahead is not None and not self._ahead[0].done()):
+        if self._busy or until > loop.time() or not all(task.done() for task, _ in self._ahead):
             self._idle = loop.call_at(max(until, loop.time() + 1), self._drop_idle, loop)
             return
         self._idle = None
         self._drop()
-        if self._ahead is not None:
-            (task, taken), self._ahead = self._ahead, None
+        while self._ahead:
+            task, taken = self._ahead.popleft()
             self._budget.give(taken)
             _ignore(task)
 
@@ -157,13 +169,13 @@ class AsyncStoredFile:
         self._held = 0
 
     async def _cancel_read_ahead(self) -> None:
-        """Cancel the read-ahead task, and return its bytes to the budget."""
-        if self._ahead is not None:
-            (task, taken), self._ahead = self._ahead, None
+        """Cancel the read-ahead tasks, and return their bytes to the budget."""
+        if self._ahead:
+            ahead, self._ahead = self._ahead, deque()
             try:
-                await _end(task)
+                await _end([task for task, _ in ahead])
             finally:
-                self._budget.give(taken)
+                self._budget.give(sum(taken for _, taken in ahead))
 
     async def close(self) -> None:
         """Cancel the read-ahead, and free the buffers. Further calls do nothing."""
@@ -182,10 +194,12 @@ class AsyncStoredFile:
         await self.close()
 
 
-async def _end(task: asyncio.Task[Buffer]) -> None:
-    task.cancel()
-    await asyncio.wait([task])
-    _ignore(task)
+async def _end(tasks: Sequence[asyncio.Task[Buffer]]) -> None:
+    for task in tasks:
+        task.cancel()
+    await asyncio.wait(tasks)
+    for task in tasks:
+        _ignore(task)
 
 
 def _ignore(task: asyncio.Task[Buffer]) -> None:

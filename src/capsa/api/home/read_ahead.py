@@ -15,15 +15,21 @@ READ_AHEAD_SIZE: Final = 64 * 1024 * 1024
 
 
 FETCHES_MAX: Final = 16
-"""The maximum number of files that fetch concurrently. Even a small read keeps whole blocks in memory."""
+"""The maximum number of concurrent fetches of all files. Even a small read keeps whole blocks in memory."""
 
 
 class ReadAheadBudget:
     """Memory that open files share: each takes at most half of what the others left."""
 
     def __init__(self, size: int = READ_AHEAD_SIZE) -> None:
+        self._size = size
         self._left = size
         self.fetches = asyncio.Semaphore(FETCHES_MAX)
+
+    @property
+    def is_ample(self) -> bool:
+        """Whether more than half of the budget is free."""
+        return self._left > self._size // 2
 
     def take(self, wanted: int) -> int:
         """Reserve read-ahead memory, and return the number of bytes granted. Release them later with `give`."""
