@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Iterator
-from contextlib import closing, contextmanager
+from collections.abc import Awaitable, Callable, Collection
+from contextlib import AbstractContextManager, closing
 from typing import Final
 
 from capsa.core.control.targets import DescribeWaits, Waits
@@ -14,6 +14,20 @@ from capsa.runtime import loop_time
 from capsa.suppression import log_suppressed
 
 _POLL_SECONDS: Final = 5.0
+
+
+class _Unanswered:
+    """Lists a request's deadline while the context lasts. This is faster than a generator, and runs for each read."""
+
+    def __init__(self, deadlines: list[asyncio.Timeout | None], deadline: asyncio.Timeout | None) -> None:
+        self._deadlines = deadlines
+        self._deadline = deadline
+
+    def __enter__(self) -> None:
+        self._deadlines.append(self._deadline)
+
+    def __exit__(self, *_: object) -> None:
+        self._deadlines.remove(self._deadline)
 
 
 class WaitWatcher:
@@ -29,15 +43,10 @@ class WaitWatcher:
         self._has_requests = asyncio.Event()
         self._deadlines = list[asyncio.Timeout | None]()
 
-    @contextmanager
-    def watching(self, deadline: asyncio.Timeout | None = None) -> Iterator[None]:
+    def watching(self, deadline: asyncio.Timeout | None = None) -> AbstractContextManager[None]:
         """Count a request as unanswered, and postpone its deadline for as long as the node is transferring data."""
-        self._deadlines.append(deadline)
         self._has_requests.set()
-        try:
-            yield
-        finally:
-            self._deadlines.remove(deadline)
+        return _Unanswered(self._deadlines, deadline)
 
     async def run(self, report: Callable[[str], None]) -> None:
         """Watch until cancelled, or until the node turns out to be of a release that cannot be asked.

@@ -105,8 +105,8 @@ class _Exchange:
     async def send(self, message: Message) -> None:
         if message["type"] == "http.response.start":
             self._code = message["status"]
-            lengths = (int(value) for name, value in message.get("headers", ()) if name == b"content-length")
-            self._unsent = next(lengths, None)
+            length = dict(message.get("headers", ())).get(b"content-length")
+            self._unsent = None if length is None else int(length)
         else:
             if self._unsent is not None:
                 self._unsent -= len(message.get("body", b""))

@@ -89,12 +89,19 @@ class GatewayClient(AsyncClient):
     async def find_key(self, identifier: str) -> AccessKey | None:
         """Return the access key with this id, to authenticate a request. `files`, `objects` and `drive` check it again.
 
+        Raises like `load_key`.
+        """
+        await self.load_key(identifier)
+        return self.access_keys.find(identifier)
+
+    async def load_key(self, identifier: str) -> None:
+        """If the id is that of a shared access key, read the key from the catalog, so that `access_keys` finds it.
+
         Raises `UnreachableError` if this host cannot read the shared keys now, so that the client tries another host.
         """
         if identifier.startswith(SHARED_ID_PREFIX) and self.access_keys.find(identifier) is None:
             with _without_reasons():
                 await (await self._look()).load_shared_keys(self.access_keys, identifier)
-        return self.access_keys.find(identifier)
 
     async def find_key_by_secret(self, secret: bytes) -> AccessKey | None:
         """Return the access key with this secret, like `find_key`; a shared key only while unlocked."""
@@ -132,7 +139,7 @@ class GatewayClient(AsyncClient):
 
     async def check_is_member(self) -> None:
         """Raise `UnreachableError` if this host was revoked or has left. A host that has just started asks first."""
-        if (await self._open.link.ask(DescribeStanding(wait=True), Standing)).is_expelled:
+        if (await self._open.link.ask(DescribeStanding(wait=True, brief=True), Standing)).is_expelled:
             raise UnreachableError(EXPELLED, "Use another host.")
 
     def _guard(self, key: AccessKey) -> Guard:

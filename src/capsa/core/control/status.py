@@ -197,11 +197,13 @@ class StatusReply(Message, frozen=True, array_like=True):
 class DescribeStanding(Message, frozen=True, array_like=True):
     """Ask whether the local node is fit to serve programs. The reply is `Standing`, and needs no disk.
 
-    With `wait`, a node whose owner has other computers first finishes its initial gossip exchanges.
+    With `wait`, a node whose owner has other computers first finishes its initial gossip exchanges. With `brief`,
+    only `is_expelled` is filled in, which is cheap enough to ask for each request of a program.
     """
 
     code = 370
     wait: bool = False
+    brief: bool = False
 
 
 class Standing(Message, frozen=True, array_like=True):

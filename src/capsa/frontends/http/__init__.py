@@ -2,6 +2,7 @@
 
 - `routes/` has the handlers by subject. They register with `operations`, and `openapi` describes them.
 - `server` listens, and imports `runner` and `app` at the first connection. `protocol` and `tls` handle connections.
+- `joined_writes` sends a small response in one write.
 - `access` and `logins` authenticate requests, and `strictness` and `conditions` validate them.
 - `problems` turns errors into responses.
 - `first_steps` serves the setup while no data directory exists.

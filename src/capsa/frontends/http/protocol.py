@@ -9,13 +9,14 @@ import asyncio
 import socket
 from contextlib import suppress
 from email.utils import formatdate
-from typing import Any, Final
+from typing import Any, Final, cast
 
 import httptools
 import msgspec
 from uvicorn.protocols.http.httptools_impl import STATUS_LINE, HttpToolsProtocol, RequestResponseCycle
 
 from capsa.api.runtime import SystemClock
+from capsa.frontends.http.joined_writes import TRANSPORT, JoiningTransport
 from capsa.frontends.http.problems import Problem
 from capsa.platform.sockets import set_tcp_options
 
@@ -111,6 +112,9 @@ class BoundedProtocol(HttpToolsProtocol):
             self._in_head = False
             self._cancel_header_timeout()
             super().on_headers_complete()
+            # The request's task has not started yet.
+            self.cycle.transport = cast("asyncio.Transport", JoiningTransport(self.transport))
+            cast("dict[str, object]", self.scope)[TRANSPORT] = self.cycle.transport
 
     def on_message_complete(self) -> None:
         """Mark the end of the request's body, unless the parser has merely stopped at an `Upgrade` header."""

@@ -55,7 +55,7 @@ class Draining:
         async def send_watched(message: Message) -> None:
             if message["type"] == "http.response.start":
                 headers = message["headers"]
-                if any(name == b"content-type" and value.startswith(b"text/event-stream") for name, value in headers):
+                if dict(headers).get(b"content-type", b"").startswith(b"text/event-stream"):
                     self._streams.add(task)
                     if self._has_begun:
                         task.cancel()

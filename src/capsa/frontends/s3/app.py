@@ -22,6 +22,7 @@ from capsa.core.access import DeniedError
 from capsa.core.catalog.labels import CorsRule
 from capsa.core.ids import Buffer
 from capsa.errors import CapsaError
+from capsa.frontends.http.joined_writes import joining_writes
 from capsa.frontends.http.readiness import READINESS_PATH, readiness_response
 from capsa.frontends.http.serving import answer
 from capsa.frontends.request_metrics import OPERATION, OTHER, requests_of_node
@@ -84,8 +85,9 @@ class S3App:
             # The client may never send the body, and its next request would then be read as that body.
             headers["connection"] = "close"
         encoded = [(name.encode(), value.encode("latin-1")) for name, value in headers.items()]
-        await send({"type": "http.response.start", "status": response.status, "headers": encoded})
-        await send({"type": "http.response.body", "body": response.body, "more_body": response.pieces is not None})
+        with joining_writes(scope, response.body):
+            await send({"type": "http.response.start", "status": response.status, "headers": encoded})
+            await send({"type": "http.response.body", "body": response.body, "more_body": response.pieces is not None})
         if response.pieces is not None:
             await _send_pieces(response.pieces, receive, send)
 
@@ -94,8 +96,7 @@ class S3App:
         if request.method == "OPTIONS":
             request.scope[OPERATION] = "Preflight"
             return cors.answer_preflight(request, await self._cors_rules(request))
-        # This loads a shared access key from the catalog, so that the check of the signature finds it.
-        await self._gateway.find_key(claimed_key_id(request))
+        await self._gateway.load_key(claimed_key_id(request))
         try:
             key, signer = self._signatures.check(request, now)
             operation = _TABLE.find(request)

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import re
-from email.utils import formatdate
 from typing import Final
+from wsgiref.handlers import format_date_time
 
 from capsa.api.view.objects import id_of
 from capsa.core.catalog.entries import VersionEntry
@@ -116,7 +116,7 @@ def object_headers(version: VersionEntry, labels: Labels) -> dict[str, str]:
         "content-type": version.media_type,
         **dict(labels.headers),
         "etag": etag_of(version, labels),
-        "last-modified": formatdate(modified_at(version), usegmt=True),
+        "last-modified": format_date_time(modified_at(version)),
     }
     if labels.tags:
         headers["x-amz-tagging-count"] = str(len(labels.tags))

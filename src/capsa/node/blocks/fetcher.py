@@ -10,7 +10,7 @@ import asyncio
 import logging
 from collections import defaultdict, deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Container, Iterable, Mapping, Sequence, Set
-from contextlib import asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext, suppress
 from itertools import chain
 from typing import TypeVar
 from weakref import WeakSet
@@ -486,12 +486,12 @@ class FetchPacer:
     def __init__(self) -> None:
         self._places = asyncio.Semaphore(_PACED_AT_ONCE)
 
-    @asynccontextmanager
-    async def fetching(self, size: int) -> AsyncIterator[None]:
+    def fetching(self, size: int) -> AbstractAsyncContextManager[None]:
         """Hold a download slot for a block of about `size` bytes. Small blocks need no slot, and never wait."""
-        if size <= SHORT_SIZE_MAX:
-            yield
-            return
+        return nullcontext() if size <= SHORT_SIZE_MAX else self._holding_slot()
+
+    @asynccontextmanager
+    async def _holding_slot(self) -> AsyncIterator[None]:
         await self._places.acquire()
         counted = True
 

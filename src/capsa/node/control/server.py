@@ -240,6 +240,8 @@ class CommandHandlers(Component):
         is_expelled = (
             self._peers.pool.is_shut_out if members.admitted else members.roster.was_admitted(self._config.node)
         )
+        if message.brief:
+            return Standing(is_expelled=is_expelled), ()
         return Standing(
             is_stopping=self._shutdown.is_asked,
             is_expelled=is_expelled,
