@@ -20,7 +20,7 @@ _WINDOW_MAX: Final = 12 * 1024 * 1024
 _FETCH_SIZE_MAX: Final = 4 * 1024 * 1024
 """The window is filled by several fetches, so that one is read and verified while another is decrypted."""
 _PACKED_FETCH_SIZE_MAX: Final = 8 * 1024 * 1024
-"""The same for a packed file. It is larger, because each fetch may need the same packs again."""
+"""The largest fetch of a packed file, in bytes. Smaller fetches could download the same packs more often."""
 _IDLE_SECONDS: Final = 5.0
 """The idle time after which an open file frees its buffers, for example when a video is paused."""
 
