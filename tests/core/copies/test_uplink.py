@@ -93,3 +93,15 @@ def test_one_pause_does_not_make_a_fast_line_a_slow_one() -> None:
         now += seconds
         uplink.end(period, now, 3 * 1024 * 1024)
         assert not uplink.passes_on
+
+
+def test_brief_uploads_with_receipts_do_not_make_a_line_look_slow() -> None:
+    def after_uploads(size: int, seconds: float) -> tuple[bool, bool]:
+        uplink = Uplink(fast_rate=10_000, period_size=SIZE)
+        for now in range(SIZE // size):
+            uplink.end_with_receipts(uplink.begin(now), now + seconds, size)
+        return uplink.is_known(SIZE // size), uplink.passes_on
+
+    assert after_uploads(100, 0.04) == (False, False)
+    assert after_uploads(500, 0.04) == (True, False)
+    assert after_uploads(500, 0.10) == (True, True)

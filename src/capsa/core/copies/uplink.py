@@ -84,6 +84,17 @@ class Uplink:
             self._period = Period(self._better(now))
             self._before = period if period.under_way else None
 
+    def end_with_receipts(self, period: Period, now: float, size: int) -> None:
+        """Record the end of an upload whose duration includes the holders' work on their receipts.
+
+        That work makes a small upload look slow even on a fast connection. So a brief upload that ran alone counts only
+        if it was fast.
+        """
+        seconds = now - period.since
+        if period.under_way == 1 and seconds <= _BRIEF_SECONDS and size < seconds * self._fast_rate:
+            period.since, size = now, 0
+        self.end(period, now, size)
+
     def _enough(self, period: Period, now: float) -> float:
         """Return the number of uploaded bytes after which the current measurement of the upload speed ends."""
         if self._is_slow(period):

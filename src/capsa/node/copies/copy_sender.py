@@ -210,7 +210,7 @@ class CopySender(Component):
         try:
             yield
         finally:
-            uplink.end(period, loop_time(), (delivery.unasked_size - size_before) // copies)
+            uplink.end_with_receipts(period, loop_time(), (delivery.unasked_size - size_before) // copies)
 
     # --- to one node
 
