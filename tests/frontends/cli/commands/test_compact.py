@@ -246,9 +246,9 @@ def test_a_restore_fetches_each_pack_once_however_the_nights_take_turns(ann, mon
         ann.backup()
     fetched, fetch = [], ControlClient._fetch
 
-    async def counted(link, block, size, *, keep):
-        found = await fetch(link, block, size, keep=keep)
-        fetched.extend([block] if len(found) > 20 * KIB else [])
+    async def counted(link, request):
+        found = await fetch(link, request)
+        fetched.extend([request.id] if len(found) > 20 * KIB else [])
         return found
 
     monkeypatch.setattr(ControlClient, "_fetch", counted)
