@@ -81,3 +81,20 @@ def test_a_read_finds_what_its_device_stored_last() -> None:
         ledger.check_read("key", b"three", 4, "desk")
     ledger.begin_put("ann", "key", b"one", 3)
     ledger.check_read("key", b"one", 5, "ann")
+
+
+@pytest.mark.parametrize(("overlaps", "unchanged"), [(True, True), (True, False), (False, True)])
+def test_only_an_unchanged_put_that_overlaps_a_removal_may_be_removed_by_it(overlaps: bool, unchanged: bool) -> None:
+    ledger = Ledger()
+    stored(ledger, b"one", 0)
+    removal = ledger.begin_removal("ann", "key")
+    if not overlaps:
+        ledger.acknowledge_removal(removal, 2)
+    put = ledger.begin_put("ann", "key", b"one", 3, 0)
+    ledger.acknowledge_removal(removal, 4)
+    ledger.acknowledge("key", put, 5, unchanged=unchanged)
+    if overlaps and unchanged:
+        ledger.check("key", [], "ann")
+    else:
+        with pytest.raises(ViolationError, match="has lost"):
+            ledger.check("key", [], "ann")

@@ -38,6 +38,8 @@ class Put:
     retained_until: float = 0.0
     ended: float = float("inf")
     status: PutStatus = PutStatus.OPEN
+    earlier_removals: int = 0
+    """The number of the path's removals that had ended when this put began."""
 
 
 @dataclass(slots=True)
@@ -65,6 +67,7 @@ class Ledger:
     def begin_put(self, device: str, path: str, content: bytes, now: float, retained_until: float = 0.0) -> Put:
         """Record that a command starts to store a file."""
         put = Put(device, content, now, retained_until)
+        put.earlier_removals = sum(removal.ended for removal in self._removals[path])
         self._puts[path].append(put)
         return put
 
@@ -72,6 +75,9 @@ class Ledger:
         """Note that a put succeeded; `unchanged` if these very bytes were stored before."""
         put.ended = now
         removals = self._removals[path]
+        # A put that finds the file unchanged adds no version, so a removal that runs at the same time may come second.
+        if unchanged and len(removals) > put.earlier_removals:
+            return
         # A device may find a file unchanged because it has not yet heard that another device removed that version.
         if all(removal.ended and not (unchanged and removal.device != put.device) for removal in removals):
             put.status = PutStatus.STORED
