@@ -1,4 +1,4 @@
-"""Claim and commit the writes of several programs together, so that each has an outcome of its own."""
+"""Claim and commit several concurrent writes together. Each write succeeds or fails independently of the others."""
 
 from __future__ import annotations
 
@@ -125,7 +125,7 @@ class CommitGroup:
                 self._outcomes |= {change.path: error for change in versions.changes}
 
     async def _claim_separately(self, changes: Sequence[Change]) -> None:
-        """Give each upload an outcome of its own. The smallest go first, in case space is short."""
+        """Claim each upload separately, so that one failure does not affect the others. The smallest go first."""
         sizes = {
             change.path: change.arrival.entry.size for change in changes if change.arrival and change.arrival.is_upload
         }

@@ -26,13 +26,13 @@ _MESSAGES_AT_ONCE: Final = 3
 
 
 class UnclaimedVersions:
-    """The new versions of some changes, as far as their blocks are not claimed yet.
+    """The new file versions of a group commit whose blocks are not claimed yet.
 
     Call either `claim_with_pages`, or `store`, `stage` and `claim` in this order.
 
-    A request names one claim id, under which the nodes keep its blocks until they are claimed. So the blocks of all
-    versions wait under the id of one of them, the carrier. Its claim must be signed first: only then do the nodes
-    notice that the other blocks no longer need that protection.
+    A request to store blocks names only one claim id, and the nodes keep the blocks under that id until they are
+    claimed. The blocks of all versions are therefore sent under the id of one version, which is called the carrier.
+    The carrier's claim must be signed first, or the nodes would keep the other versions' blocks under its id as well.
     """
 
     def __init__(self, catalog: Catalog, changes: Sequence[Change]) -> None:

@@ -4,7 +4,7 @@
 - `pack_writer` writes packs. It deduplicates with `piece_index`, uses `compression`, and sends through `outbox`.
 - `sealer` and `upload` store a file in blocks of its own. `intake` does so for streams that programs send.
 - `whole_file` encodes a file that a program has in memory, within the budgets of `shared_writes`.
-- `packing` has the rules by which both `pack_writer` and `whole_file` pack a file.
+- `pack_rules` has the rules by which both `pack_writer` and `whole_file` pack a file.
 - `local_copy_dropper` drops local copies, and `roots` reads and rewrites the root pages of files.
 
 May use, of the packages beside it: `catalog`, `claim`, `commit`, `copies`, `files`, `needs`, `scan`.

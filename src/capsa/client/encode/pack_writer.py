@@ -21,7 +21,7 @@ from capsa.client.commit.recorder import Recorder
 from capsa.client.encode.compression import ParallelCompressor
 from capsa.client.encode.local_copy_dropper import LocalCopyDropper
 from capsa.client.encode.outbox import Outbox, PackClaim
-from capsa.client.encode.packing import (
+from capsa.client.encode.pack_rules import (
     NamedChunk,
     add_chunks,
     is_worth_chunking,

@@ -1,6 +1,6 @@
 """Encode one file that is in memory, and leave its blocks there until its group commit sends them.
 
-The file is compressed, deduplicated and packed by the rules of `capsa.client.encode.packing`. It gets packs of its
+The file is compressed, deduplicated and packed by the rules of `capsa.client.encode.pack_rules`. It gets packs of its
 own, so that removing it frees its space.
 """
 
@@ -18,7 +18,7 @@ from capsa.client.commit.writer import Catalog
 from capsa.client.encode.compression import ParallelCompressor
 from capsa.client.encode.intake import Content, Destination, Intake, metadata_of_upload
 from capsa.client.encode.outbox import Outbox
-from capsa.client.encode.packing import (
+from capsa.client.encode.pack_rules import (
     NamedChunk,
     add_chunks,
     is_worth_chunking,

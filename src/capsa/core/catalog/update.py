@@ -197,11 +197,10 @@ def _entries_per_child(
 def _split_into_pages(items: Sequence[Item], size_max: int, items_min: int) -> Iterator[Sequence[Item]]:
     """Split items into pages: one page if they fit, or else equal pages that are about three quarters full.
 
-    No item of this version needs more than a quarter of a page of full size. If a later version's does, a page ends
-    before it, so that none exceeds full size. Pages with a smaller `size_max` may exceed that by one item, and by
-    having `items_min`.
+    No page exceeds `PAGE_SIZE_MAX`. Items of this format version take at most a quarter of that size, and a larger item
+    of a later version begins a new page. A smaller `size_max` may be exceeded by one item, or to reach `items_min`.
     """
-    # Most commits change pages that still fit, which one call of the encoder shows. Its result is a little too long.
+    # Most changed pages still fit. Encoding all items at once shows that quickly, and slightly overestimates the size.
     is_plain = 0 < len(items) <= _ITEMS_AT_ONCE and NewerEntry not in map(type, items)
     if is_plain and page_size(len(encode(tuple(items)))) <= size_max:
         yield items
