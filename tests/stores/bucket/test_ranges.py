@@ -105,7 +105,7 @@ async def restore_photos(rate, is_wide):
     return sum(server.sizes) / (BLOCK_SIZE * len(blocks))
 
 
-@pytest.mark.parametrize("rate", [1250, 12_500, 125_000], ids=["10 Mbit", "100 Mbit", "1 Gbit"])
+@pytest.mark.parametrize("rate", [125, 1250, 12_500, 125_000], ids=["1 Mbit", "10 Mbit", "100 Mbit", "1 Gbit"])
 @pytest.mark.parametrize("is_wide", [False, True])
 @virtual
 async def test_blocks_that_are_requested_out_of_order_are_seldom_downloaded_twice(rate, is_wide):

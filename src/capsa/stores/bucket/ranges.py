@@ -8,6 +8,8 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
 from itertools import islice
 from typing import Final, TypeAlias
 
@@ -29,7 +31,9 @@ _WIDE_WINDOWS_MAX: Final = 16
 """The maximum number of read-ahead windows if `is_wide` is set: twice the 32 MiB that a restore requests at once."""
 OBJECTS_AHEAD: Final = 2
 _IDLE_SECONDS: Final = 5.0
-"""How long a read-ahead window stays in memory while no read comes near it."""
+"""How long a downloaded read-ahead window stays in memory at least, while no read comes near it."""
+_IDLE_SECONDS_MAX: Final = 120.0
+"""How long such a window stays at most, even if its download has waited for the end of an outage."""
 _HISTORY: Final = 128
 _HISTORY_SECONDS: Final = 10.0
 _WINDOWS_JUDGED: Final = 4
@@ -38,6 +42,18 @@ _DENSE_SHARE: Final = 0.7
 
 _Key: TypeAlias = tuple[ObjectName, int]
 """The identity of a read-ahead window: the name of its object, and its offset in that object."""
+
+
+@dataclass(slots=True)
+class _Window:
+    """A read-ahead window. It uses memory, and counts towards the limit, from the start of its download."""
+
+    position: int
+    """The byte position of its start across all objects."""
+    download: asyncio.Task[bytes]
+    idle_seconds: float = _IDLE_SECONDS
+    expiry: asyncio.TimerHandle | None = None
+    """The timer that drops the window; None until the download has ended."""
 
 
 class RangeReader(TaskOwner):
@@ -60,7 +76,7 @@ class RangeReader(TaskOwner):
         self._downloading = asyncio.Semaphore(_WINDOWS_MAX)
         self._history = deque[tuple[int, int, float]](maxlen=_HISTORY)
         """The recent reads as (byte position across all objects, size, time), used to detect sequential reading."""
-        self._windows: dict[_Key, tuple[int, asyncio.Task[bytes], asyncio.TimerHandle]] = {}
+        self._windows: dict[_Key, _Window] = {}
 
     async def read(self, stored: StoredObject, start: int, stop: int) -> bytes:
         """Ask the bucket for a range; fewer bytes mean that the object is gone or too short."""
@@ -88,7 +104,7 @@ class RangeReader(TaskOwner):
                 is_read = 2 * _size_read(recent, self._position(one, offset), self._size) > self._size
                 if (one.name, offset) in self._windows or not is_read:
                     self._prefetch(one, offset)
-        tasks = [window[1] for offset in offsets if (window := self._windows.get((stored.name, offset)))]
+        tasks = [window.download for offset in offsets if (window := self._windows.get((stored.name, offset)))]
         if tasks and len(tasks) == len(offsets):
             if pending := [task for task in tasks if not task.done()]:
                 await asyncio.wait(pending)
@@ -102,12 +118,13 @@ class RangeReader(TaskOwner):
 
     def _evict_behind(self, position: int, recent: Mapping[int, int]) -> None:
         """Drop the windows that the reads have passed, but wait a while for blocks that are requested out of order."""
-        for key, (at, task, timer) in list(self._windows.items()):
-            if position - self._trail_size < at <= position - 2 * self._size and task.done():
-                size = len(task.result())
+        for key, window in list(self._windows.items()):
+            at = window.position
+            if position - self._trail_size < at <= position - 2 * self._size and window.expiry is not None:
+                size = len(window.download.result())
                 is_used_up = _size_read(recent, at, size) >= _USED_UP_SHARE * size
                 if is_used_up or at <= position - _WINDOWS_BEHIND * self._size:
-                    timer.cancel()
+                    window.expiry.cancel()
                     del self._windows[key]
 
     def _position(self, stored: StoredObject, offset: int) -> int:
@@ -124,26 +141,23 @@ class RangeReader(TaskOwner):
     def _prefetch(self, stored: StoredObject, offset: int) -> None:
         """Start to download a read-ahead window if the limit allows, or extend its lifetime if it exists."""
         key = (stored.name, offset)
-        if key in self._windows:
-            task = self._drop(key)
+        if (window := self._windows.get(key)) is not None:
+            if window.expiry is not None:
+                window.expiry.cancel()
+                self._expire_later(key)
         elif self._tasks is not None and len(self._windows) < self._windows_max:
-            task = self._tasks.create_task(self._fetch(stored, offset))
-        else:
-            return
-        self._keep(key, self._position(stored, offset), task)
+            download = self._tasks.create_task(self._fetch(stored, offset))
+            self._windows[key] = _Window(self._position(stored, offset), download)
+            download.add_done_callback(partial(self._note_downloaded, key, loop_time()))
 
-    def _keep(self, key: _Key, position: int, task: asyncio.Task[bytes]) -> None:
-        def expire() -> None:
-            # An unfinished download still uses memory, so its window must keep counting towards the limit.
-            if not self._drop(key).done():
-                self._keep(key, position, task)
+    def _note_downloaded(self, key: _Key, began: float, download: asyncio.Task[bytes]) -> None:
+        # On a slow connection, the reader has to wait for other downloads before it reaches this window.
+        self._windows[key].idle_seconds = min(_IDLE_SECONDS + 2 * (loop_time() - began), _IDLE_SECONDS_MAX)
+        self._expire_later(key)
 
-        self._windows[key] = position, task, asyncio.get_running_loop().call_later(_IDLE_SECONDS, expire)
-
-    def _drop(self, key: _Key) -> asyncio.Task[bytes]:
-        _, task, timer = self._windows.pop(key)
-        timer.cancel()
-        return task
+    def _expire_later(self, key: _Key) -> None:
+        window = self._windows[key]
+        window.expiry = asyncio.get_running_loop().call_later(window.idle_seconds, self._windows.pop, key)
 
     async def _fetch(self, stored: StoredObject, offset: int) -> bytes:
         try:
