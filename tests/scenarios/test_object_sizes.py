@@ -24,6 +24,7 @@ from capsa.core.catalog.labels import Labels
 from capsa.core.claims import ClaimPart
 from capsa.core.control.commands import CommitBlocks, StoreBlocks
 from capsa.errors import CapsaError, IntegrityError, NoSpaceError, SurpriseError, UnknownKindError
+from capsa.node.control.puts import PutHandlers
 from capsa.testing.world.inspection import present_among
 from capsa.testing.world.wires import Link
 from tests.scenarios.programs import in_street, pieces_of
@@ -442,3 +443,18 @@ def test_removing_one_object_of_a_group_frees_exactly_its_blocks(tmp_path):
         assert (await left_on_nodes(street, await street.run("ann", work)))[0] == 5
 
     in_street(tmp_path, main)
+
+
+@pytest.mark.full
+def test_a_large_object_starts_with_the_message_size_that_the_previous_object_ended_with(tmp_path, monkeypatch):
+    # The node asks for three blocks in each message, as it does on a connection that is faster than the simulated one.
+    monkeypatch.setattr(PutHandlers, "_batch_length", lambda handlers: 3)
+
+    async def work(program):
+        await by_python(program, "b/first", noise(5 * MIB))
+        with counting_requests(program) as requests:
+            await by_python(program, "b/second", noise(9 * MIB))
+        # Three messages have the nine chunks, one has the root page, and one has the pages of the catalog.
+        assert requests["StoreBlocks"] == 5
+
+    in_street(tmp_path, lambda street: street.run("ann", work))

@@ -79,6 +79,8 @@ class ControlClient:
         self.waits = WaitWatcher(connect, ANSWER_SECONDS)
         """Extends the timeouts of requests during slow transfers, if the client's owner runs it."""
         self.outages = OutageWaiter(lambda message: self.ask(message, Outages))
+        self.blocks_per_message = 1
+        """The number of blocks per message that the last streamed file ended with, and that the next starts with."""
         self._packs = PackCache()
         self.gaps = GapLog()
         """The log of catalogs that could not be read over this connection, for warnings about incomplete results."""

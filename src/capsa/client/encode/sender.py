@@ -119,8 +119,6 @@ class Sender:
         self._dropper = dropper
         self._shape = shape
         self._buffers = Buffers(BUFFERS, sealed_size(shape.chunk_size))
-        self._per_message = 1
-        """The number of blocks per message that the last file ended with, and that the next file starts with."""
 
     async def send(
         self,
@@ -256,7 +254,7 @@ class Sender:
                 spread=spread,
                 ask_first=task.opening.job.repeatable,
                 part_blocks=sys.maxsize if options.upload else PART_BLOCKS_MAX,
-                per_message=self._per_message,
+                per_message=self._link.blocks_per_message,
                 route=options.route,
             ) as upload:
                 make_room = None if options.local_copy else partial(self._dropper.make_room, upload, task.opening.claim)
@@ -267,7 +265,7 @@ class Sender:
                 upload.add_pages(file.pages)
         finally:
             opened.source.close()
-        self._per_message = upload.per_message
+        self._link.blocks_per_message = upload.per_message
         return task.draft(file, claim, upload.blocks, upload.new_bytes)
 
     async def _send_chunks(
