@@ -175,19 +175,29 @@ def test_each_command_has_a_section_with_its_options(name: str) -> None:
     assert not [flags for flags in options if not flags & (named | COMMON_OPTIONS)]
 
 
+def _table_rows(text: str) -> list[list[str]]:
+    return [[cell.strip() for cell in line.split("|")[1:-1]] for line in text.splitlines() if line.startswith("|")]
+
+
 def test_the_figures_of_the_readme_are_those_of_the_tables() -> None:
-    text = (ROOT / "docs" / "reference" / "performance.md").read_text("utf-8")
-    [(put, get)] = re.findall(r"^\| capsa (?:[^|]*\|){4} (\S+) \|[^|]*\| (\S+) ", text, re.MULTILINE)
-    features = (ROOT / "benchmarks" / "results.md").read_text("utf-8")
-    [idle] = re.findall(r"^\| memory of an idle node \| (\d+ MB)", features, re.MULTILINE)
-    assert re.findall(r"[\d,]+ MB(?:/s)?", (ROOT / "README.md").read_text("utf-8")) == [
-        f"{put} MB/s",
-        f"{get} MB/s",
-        idle,
+    tables = _table_rows((ROOT / "docs" / "reference" / "performance.md").read_text("utf-8"))
+
+    def figures_of(name: str) -> list[str]:
+        [row] = [row for row in tables if row[0].startswith(name)]
+        return [cell.partition(" (")[0] for cell in row[1:]]
+
+    put, get = 3, 5
+    expected = [
+        [figures_of("capsa")[put], figures_of("Syncthing")[put]],
+        [figures_of("capsa")[get], figures_of("SeaweedFS")[get]],
+        figures_of("`PUT`, 16 clients"),
+        figures_of("100 photos, first backup")[:2],
+        figures_of("10,000 source files, first backup")[:2],
+        figures_of("… stored, MB")[:2],
     ]
-    [(ours, restics)] = re.findall(r"^\| … stored, MB \| ([\d.]+) \| ([\d.]+) \|", text, re.MULTILINE)
-    more = float(ours) / float(restics) - 1
-    assert f"{more:.0%} more storage than in restic" in (ROOT / "README.md").read_text("utf-8")
+    section = (ROOT / "README.md").read_text("utf-8").partition("\n## Performance\n")[2].partition("\n#")[0]
+    _heading, _rule, *rows = _table_rows(section)
+    assert [[own, *re.findall(r"([\d.,]+) with ", others)] for _name, own, others in rows] == expected
 
 
 def _shell_commands(page: Path) -> list[list[str]]:
