@@ -95,7 +95,7 @@ def test_one_pause_does_not_make_a_fast_line_a_slow_one() -> None:
         assert not uplink.passes_on
 
 
-def test_brief_uploads_with_receipts_do_not_make_a_line_look_slow() -> None:
+def test_brief_uploads_with_receipts_do_not_make_a_connection_look_slow() -> None:
     def after_uploads(size: int, seconds: float) -> tuple[bool, bool]:
         uplink = Uplink(fast_rate=10_000, period_size=SIZE)
         for now in range(SIZE // size):
@@ -105,3 +105,11 @@ def test_brief_uploads_with_receipts_do_not_make_a_line_look_slow() -> None:
     assert after_uploads(100, 0.04) == (False, False)
     assert after_uploads(500, 0.04) == (True, False)
     assert after_uploads(500, 0.10) == (True, True)
+
+
+def test_long_uploads_with_receipts_all_count_if_they_end_together() -> None:
+    uplink = Uplink(fast_rate=10_000, period_size=2 * SIZE)
+    first, second = uplink.begin(0.0), uplink.begin(0.0)
+    uplink.end_with_receipts(first, 0.98, 900)
+    uplink.end_with_receipts(second, 1.0, 100)
+    assert uplink.is_known(1.0)

@@ -19,7 +19,10 @@ _FAST_PERIODS: Final = 8
 MEASUREMENT_LIFETIME_SECONDS: Final = 600.0
 """How long a measurement of the upload speed stays valid."""
 _BRIEF_SECONDS: Final = 0.05
-"""The duration of a direct upload below which forwarding saves less time than its additional requests take."""
+"""The duration below which an upload consists mostly of its requests' fixed costs.
+
+Forwarding saves no time for such an upload, and its duration says little about the connection.
+"""
 
 
 class Period(Struct, eq=False):
@@ -27,6 +30,8 @@ class Period(Struct, eq=False):
 
     passes_on: bool
     under_way: int = 0
+    idle_until: float = 0.0
+    """The last time at which an upload began while no other was under way."""
     since: float = 0.0
     busy: float = 0.0
     size: int = 0
@@ -63,7 +68,7 @@ class Uplink:
         """Record the start of an upload. Return the current measurement, which must be passed to `end`."""
         period = self._period
         if not period.under_way:
-            period.since = now
+            period.idle_until = period.since = now
         period.under_way += 1
         return period
 
@@ -87,11 +92,11 @@ class Uplink:
     def end_with_receipts(self, period: Period, now: float, size: int) -> None:
         """Record the end of an upload whose duration includes the holders' work on their receipts.
 
-        That work makes a small upload look slow even on a fast connection. So a brief upload that ran alone counts only
-        if it was fast.
+        That work makes a small upload look slow even on a fast connection. So an upload that ends a brief use of the
+        connection counts only if it was fast.
         """
-        seconds = now - period.since
-        if period.under_way == 1 and seconds <= _BRIEF_SECONDS and size < seconds * self._fast_rate:
+        ends_brief_use = period.under_way == 1 and now - period.idle_until <= _BRIEF_SECONDS
+        if ends_brief_use and size < (now - period.since) * self._fast_rate:
             period.since, size = now, 0
         self.end(period, now, size)
 
