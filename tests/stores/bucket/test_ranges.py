@@ -110,3 +110,31 @@ async def restore_photos(rate, is_wide):
 @virtual
 async def test_blocks_that_are_requested_out_of_order_are_seldom_downloaded_twice(rate, is_wide):
     assert await restore_photos(rate, is_wide) <= 1.05
+
+
+class GarblingServer(Server):
+    """Takes a minute for each read-ahead window, and delivers wrong bytes for it."""
+
+    async def get(self, name, start, stop):
+        if stop - start <= BLOCK_SIZE:
+            return await super().get(name, start, stop)
+        await asyncio.sleep(60)
+        return bytes(stop - start), None
+
+
+@virtual
+async def test_a_block_that_came_from_a_slow_window_is_downloaded_again_for_a_second_read():
+    server = GarblingServer()
+    reader = RangeReader(server, 16 * 1024)
+
+    async def is_intact(stored, start):
+        data = await reader.read_block(stored, start, start + BLOCK_SIZE, OBJECTS[stored.number + 1 :][:OBJECTS_AHEAD])
+        return data == server.contents[str(stored.name)][start : start + BLOCK_SIZE]
+
+    blocks = [(one, start) for one in OBJECTS[:2] for start in range(0, OBJECT_SIZE, BLOCK_SIZE)]
+    async with asyncio.TaskGroup() as group:
+        running = group.create_task(reader.run())
+        second_reads = [await is_intact(*block) for block in blocks if not await is_intact(*block)]
+        running.cancel()
+    assert second_reads
+    assert all(second_reads)

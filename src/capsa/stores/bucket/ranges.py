@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from itertools import islice
 from typing import Final, TypeAlias
@@ -31,9 +31,9 @@ _WIDE_WINDOWS_MAX: Final = 16
 """The maximum number of read-ahead windows if `is_wide` is set: twice the 32 MiB that a restore requests at once."""
 OBJECTS_AHEAD: Final = 2
 _IDLE_SECONDS: Final = 5.0
-"""How long a downloaded read-ahead window stays in memory at least, while no read comes near it."""
+"""The minimum time for which a downloaded read-ahead window is kept while no read comes near it."""
 _IDLE_SECONDS_MAX: Final = 120.0
-"""How long such a window stays at most, even if its download has waited for the end of an outage."""
+"""The maximum of that time, which applies if the download has waited for the end of an outage."""
 _HISTORY: Final = 128
 _HISTORY_SECONDS: Final = 10.0
 _WINDOWS_JUDGED: Final = 4
@@ -54,13 +54,15 @@ class _Window:
     idle_seconds: float = _IDLE_SECONDS
     expiry: asyncio.TimerHandle | None = None
     """The timer that drops the window; None until the download has ended."""
+    used_by: set[int] = field(default_factory=set)
+    """The positions of the blocks that were read from this window."""
 
 
 class RangeReader(TaskOwner):
     """Reads byte ranges of objects, and prefetches fixed-size windows of them during sequential reads.
 
-    A few windows stay in memory for some seconds. When all are in use, a block outside them costs a request of its own.
-    `is_wide` avoids that with twice the memory, but does not download more windows at once.
+    A few windows stay in memory. When all are in use, a block outside them costs a request of its own. `is_wide`
+    avoids that with twice the memory, but does not download more windows at once.
     """
 
     def __init__(self, requests: Requests, segment_size: int, *, is_wide: bool = False) -> None:
@@ -88,14 +90,12 @@ class RangeReader(TaskOwner):
     ) -> Buffer:
         """Read a block's byte range, from the read-ahead windows if possible, and prefetch if reads are sequential.
 
-        `following` contains the next objects, into which read-ahead may continue. A block that was read a moment ago is
-        downloaded again.
+        `following` contains the next objects, into which read-ahead may continue. A window gives each block only once,
+        so that a caller who doubts the bytes gets them from a new download.
         """
         position, now = self._position(stored, start), loop_time()
         recent = {at: size for at, size, then in self._history if now - then < _HISTORY_SECONDS}
         self._history.append((position, stop - start, now))
-        if position in recent:
-            return await self.read(stored, start, stop)
         offsets, span = range(start - start % self._size, stop, self._size), _WINDOWS_JUDGED * self._size
         self._evict_behind(position, recent)
         if sum(size for at, size in recent.items() if -self._size < position - at <= span) >= _DENSE_SHARE * span:
@@ -104,8 +104,10 @@ class RangeReader(TaskOwner):
                 is_read = 2 * _size_read(recent, self._position(one, offset), self._size) > self._size
                 if (one.name, offset) in self._windows or not is_read:
                     self._prefetch(one, offset)
-        tasks = [window.download for offset in offsets if (window := self._windows.get((stored.name, offset)))]
-        if tasks and len(tasks) == len(offsets):
+        windows = [window for offset in offsets if (window := self._windows.get((stored.name, offset)))]
+        if windows and len(windows) == len(offsets) and position not in windows[0].used_by:
+            windows[0].used_by.add(position)
+            tasks = [window.download for window in windows]
             if pending := [task for task in tasks if not task.done()]:
                 await asyncio.wait(pending)
             pieces = [
@@ -150,8 +152,9 @@ class RangeReader(TaskOwner):
             self._windows[key] = _Window(self._position(stored, offset), download)
             download.add_done_callback(partial(self._note_downloaded, key, loop_time()))
 
-    def _note_downloaded(self, key: _Key, began: float, download: asyncio.Task[bytes]) -> None:
-        # On a slow connection, the reader has to wait for other downloads before it reaches this window.
+    def _note_downloaded(self, key: _Key, began: float, _download: asyncio.Task[bytes]) -> None:
+        # On a slow connection, the reader has to wait for other downloads before it reaches this window. They may
+        # have begun later, and take longer, so twice the time of this download is allowed for them.
         self._windows[key].idle_seconds = min(_IDLE_SECONDS + 2 * (loop_time() - began), _IDLE_SECONDS_MAX)
         self._expire_later(key)
 
