@@ -56,7 +56,7 @@ class _SharedCall(Generic[T, R]):
         self.items: list[T] = []
         self.outcome: tuple[R] | Exception | None = None
         self.attempt: asyncio.Event | None = None
-        """Set when the caller that is making the call has finished or was cancelled; None if nobody is making it."""
+        """An event that signals the end or cancellation of the running call; None if no caller is making the call."""
 
 
 class CallBatcher(Generic[T, R]):

@@ -16,7 +16,7 @@ from capsa.suppression import log_suppressed
 _POLL_SECONDS: Final = 5.0
 
 
-class _Unanswered:
+class _WatchedRequest:
     """Lists a request's deadline while the context lasts. This is faster than a generator, and runs for each read."""
 
     def __init__(self, deadlines: list[asyncio.Timeout | None], deadline: asyncio.Timeout | None) -> None:
@@ -46,7 +46,7 @@ class WaitWatcher:
     def watching(self, deadline: asyncio.Timeout | None = None) -> AbstractContextManager[None]:
         """Count a request as unanswered, and postpone its deadline for as long as the node is transferring data."""
         self._has_requests.set()
-        return _Unanswered(self._deadlines, deadline)
+        return _WatchedRequest(self._deadlines, deadline)
 
     async def run(self, report: Callable[[str], None]) -> None:
         """Watch until cancelled, or until the node turns out to be of a release that cannot be asked.

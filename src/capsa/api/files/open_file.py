@@ -138,7 +138,7 @@ class AsyncStoredFile:
         return memoryview(self._buffer)[self._position - self._start :]
 
     def _read_ahead(self, size: int) -> None:
-        """Fill the window with fetches of up to `size` bytes. While many files are being read, each gets only one."""
+        """Fill the window with fetches of up to `size` bytes, or start only one if half of the budget is in use."""
         start = self._start + len(self._buffer) + sum(taken for _, taken in self._ahead)
         while start < self._end and len(self._ahead) < (self._window // size if self._budget.is_ample else 1):
             taken = self._budget.take(size)
