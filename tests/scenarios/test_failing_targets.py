@@ -105,6 +105,23 @@ def test_an_object_that_a_new_computer_cannot_read_is_reported_until_it_has_been
         assert not (await ann.lines("next"))[0].observed.unreadable
 
 
+@pytest.mark.safety
+def test_an_object_that_compaction_cannot_read_is_reported(tell):
+    @tell
+    async def story(ann):
+        earlier_objects = set(names_in(ann.usb, OBJECTS))
+        await ann.put("stays", size=300)
+        await ann.put("goes", size=20_000)
+        await ann.update()
+        [shared_object] = set(names_in(ann.usb, OBJECTS)) - earlier_objects
+        await ann.remove("goes")
+        await ann.update()
+        fail(ann.usb, shared_object)
+        await work(ann, Task.EMPTY)
+        [path] = (await ann.lines())[0].observed.unreadable
+        assert shared_object.endswith(path)
+
+
 def test_an_import_goes_on_after_a_folder_has_failed(tell):
     @tell
     async def story(ann):

@@ -684,10 +684,9 @@ class TargetKeeper(Component, TaskOwner):
 
     async def _scrub_next_portion(self, connection: TargetConnection) -> bool:
         """Verify the next portion of a disk's objects, and return whether any are damaged or unreadable."""
-        async with connection.write_lock, self._updater.writing(connection) as (store, prefix, states):
+        async with connection.write_lock, self._updater.writing(connection) as (store, _, states):
             parity = ParityUpkeep.of(connection, store, states)
             position = await self._updater.scrub(store, self.registry.get(connection.id).scrubbed, _SCRUB_SIZE, parity)
-            await connection.report_unreadable(store, prefix)
             await self.registry.change(connection.id, scrubbed=position)
             if parity:
                 await parity.complete()

@@ -203,12 +203,13 @@ class TargetUpdater(Component):
         """Open this computer's block store on a target for writing; yield it, its folder's name and its manifests.
 
         With `compare`, the store's index is compared with the target first, and the newest manifest is read even if it
-        is cached.
+        is cached. Objects that could not be read are reported at the end, because checks and compaction skip them.
         """
         states = await self.own_states(connection, use_cache=not compare)
         predecessors = self._members.roster.predecessors(self._config.node)
         async with connection.using(states.prefix, predecessors, compare=compare) as store:
             yield store, states.prefix, states
+            await connection.report_unreadable(store, states.prefix)
 
     async def update(
         self, connection: TargetConnection, progress: Progress, *, upkeep: bool = False, check: bool = False
