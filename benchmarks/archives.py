@@ -43,7 +43,8 @@ KINDS = {"sources": _sources, "photos": _photos, "film": _film}
 def measure(net: Network, source: Path, turns: int) -> None:
     """Print a line for a folder, which is deleted."""
     sizes = [path.stat().st_size for path in source.rglob("*") if path.is_file()]
-    net.home.home.run("backup", "--copies", "1", source)
+    net.home.home.run("copies", "1")
+    net.home.home.run("backup", source)
     shutil.rmtree(source)
     site, target, archive = Site(net.fetcher), source.with_name("got"), source.with_name("got.zip")
 

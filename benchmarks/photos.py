@@ -92,7 +92,7 @@ def _view(browser: Browser, who: str, viewer: Node, place: str) -> None:
         page = context.new_page()
         page.goto(url + json.load(Site(viewer).ask("POST", "/api/v1/logins"))["path"])
         page.wait_for_url(f"{url}/")
-        with page.expect_response("**/api/v1/health"):
+        with page.expect_response("**/api/v1/health/banner"):
             page.goto(f"{url}/?#/files/")
         tiles, milliseconds, size, pictures = page.evaluate(_FIRST_SCREEN, place)
         print(f"{who}: {tiles} tiles in {milliseconds:.0f} ms, {size / 1e3:.0f} kB ({pictures / 1e3:.0f} of pictures)")
