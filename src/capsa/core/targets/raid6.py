@@ -85,6 +85,8 @@ def _has_numpy() -> bool:
 
 
 def _compute_with_numpy(last_row_first: Iterable[Buffer], row_size: int) -> tuple[bytes, bytes]:
+    # numpy needs five passes over each row for Q, where compiled code would need one. Strips that fit into the
+    # processor's cache are no faster.
     import numpy as np
 
     p, q, overflow = np.zeros((3, row_size), np.uint8)
