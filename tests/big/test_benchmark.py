@@ -63,7 +63,8 @@ def test_every_row_that_a_goal_for_single_objects_names_is_measured(room: Path, 
         rows = dict(sections.requests(clients, scale=0.005))
         for section in (sections.capsa_requests, sections.sizes, sections.growth):
             rows |= section(clients, cluster, scale=0.005)
-    # At this scale, a row can take less CPU time than one tick of the system's clock, so its figure may be zero.
     for goal in goals.GOALS:
-        assert goal.unit in rows[goal.row]
-        assert goal.unit in rows[goal.other_row or goal.row]
+        for row in (goal.row, goal.other_row or goal.row):
+            # In this short trial, nodes without requests can use less CPU time than one tick of the system's clock.
+            may_be_zero = goal.unit == "CPU-ms" and row.endswith((": idle", ": audit"))
+            assert rows[row][goal.unit] > 0 or (may_be_zero and rows[row][goal.unit] == 0), row

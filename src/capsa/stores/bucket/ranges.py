@@ -33,7 +33,7 @@ OBJECTS_AHEAD: Final = 2
 _IDLE_SECONDS: Final = 5.0
 """The minimum time for which a downloaded read-ahead window is kept while no read comes near it."""
 _IDLE_SECONDS_MAX: Final = 120.0
-"""The maximum of that time, which applies if the download has waited for the end of an outage."""
+"""The maximum time for which an unused read-ahead window is kept, even if its download waited out an outage."""
 _HISTORY: Final = 128
 _HISTORY_SECONDS: Final = 10.0
 _WINDOWS_JUDGED: Final = 4

@@ -108,7 +108,9 @@ def test_a_computer_whose_first_invite_was_used_by_another_is_admitted_on_a_new_
         nodes.append(NodeProcess.started(dan, "--listen", "tcp://127.0.0.1:0"))
 
     assert join(dan, ann("invite").last["invite"], "--again").last == {"admitted": True}
-    assert sorted(one["name"] for one in ann("members").last["members"]) == ["Ann", "Ben", "Cleo", "Dan"]
+    founder, *invited = (one["name"] for one in ann("members").last["members"])
+    assert founder == "Ann"
+    assert sorted(invited) == ["Ben", "Cleo", "Dan"]
     if not is_running:
         nodes.append(start(dan))
     until_alive(dan, 2)
