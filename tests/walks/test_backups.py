@@ -82,25 +82,20 @@ def answers_to_recover(walker: Walker) -> dict[str, str]:
 
 
 @pytest.mark.parametrize(
-    "blocks", [walk("first backup"), [*walk("disk"), *walk("recover from a disk")[:2]]], ids=["README", "guide"]
+    "blocks", [walk("first backup"), [*walk("disk"), *walk("recover from a disk")]], ids=["README", "guide"]
 )
 def test_a_disk_and_the_words_bring_a_folder_back(walker, street, media, blocks):
     ann = add(walker, plug_in(with_documents(street.machine("ann", answers("ann"))), media))
     walker.walk([block for block in blocks if block.on == "ann"])
     shutil.rmtree(ann / ".local")
     new = add(walker, plug_in(street.machine("new laptop", answers_to_recover(walker)), media))
-    if blocks == walk("first backup"):  # the README does not say what to answer
-        walker.machines["new laptop"].answers |= {"Enter for none: ": ""}
     walker.walk([block for block in blocks if block.on != "ann"])
     assert same_tree(ann / "Documents", new / "Documents")
-    if blocks != walk("first backup"):  # this reader has replaced the lost computer at once
-        recovered, restored = (typed.screen for _, _, typed in walker.typed[-2:])
-        assert matches(
-            "… files 5 usb was last updated on …; it has nothing newer. … This computer replaces Ann, which is revoked."
-            " … Documents was backed up without a schedule on Ann; …",
-            recovered,
-        )
-        assert matches("… restored 5 of 5 files, … Documents had no schedule, so none was added. …", restored)
+    assert matches(
+        "… usb was last updated on …; it has nothing newer. … This computer replaces …, which is revoked."
+        " … Documents: restored … Documents had no schedule, so none was added. …",
+        walker.typed[-1][2].screen,
+    )
 
 
 def test_a_friend_who_joins_gets_a_copy_of_the_first_backup(walker, street, media):

@@ -19,7 +19,8 @@ from tests.walks.results import PHRASE, answers, same_tree, the_phrase
 from tests.walks.walking import walking
 
 pytestmark = pytest.mark.big
-RECOVER, START, RESUME, FETCH_ALL, *WITHOUT_KIT, REVOKE, PRINT_KIT, DRILL = walk("recover")
+RECOVER, START, FETCH_ALL, *WITHOUT_KIT, REVOKE, PRINT_KIT, DRILL = walk("recover")
+DECLINE_RESTORE = {r"No file is overwritten\. \[./.\] ": "n"}
 
 
 @pytest.fixture
@@ -62,7 +63,7 @@ def buy(walker, street, name, *, replaces):
 
 
 def start_unlocked(walker):
-    """Step 2. A test has no keychain, so the node reads the passphrase from a file."""
+    """Start the node. A test has no keychain, so the node reads the passphrase from a file."""
     walker.walk([START])
     type_lines(walker, "new laptop", "capsa unlock --unattended --passphrase-file ~/passphrase", "capsa unlock")
 
@@ -73,8 +74,7 @@ def test_a_lost_computer_is_replaced_and_a_stolen_one_is_revoked(walker, street)
     walker.lose("ann")
     laptop = buy(walker, street, "new laptop", replaces="1")
     walker.walk([RECOVER])
-    start_unlocked(walker)
-    walker.walk([RESUME, FETCH_ALL])
+    walker.walk([START, FETCH_ALL])
     for restored in (laptop / "Documents", laptop / "restored" / "Documents"):
         assert same_tree(walker.machines["ann"].folder / "Documents", restored)
     assert "03:00" in type_lines(walker, "new laptop", "capsa backup --list")
@@ -96,17 +96,19 @@ def disk():
         yield folder
 
 
-def test_a_disk_and_the_words_are_enough(walker, street, disk):
+@pytest.mark.parametrize("replaces_at_once", [True, False])
+def test_a_disk_and_the_words_are_enough(walker, street, disk, replaces_at_once):
     walker.set_up("ann")
     type_lines(walker, "ann", "capsa init --name Ann --copies 1 --no-passphrase", "capsa up")
     type_lines(walker, "ann", f"capsa backup ~/Documents --daily 03:00 --to {disk}")
     walker.lose("ann")
-    laptop = buy(walker, street, "new laptop", replaces="")
-    recover, restore, take_over = with_values(walk("recover from a disk"), {"/media/usb": str(disk)})
-    walker.walk([recover, restore])
-    assert same_tree(walker.machines["ann"].folder / "Documents", laptop / "Documents")
-    start_unlocked(walker)
-    walker.walk([take_over])
+    laptop = buy(walker, street, "new laptop", replaces="1" if replaces_at_once else "")
+    if replaces_at_once:
+        walker.walk(with_values(walk("recover from a disk"), {"/media/usb": str(disk)}))
+    else:
+        type_lines(walker, "new laptop", f"capsa recover --from {disk}")
+        assert same_tree(walker.machines["ann"].folder / "Documents", laptop / "Documents")
+        walker.walk(walk("replace later"))
     assert "on this computer" in type_lines(walker, "new laptop", "capsa resume")
     assert same_tree(walker.machines["ann"].folder / "Documents", laptop / "Documents")
 
@@ -125,7 +127,10 @@ def test_the_files_return_after_ransomware_forgot_all_snapshots(walker, street, 
     walker.lose("ann")
 
     laptop = buy(walker, street, "new laptop", replaces="1")
-    walker.walk([RECOVER])
+    machine = walker.machines["new laptop"]
+    machine.answers = DECLINE_RESTORE | machine.answers
+    walker.carry("kit.txt", "paper", "new laptop")
+    assert "overwritten. [y/N]" in type_lines(walker, "new laptop", "capsa recover --kit kit.txt")
     start_unlocked(walker)
     walker.walk(with_values(walk("ransomware"), {"2026-12-14 18:00": before.isoformat()}))
     assert same_tree(intact, laptop / "Documents")
@@ -170,7 +175,8 @@ def test_a_founder_without_a_follower_gets_new_keys_in_a_new_network(walker, str
     words = back_up_with_new_keys(walker, disk)
 
     walker.lose("ann")
-    laptop = street.machine("laptop", answers("ann") | {"24 recovery words: ": words, "Enter for none: ": ""})
+    asked = {"24 recovery words: ": words, "Enter for none: ": ""}
+    laptop = street.machine("laptop", DECLINE_RESTORE | answers("ann") | asked)
     walker.machines["laptop"] = laptop
     walker.set_up("laptop")
     type_lines(walker, "laptop", f"capsa recover --from {disk}/new", "capsa restore Documents -o ~")

@@ -17,7 +17,7 @@ from tests.walks.results import answers, same_tree, the_phrase
 from tests.walks.walking import Walker, walking
 
 TUTORIAL = walk("three machines")
-ASKED = {"init": 2, "unlock": 1, "join": 2, "recover": 2, "resume": 2}
+ASKED = {"init": 2, "unlock": 1, "join": 2, "recover": 3}
 """Which commands of the walk ask a person, and how often at most; no other does."""
 
 

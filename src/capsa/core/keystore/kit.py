@@ -45,7 +45,7 @@ LOST: Final = (
 AT_A_TERMINAL: Final = (
     ("capsa recover --from DISK", "from a backup disk or server; or use the next line"),
     ("capsa recover --kit FILE", "FILE has the words and the card; then delete it"),
-    ("capsa resume --restore", "restores your backed-up folders"),
+    ("capsa resume --restore", "restores your folders, unless recover did"),
     ("capsa get -r . -o WHERE", "fetches all your files"),
     ("capsa up", "keeps the new node running"),
 )

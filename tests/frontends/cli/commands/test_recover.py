@@ -178,6 +178,8 @@ def test_at_a_terminal_it_asks_which_computer_is_lost_and_listings_keep_its_name
                 terminal.expect("Enter for none: ")
                 terminal.type(answer)
             terminal.expect("This computer replaces Ann")
+            terminal.expect("No file is overwritten. [")
+            terminal.type("n")
             assert terminal.end() == 0
         for words, name in (
             ("snapshots", "Ann  docs"),

@@ -90,7 +90,7 @@ def test_the_default_answers_restore_everything_and_neither_revoke_nor_schedule(
     assert set(states(ann).values()) == {"elsewhere"} and not read_settings(ann.home).keep
 
     write(new / "Documents", edited := {"letter": "Dear Cleo"})
-    typed("recover", "--replaces", "Ann", answer="y")
+    typed("recover", "--replaces", "Ann", "--yes")
     typed("resume", "--restore")
     assert (states(ann), read(new / "Documents")) == ({"Documents": "here"}, edited)
 

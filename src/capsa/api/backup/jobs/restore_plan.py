@@ -26,6 +26,8 @@ class FolderPlan(Struct, frozen=True):
     """The folders whose destination the user must name explicitly, with the reason, by stored path."""
     others: list[FoundBackup] = []
     """The folders of computers that do not seem to be lost. They are restored only if the user names them."""
+    has_lost_computer: bool = False
+    """Whether a chosen folder belongs to a computer that was replaced or does not answer."""
 
 
 async def plan_all_folders(connection: CommandContext) -> FolderPlan:
@@ -51,7 +53,13 @@ async def plan_all_folders(connection: CommandContext) -> FolderPlan:
                 f"{target} is also the place of {first.shown.key}.", advise_naming_place(stored_path)
             )
     stored_paths = {one.shown.key for one in wanted}
-    return FolderPlan(list(by_place.values()), refused, [one for one in found if one.shown.key not in stored_paths])
+    chosen = list(by_place.values())
+    return FolderPlan(
+        chosen,
+        refused,
+        others=[one for one in found if one.shown.key not in stored_paths],
+        has_lost_computer=any(one.shown.state == "paused" or one.record.device not in online for one in chosen),
+    )
 
 
 async def find_file_outside_backups(connection: CommandContext, plan: FolderPlan) -> str:

@@ -5,6 +5,10 @@ computer still answers, or if another computer has already replaced it. The reco
 cases. In an existing data directory, `--replaces` needs neither the recovery words nor a card. See also
 [Recovery](recovery.md).
 
+The command offers to restore the folders only if stdin and stdout are terminals, and none of `--json`, `--quiet`,
+`--yes` and `--replaces ''` is given. If you agree, and the recovery itself has succeeded, the exit status is that of
+[`resume --restore`](#resume). Declining is no failure.
+
 JSON: `owner, node, network, files, answered, warnings[], complete, missing[], damaged_snapshots[], replaced, backups`,
 and `access_keys[]`, the names of the inherited shared access keys.
 `backups` has the form that [`resume`](#resume) lists. If you give neither the words nor a card, only `replaced` and
@@ -21,12 +25,18 @@ from contextlib import AbstractAsyncContextManager, contextmanager
 from functools import partial
 from typing import Final, TypeAlias
 
+from msgspec import Struct
+from msgspec.structs import replace
+
 from capsa.advice import advise, join_advice
 from capsa.api.backup.jobs.listing import list_backups
+from capsa.api.backup.jobs.restore_plan import FolderPlan, plan_all_folders
 from capsa.api.home.connection import CommandContext
+from capsa.api.home.connection import report_outage as outage_reporter
 from capsa.api.home.create import FROM_DISK_HINT, RecoverySource, is_home_of, recovering
 from capsa.api.home.folder import DataDirectory
 from capsa.api.home.recovery_phrase import read_phrase, wordlist
+from capsa.api.home.settings import settings_or_defaults
 from capsa.api.members.replacement import NO_MEMBER_KNOWN, find_replaced, list_replaceable, replace_computer
 from capsa.api.members.revoke import revoke
 from capsa.api.members.roster import ID_SHOWN
@@ -39,11 +49,12 @@ from capsa.core.snapshots.selector import ID_SHOWN as SNAPSHOT_ID_SHOWN
 from capsa.core.target_kinds import FORMS, KINDS
 from capsa.core.text.armour import SCHEME_CARD, has_card, has_scheme
 from capsa.core.text.quantities import count_of
-from capsa.errors import CapsaError, RefusedError, UsageError
+from capsa.errors import CapsaError, RefusedError, UnreachableError, UsageError
 from capsa.frontends.cli.commands.init import ids_of, show_ids
 from capsa.frontends.cli.commands.peers import show_seen
-from capsa.frontends.cli.commands.resume import backup_lines
-from capsa.frontends.cli.exits import Exit
+from capsa.frontends.cli.commands.resume import ask_about_places, backup_lines, restore_planned
+from capsa.frontends.cli.exits import Exit, InterruptError, exit_of
+from capsa.frontends.cli.gaps import run_reporting_gaps
 from capsa.frontends.cli.homes import home_root
 from capsa.frontends.cli.inputs import STDIN, read_pasted, read_text
 from capsa.frontends.cli.keys.forgotten import recover_keystore
@@ -56,10 +67,12 @@ from capsa.frontends.cli.keys.prompts import (
     is_interactive,
     read_or_paste,
 )
+from capsa.frontends.cli.keys.unattended import RecoveredUnlocker, RememberingUnlocker
 from capsa.frontends.cli.losses import warnings_of
 from capsa.frontends.cli.options import add_passphrase_options, expanded
 from capsa.frontends.cli.output import Screen, is_terminal, safe_line, show_name
 from capsa.frontends.cli.runner import run
+from capsa.frontends.cli.schedule.dialogue import scheduling
 from capsa.frontends.cli.start import connect_command, report_outage
 from capsa.frontends.cli.targets import add_bucket_options, bucket_arguments_of
 
@@ -76,8 +89,9 @@ EXPLANATION: Final = (
     "and copies your data from there. If blocks are still missing, repeat the command with another location.\n\n"
     "--replaces permanently revokes one of your computers that is lost, unless that computer still answers. This "
     "computer then takes over its folders for backups, snapshots and --mirror. At a terminal, the command asks which "
-    "computer to replace; --replaces '' replaces none. Either way, 'capsa resume --restore' then restores your "
-    "folders."
+    "computer to replace; --replaces '' replaces none.\n\n"
+    "At a terminal, the command then offers to restore the lost computer's folders, and resumes their schedules if "
+    "this computer has replaced it. In a script, or after an interruption, 'capsa resume --restore' does that."
 )
 EXAMPLES: Final = (
     ("capsa recover --from /media/usb", "recover from a backup disk; the command asks for the 24 recovery words"),
@@ -107,6 +121,19 @@ _MAYBE_INCOMPLETE: Final = advise(
     "The recovery is incomplete, so your newest files may be missing. You can restore the files that `capsa ls` lists."
 )
 _NUMBER_PROMPT: Final = "Type its number, or press Enter for none: "
+_START_NODE: Final = advise("Start the node with `capsa up`.")
+_CONTINUE: Final = advise("Your keys are recovered. To continue restoring your folders, run `capsa resume --restore`.")
+
+
+class _Outcome(Struct, frozen=True):
+    """The result of recovering the keys and replacing a computer, and what the user has agreed to do next."""
+
+    status: Exit = Exit.DONE
+    """The exit status so far."""
+    plan: FolderPlan | None = None
+    """The folders that the user wants to be restored now; None if the user has declined or was not asked."""
+    needs_node: bool = False
+    """Whether the user must be told to start the node, which other members are waiting for."""
 
 
 def add_options(parser: ArgumentParser) -> None:
@@ -134,7 +161,9 @@ def add_options(parser: ArgumentParser) -> None:
     add_bucket_options(parser)
     parser.add_argument("--name", default="", metavar="NAME", help="a name for this computer (default: host name)")
     parser.add_argument("--replaces", metavar="NAME", help="revoke this lost computer, and take over its folders")
-    parser.add_argument("--yes", action="store_true", help="with --replaces: do not ask for confirmation")
+    parser.add_argument(
+        "--yes", action="store_true", help="do not ask to confirm --replaces, and do not offer a restore"
+    )
     parser.add_argument("--verbose", action="store_true", help="also print ids and notes that concern only networks")
     add_passphrase_options(parser, making=True)
 
@@ -142,7 +171,8 @@ def add_options(parser: ArgumentParser) -> None:
 def main(options: Namespace, screen: Screen) -> Exit:
     """Create a data directory from the recovery words, and recover the owner's catalog from members or a target.
 
-    Repeating the command in the same data directory asks all members again.
+    Repeating the command in the same data directory asks all members again. At a terminal, the command goes on to
+    restore the folders of a lost computer, and to resume their backups.
     """
     root = home_root(options)
     if (
@@ -150,27 +180,40 @@ def main(options: Namespace, screen: Screen) -> Exit:
         and not (options.card or options.kit or options.phrase_file or options.source)
         and DataDirectory.exists(root)
     ):
-        run(_replace_without_recovery(options, screen))
-        return Exit.DONE
+        unlocker = RememberingUnlocker(options)
+        outcome = run(_replace_without_recovery(options, screen, unlocker))
+        return _finish(outcome, options, screen, unlocker)
     source = None
     if options.source is None:
         entropy, card = _read_words_and_card(options, screen)
     else:
         entropy, offered = _read_words_and_optional_card(options, screen)
         source, card = run(find_source(options.source, bucket_arguments_of(options), entropy, offered))
-    recovery = prepare_recovery(options, screen, entropy, card, source)
-    return run(_recover(recovery, options.replaces, screen, verbose=options.verbose))
+    unlocker = RecoveredUnlocker(options, entropy)
+    recovery = prepare_recovery(options, screen, entropy, card, source, unlocker=unlocker)
+    return _finish(run(_recover(recovery, options, screen)), options, screen, unlocker)
 
 
 def prepare_recovery(
-    options: Namespace, screen: Screen, entropy: bytes, card: ContactCard, source: RecoverySource | None = None
+    options: Namespace,
+    screen: Screen,
+    entropy: bytes,
+    card: ContactCard,
+    source: RecoverySource | None = None,
+    *,
+    unlocker: RememberingUnlocker | None = None,
 ) -> Recovery:
-    """Ask for the passphrase of the keys, and return the recovery, which starts when it is entered."""
+    """Ask for the passphrase of the keys, and return the recovery, which starts when it is entered.
+
+    A new passphrase is also given to `unlocker`, so that later steps of the command need not ask for it again.
+    """
     root = home_root(options)
     known = is_home_of(root, OwnerKeys.from_entropy(entropy), card)
     if known:
         run(recover_keystore(root, entropy, options, screen))
     passphrase = None if known else new_passphrase(options, screen)
+    if unlocker is not None and passphrase:
+        unlocker.passphrase = passphrase
     on_outage = partial(report_outage, screen)
     return recovering(root, entropy, card, name=options.name, passphrase=passphrase, source=source, on_outage=on_outage)
 
@@ -201,27 +244,88 @@ def recovered_as_json(home: RecoveredHome) -> dict[str, object]:
     }
 
 
-async def _recover(recovery: Recovery, replaces: str | None, screen: Screen, *, verbose: bool) -> Exit:
+async def _recover(recovery: Recovery, options: Namespace, screen: Screen) -> _Outcome:
     async with recovery as (connection, home):
-        shows_network = verbose or bool(home.others or home.answered)
+        shows_network = options.verbose or bool(home.others or home.answered)
         show_recovered(home, screen, with_ids=shows_network)
-        replaced, backups = None, Backups()
+        status, replaced, backups = Exit.DONE, None, Backups()
         try:
-            name = await _ask_which_to_replace(connection, screen) if replaces is None else replaces
-            replaced = await _replace(connection, name, screen, verbose=verbose) if name else None
-            backups = await _name_backups(connection, screen)
+            name = await _ask_which_to_replace(connection, screen) if options.replaces is None else options.replaces
+            try:
+                replaced = await _replace(connection, name, screen, verbose=options.verbose) if name else None
+            except UnreachableError as error:
+                if not _may_offer_restore(options, screen):
+                    raise
+                # Replacing a computer needs a member to be online, but restoring from a disk does not.
+                screen.complain(error)
+                status = exit_of(error)
+            backups = await list_backups(connection)
         finally:
             # The data directory has been recovered even if these steps fail, so the result is still printed.
             damaged = [snapshot[:SNAPSHOT_ID_SHOWN] for snapshot in home.damaged_snapshots]
             lacks = {"complete": home.complete, "missing": home.missing, "damaged_snapshots": damaged}
             screen.document({**recovered_as_json(home), **lacks, "replaced": replaced, "backups": backups})
+        # If no file is left although backups exist, an attacker may have removed the files.
+        plan = await _offer_restore(connection, options, screen, looks_intact=home.complete and home.files > 0)
+        _show_backups(backups, plan, screen)
     if not home.complete:
         screen.warn((_INCOMPLETE if home.missing or home.damaged_snapshots else _MAYBE_INCOMPLETE).text)
+        status = Exit.INTEGRITY
+    if plan is not None:
+        return _Outcome(status, plan, needs_node=shows_network and not connection.facts.serving)
     screen.say("")
     if shows_network:
-        screen.say(advise("Start the node with `capsa up`.").text)
+        screen.say(_START_NODE.text)
     _show_next_step(backups, screen, has_replaced=bool(replaced))
-    return Exit.DONE if home.complete else Exit.INTEGRITY
+    return _Outcome(status)
+
+
+def _may_offer_restore(options: Namespace, screen: Screen) -> bool:
+    """Whether a person is there to be asked, and has not said with `--replaces ''` that no computer is lost."""
+    return is_interactive(screen) and not options.yes and options.replaces != ""
+
+
+async def _offer_restore(
+    connection: CommandContext, options: Namespace, screen: Screen, *, looks_intact: bool = True
+) -> FolderPlan | None:
+    """Offer to restore the folders of a lost computer, and return the plan if the user agrees.
+
+    The user has not asked for a restore, so Enter agrees only if nothing speaks against it: this computer replaces the
+    lost one, the recovered data `looks_intact`, and no backup follows a mass change, such as one by ransomware.
+    """
+    if not _may_offer_restore(options, screen):
+        return None
+    plan = await plan_all_folders(connection)
+    restores = not all(one.shown.restored for one in plan.chosen)
+    is_replaced = any(one.shown.state == "paused" for one in plan.chosen)
+    if not plan.has_lost_computer or not (restores or is_replaced):
+        return None
+    is_advisable = is_replaced and looks_intact and not any(one.pinned for one in plan.chosen)
+    screen.say("")
+    agrees = await ask_about_places(connection, plan.chosen, screen, restores=restores, default=is_advisable)
+    return plan if agrees else None
+
+
+def _finish(outcome: _Outcome, options: Namespace, screen: Screen, unlocker: RememberingUnlocker) -> Exit:
+    """Restore the folders and resume their backups if the user has agreed, and return the command's exit status."""
+    plan = outcome.plan
+    if plan is None:
+        return outcome.status
+
+    async def restore() -> Exit:
+        async with scheduling(options, screen, unlocker) as dialogue:
+            return await restore_planned(dialogue, plan, screen)
+
+    outage_reporter.set(screen.note)
+    try:
+        status = Exit(run(run_reporting_gaps(restore(), options, screen)))
+    except InterruptError as error:
+        # Repeating `recover` would work too, but it asks for the recovery words again.
+        raise InterruptError(error.message, _CONTINUE) from None
+    # If there are schedules, their dialogue has installed the service, or has said how to start the node.
+    if outcome.needs_node and not settings_or_defaults(home_root(options)).scheduled:
+        screen.say(_START_NODE.text)
+    return outcome.status or status
 
 
 def _show_next_step(backups: Backups, screen: Screen, *, has_replaced: bool) -> None:
@@ -238,16 +342,20 @@ def _show_next_step(backups: Backups, screen: Screen, *, has_replaced: bool) -> 
     screen.say(step.text)
 
 
-async def _replace_without_recovery(options: Namespace, screen: Screen) -> None:
-    async with connect_command(options, keys=True, members=True) as connection:
+async def _replace_without_recovery(options: Namespace, screen: Screen, unlocker: RememberingUnlocker) -> _Outcome:
+    async with connect_command(options, keys=True, members=True, unlocker=unlocker) as connection:
         name = options.replaces
         # Many messages suggest this command, so the user may not know that it revokes a computer.
         if is_interactive(screen) and not options.yes:
             name = await _confirm_revoking(connection, name)
         replaced = await _replace(connection, name, screen, verbose=options.verbose)
-        backups = await _name_backups(connection, screen)
+        backups = await list_backups(connection)
+        plan = await _offer_restore(connection, options, screen)
+        _show_backups(backups, plan, screen)
         screen.document({"replaced": replaced, "backups": backups})
-        _show_next_step(backups, screen, has_replaced=True)
+        if plan is None:
+            _show_next_step(backups, screen, has_replaced=True)
+        return _Outcome(plan=plan)
 
 
 async def _confirm_revoking(connection: CommandContext, name: str) -> str:
@@ -259,8 +367,11 @@ async def _confirm_revoking(connection: CommandContext, name: str) -> str:
     return lost.node
 
 
-async def _name_backups(connection: CommandContext, screen: Screen) -> Backups:
-    backups = await list_backups(connection)
+def _show_backups(backups: Backups, plan: FolderPlan | None, screen: Screen) -> None:
+    """Print the backups and targets of the owner's computers, except for the folders that `plan` is to restore."""
+    if plan is not None:
+        planned = {one.shown.key for one in plan.chosen} | plan.refused.keys()
+        backups = replace(backups, folders=tuple(one for one in backups.folders if one.key not in planned))
     for line in backup_lines(backups):
         screen.report(f"backup   {line}")
     for target in backups.targets:
@@ -271,7 +382,6 @@ async def _name_backups(connection: CommandContext, screen: Screen) -> Backups:
                 "If a computer is lost, `capsa recover --replaces NAME` lets this computer take over its backups."
             ).text
         )
-    return backups
 
 
 async def _replace(connection: CommandContext, name: str, screen: Screen, *, verbose: bool) -> str:

@@ -29,6 +29,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
+from msgspec import Struct
 from msgspec.structs import asdict
 
 from capsa.advice import Advice, advise
@@ -65,7 +66,9 @@ EXPLANATION: Final = (
     "--folder.\n\n"
     "Schedules are resumed only after 'capsa recover --replaces', which pauses the lost computer's backups. A backup "
     "is not resumed while files are missing from its folder. Without STORED_PATH and --restore, this command lists "
-    "the backups of all your computers."
+    "the backups of all your computers.\n\n"
+    "At a terminal, 'capsa recover' offers to do the same as 'capsa resume --restore'. You need this command in a "
+    "script, to choose another location, or to continue a restore that you have declined or interrupted."
 )
 EXAMPLES: Final = (
     ("capsa resume --restore", "restore all folders of a lost computer"),
@@ -78,6 +81,17 @@ EXAMPLES: Final = (
     ("capsa resume music --dismiss", "do not resume this backup; its files stay stored"),
 )
 _LOCKED: Final = f"Scheduled backups will not run, since the node would find the keys locked. {UNATTENDED_ADVICE}"
+
+
+class _FolderOptions(Struct, frozen=True):
+    """The options that say how a folder is restored and resumed."""
+
+    folder: str | None = None
+    """The local folder; None for the folder's original location."""
+    wait: bool = False
+    """Whether the restore waits for offline computers."""
+    anyway: bool = False
+    """Whether the backup is resumed even if files are missing from the folder."""
 
 
 def add_options(parser: ArgumentParser) -> None:
@@ -129,25 +143,33 @@ async def _resume_named(dialogue: ScheduleDialogue, options: Namespace, screen: 
         if refusal := refuse_place(backup.shown, connection.home.root):
             raise refusal
         await _confirm_places(connection, [backup], options, screen)
-    await _prepare_schedules(dialogue, [backup], options)
-    status = await _restore_and_resume(connection, backup, options, screen, restores=options.restore)
+    await _prepare_schedules(dialogue, [backup], may_ask=not options.yes)
+    chosen = _FolderOptions(options.folder, wait=options.wait, anyway=options.anyway)
+    status = await _restore_and_resume(connection, backup, chosen, screen, restores=options.restore)
     _show_unreplaced([backup], screen)
     return status
 
 
 async def _restore_all(dialogue: ScheduleDialogue, options: Namespace, screen: Screen) -> Exit:
-    """Restore each folder of the lost computers, and resume its backup. A failed folder does not stop the others.
-
-    The exit status is that of an incomplete restore, or else of the first error. Locked keys determine it only if
-    nothing else failed.
-    """
-    connection = dialogue.connection
-    plan = await plan_all_folders(connection)
+    plan = await plan_all_folders(dialogue.connection)
     if plan.chosen:
-        await _confirm_places(connection, plan.chosen, options, screen)
-        await _prepare_schedules(dialogue, plan.chosen, options)
+        await _confirm_places(dialogue.connection, plan.chosen, options, screen)
     elif not plan.refused:
         screen.say("No folder of a lost computer is left to restore.")
+    return await restore_planned(dialogue, plan, screen, wait=options.wait, may_ask=not options.yes)
+
+
+async def restore_planned(
+    dialogue: ScheduleDialogue, plan: FolderPlan, screen: Screen, *, wait: bool = False, may_ask: bool = True
+) -> Exit:
+    """Restore each folder of a confirmed plan, and resume its backup. A failed folder does not stop the others.
+
+    `wait` says whether to wait for offline computers, and `may_ask` whether the service may be offered. The exit status
+    is that of an incomplete restore, or else of the first error. Locked keys determine it only if nothing else failed.
+    """
+    connection = dialogue.connection
+    options = _FolderOptions(wait=wait)
+    await _prepare_schedules(dialogue, plan.chosen, may_ask=may_ask)
     statuses, errors = list[Exit](), dict[str, CapsaError]()
     for backup in plan.chosen:
         try:
@@ -179,9 +201,22 @@ async def _confirm_places(
     if options.yes or not is_interactive(screen):
         return
     is_all_restored = options.key is None and all(one.shown.restored for one in backups)
-    restores, lines = options.restore and not is_all_restored, []
+    restores = options.restore and not is_all_restored
     if not restores and not any(one.shown.state == "paused" for one in backups):
         return
+    if not await ask_about_places(connection, backups, screen, restores=restores, default=True):
+        hint = advise_restore(backups[0].shown.key, "PATH") if options.restore else "add --folder PATH."
+        raise RefusedError("Nothing was changed.", Advice.of("To choose another location:") + hint)
+
+
+async def ask_about_places(
+    connection: CommandContext, backups: Sequence[FoundBackup], screen: Screen, *, restores: bool, default: bool
+) -> bool:
+    """Show the local folder of each backup, and return whether the user agrees to these locations.
+
+    If `restores` is false, the question is only about backing up from them. `default` is the answer that Enter gives.
+    """
+    lines = []
     for backup in sorted(backups, key=lambda one: one.shown.key):
         shown = backup.shown
         size = "restored already" if shown.restored else f"{count_of(shown.files, 'file')}, {show_size(shown.size)}"
@@ -191,24 +226,22 @@ async def _confirm_places(
     places = "these locations" if backups[1:] else "this location"
     question = f"Restore to {places}? No file is overwritten." if restores else f"Back up from {places}?"
     screen.flush()
-    prompt = "\n".join((*map(safe_line, lines), f"{question} [Y/n] "))
-    if not await ask_whether(prompt, connection.workers, instead="Give --yes.", default=True):
-        hint = advise_restore(backups[0].shown.key, "PATH") if options.restore else "add --folder PATH."
-        raise RefusedError("Nothing was changed.", Advice.of("To choose another location:") + hint)
+    prompt = "\n".join((*map(safe_line, lines), f"{question} {'[Y/n]' if default else '[y/N]'} "))
+    return await ask_whether(prompt, connection.workers, instead="Give --yes.", default=default)
 
 
-async def _prepare_schedules(dialogue: ScheduleDialogue, backups: Sequence[FoundBackup], options: Namespace) -> None:
+async def _prepare_schedules(dialogue: ScheduleDialogue, backups: Sequence[FoundBackup], *, may_ask: bool) -> None:
     """Offer unattended unlocking and a background service, if a backup schedule is going to be resumed.
 
     These questions come before the restore, which may take many hours.
     """
     if any(one.shown.state == "paused" and not one.is_unscheduled for one in backups):
         await dialogue.offer_keys()
-        await dialogue.offer_service(may_ask=not options.yes)
+        await dialogue.offer_service(may_ask=may_ask)
 
 
 async def _restore_and_resume(
-    connection: CommandContext, backup: FoundBackup, options: Namespace, screen: Screen, *, restores: bool
+    connection: CommandContext, backup: FoundBackup, options: _FolderOptions, screen: Screen, *, restores: bool
 ) -> Exit:
     """Optionally restore one folder of a lost computer, and then resume the folder's backup if it is paused."""
     shown, status = backup.shown, Exit.DONE
@@ -255,7 +288,7 @@ def backup_lines(backups: Backups) -> list[str]:
     return [safe_line(line) for line in lines]
 
 
-async def _restore(connection: CommandContext, backup: Backup, options: Namespace, screen: Screen) -> Restoration:
+async def _restore(connection: CommandContext, backup: Backup, options: _FolderOptions, screen: Screen) -> Restoration:
     with Progress(screen, "restore") as progress:
 
         def show(state: Restoration) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from argparse import Namespace
 from collections.abc import Sequence
 from typing import Final
 
@@ -12,6 +13,7 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.home.folder import SAVED_FILE, DataDirectory
 from capsa.api.keystore.keychain import recall_keys, remember_keys
 from capsa.api.keystore.unattended import save_passphrase
+from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.key_file import SealedKeystore
 from capsa.errors import RefusedError
 from capsa.frontends.cli.keys.passphrases import CommandUnlocker
@@ -42,6 +44,17 @@ class RememberingUnlocker(CommandUnlocker):
         entropy = await super().open_with(home, keystore, passphrase, workers)
         self.passphrase = passphrase
         return entropy
+
+
+class RecoveredUnlocker(RememberingUnlocker):
+    """An unlocker for a command that was given the recovery words, and so needs no passphrase to use the keys."""
+
+    def __init__(self, options: Namespace, entropy: bytes) -> None:
+        super().__init__(options)
+        self._keys = OwnerKeys.from_entropy(entropy)
+
+    async def __call__(self, home: DataDirectory, link: object) -> OwnerKeys:
+        return self._keys
 
 
 async def ask_consent(reasons: Sequence[str], question: str, workers: Workers) -> bool:

@@ -38,12 +38,16 @@ _AFTER_DECLINING: Final = advise(
 
 
 @asynccontextmanager
-async def scheduling(options: Namespace, screen: Screen) -> AsyncIterator[ScheduleDialogue]:
+async def scheduling(
+    options: Namespace, screen: Screen, unlocker: RememberingUnlocker | None = None
+) -> AsyncIterator[ScheduleDialogue]:
     """Connect to the data directory with the keys, for a command that may create or resume schedules.
 
     The service is installed after the connection is closed, because until then this process may be the node itself.
+    A command that has unlocked the keys before passes its `unlocker`, so that the user is not asked again.
     """
-    unlocker, root = RememberingUnlocker(options), home_root(options)
+    unlocker = unlocker or RememberingUnlocker(options)
+    root = home_root(options)
     dialogue, before = None, settings_or_defaults(root).scheduled
     try:
         async with connect_command(options, keys=True, members=True, unlocker=unlocker) as connection:
