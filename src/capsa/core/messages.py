@@ -429,6 +429,11 @@ class Releases(Message, frozen=True, array_like=True):
 
     code = 45
     releases: Annotated[tuple[Blob, ...], Meta(max_length=RELEASES_MAX)]
+    withheld: Claims16 = ()
+    """The claims whose releases the answering node holds back until another node has its newest catalog.
+
+    They need no further copies. This field is not signed, so it never justifies a deletion.
+    """
 
 
 class Missed(Message, frozen=True, array_like=True):

@@ -18,7 +18,6 @@ from capsa.core.members.secrets import GetSecrets, TakeSecret
 from capsa.core.messages import (
     LIST_MAX,
     PAYLOAD_SIZE_MAX,
-    RELEASES_MAX,
     WHOLE_SIZE_MAX,
     Admit,
     CheckDisk,
@@ -60,7 +59,6 @@ from capsa.core.messages import (
     PutDone,
     Release,
     Released,
-    Releases,
     RepairCopies,
     ReviewClaims,
     Sync,
@@ -440,8 +438,7 @@ class PeerHandlers(Component):
             return await self._on_disk(self._state.old_heads.reply, self._owner_of(session), message.before), ()
 
     async def _get_releases(self, session: Session, message: GetReleases, payload: memoryview) -> Answer:
-        claims = [ClaimId(claim) for claim in message.claims]
-        return Releases(tuple(await self._storage.segments.releases(OwnerId(message.owner), claims, RELEASES_MAX))), ()
+        return await self._releases.answer(message), ()
 
 
 def several(found: Mapping[BlockId, Buffer]) -> Answer:

@@ -89,7 +89,7 @@ class Scene:
         if self.tracking_errors:
             raise self.tracking_errors.pop()
         self.uncounted.discard(part.digest)
-        return nullcontext(enter_result=())
+        return nullcontext()
 
     def there(self) -> list[NodeId]:
         return [node for node in self.others if node not in self.away]
@@ -115,6 +115,9 @@ class Scene:
             fetcher=SimpleNamespace(fetch_into=partial(Fetcher.fetch_into, SimpleNamespace(fetch_remote=self.fetch))),
             rebalancer=SimpleNamespace(evicted=()),
             inheritance=None,
+            releases=SimpleNamespace(
+                catch_up=lambda part: asyncio.sleep(0, set()), review_after_refill=lambda node: asyncio.sleep(0)
+            ),
             pause=SimpleNamespace(wait_until_resumed=lambda: asyncio.sleep(0)),
             claim_recovery=SimpleNamespace(
                 taking=self.taking,
@@ -125,7 +128,9 @@ class Scene:
             ),
         )
         stage = self.stage
-        context = stub_context(stage.config, store=store, guests=store, state=stage.state, workers=stage.workers)
+        segments = SimpleNamespace(released=lambda owner, claims: asyncio.sleep(0, set()))
+        stores = {"store": store, "guests": store, "segments": segments}
+        context = stub_context(stage.config, state=stage.state, workers=stage.workers, clock=stage.clock, **stores)
         limits: Any = SimpleNamespace(fetching=lambda owner, size: nullcontext(enter_result=self.has_room))
         refiller = Refiller(context, peers, replication, limits)
         running = asyncio.ensure_future(refiller.run())

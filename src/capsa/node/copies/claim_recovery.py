@@ -32,15 +32,14 @@ class ClaimRecovery(Component):
         self._releases = releases
 
     @asynccontextmanager
-    async def taking(self, part: ClaimPart) -> AsyncIterator[Set[ClaimId]]:
+    async def taking(self, part: ClaimPart) -> AsyncIterator[None]:
         """Resume tracking the copies of a claim part (signed block list) lost in a rollback of the data directory.
 
-        The caller stores the claim part within the context. Yields the released claims, whose blocks need not be
-        downloaded. The copy records are created first, because an interrupted download of lost data does not revisit a
-        claim part that is already stored.
+        The caller stores the claim part within the context. The copy records are created first, because an interrupted
+        download of lost data does not revisit a claim part that is already stored.
         """
         if part.home != self._config.node or not self._peers.members.chain.foreign:
-            yield frozenset()
+            yield
             return
         released = await self._releases.learn_all(part)
         claims = {item.claim for item in part.items} - released
@@ -49,7 +48,7 @@ class ClaimRecovery(Component):
             offloaded, statuses = await self._find_offloaded(part, claims), self._peers.liveness.holders()
             await self._on_disk(self._state.copies.expect, part, statuses, released)
             await self._on_disk(self._state.offloaded.add, part.digest, offloaded, statuses)
-        yield {item.claim for item in part.items if item.claim in released and not item.retain_until}
+        yield
         # A command may have released claims that the other nodes did not know of yet.
         await self._on_disk(self._state.claims.end, await self._storage.segments.released_in(part.digest))
 

@@ -153,6 +153,32 @@ class PendingReleases(Component):
         everything = frozenset(range(len(part.blocks)))
         return await self.learn(part, dict.fromkeys(self._peers.links.within_reach(), everything))
 
+    async def catch_up(self, part: ClaimPart) -> set[ClaimId]:
+        """Fetch and store the releases of a claim part's claims, before this node downloads any of its blocks.
+
+        The owner's node is asked, or all reachable nodes if it does not answer. Returns the claims whose releases the
+        owner's node withholds. Their blocks must not be deleted yet, but that node makes no more copies of them.
+        """
+        if part.home in self._peers.links.within_reach() and self._peers.features.can(part.home, REPAIR):
+            with suppress_and_log(CapsaError, reason="The other nodes are asked instead."):
+                return await self._ask(part.home, part.owner, {item.claim for item in part.items}, set())
+        await self.learn_all(part)
+        return set()
+
+    async def answer(self, message: GetReleases) -> Releases:
+        """Return the stored releases of the claims that another node asks for, and name those that are withheld."""
+        owner, claims = OwnerId(message.owner), [ClaimId(claim) for claim in message.claims]
+        withheld = set[ClaimId]()
+        # The withheld releases are read first, so that one which is sent meanwhile is found in the store.
+        if self.may_withhold and owner == self._config.owner:
+            withheld = await self._on_disk(self._read_withheld_claims)
+        releases = await self._storage.segments.releases(owner, claims, RELEASES_MAX)
+        return Releases(tuple(releases), tuple(claim for claim in claims if claim in withheld))
+
+    def _read_withheld_claims(self) -> set[ClaimId]:
+        notes = (ReleaseNote.parse(signed, self._config.network) for signed in self._claims.all_withheld())
+        return {ClaimId(claim) for note in notes for claim in note.claims}
+
     async def learn_own(self, claims: Set[ClaimId]) -> set[ClaimId]:
         """Fetch and store any releases of this owner's given claims from all reachable nodes; return those released."""
         ended = set[ClaimId]()
@@ -177,6 +203,13 @@ class PendingReleases(Component):
                 after = claims[-1]
         finally:
             self._reviewing.discard(owner)
+
+    async def review_after_refill(self, node: NodeId) -> None:
+        """Ask a node for the releases of all open claims of its owner that this node stores."""
+        owner = self._peers.members.roster.owner_of(node)
+        if owner is not None and self._peers.features.can(node, REPAIR):
+            with suppress_and_log(CapsaError, reason="The owner's weekly reconciliation repeats the review."):
+                await self.review(node, owner)
 
     async def request_reviews(self) -> None:
         """Ask all nodes to check for missed releases of this owner's claims.
@@ -209,8 +242,11 @@ class PendingReleases(Component):
             if (part.owner, part.home) == (config.owner, config.node):
                 await store.claim(part)
 
-    async def _ask(self, node: NodeId, owner: OwnerId, claims: Set[ClaimId], ended: set[ClaimId]) -> None:
-        """Fetch and store a node's releases of the given claims, and add the released claims to `ended`."""
+    async def _ask(self, node: NodeId, owner: OwnerId, claims: Set[ClaimId], ended: set[ClaimId]) -> set[ClaimId]:
+        """Fetch and store a node's releases of the given claims, and add the released claims to `ended`.
+
+        Returns the claims whose releases that node withholds.
+        """
         while left := claims - ended:
             reply = await self._peers.links.ask(node, GetReleases(owner, tuple(sorted(left))))
             if not isinstance(reply, Releases):
@@ -226,7 +262,8 @@ class PendingReleases(Component):
                 except NoSpaceError:
                     _log.debug("a release was not stored: the disk is full")
             if len(reply.releases) < RELEASES_MAX:
-                return
+                return {ClaimId(claim) for claim in reply.withheld}
+        return set()
 
     async def run(self) -> None:
         """Deliver queued releases, including those from before a restart, until cancelled."""

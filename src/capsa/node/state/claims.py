@@ -370,6 +370,10 @@ class ClaimRecords:
         """
         return self.database.blobs("SELECT signed FROM withheld LIMIT 64")
 
+    def all_withheld(self) -> list[bytes]:
+        """Return all releases that wait until the newest catalog is replicated."""
+        return self.database.blobs("SELECT signed FROM withheld")
+
     def owed_releases(self) -> set[bytes]:
         """Return the ids of the nodes that have yet to confirm a release, the notice that they may delete blocks."""
         return set(self.database.blobs("SELECT DISTINCT node FROM releases"))

@@ -5,6 +5,9 @@ new node takes its share in the same way, and a node that may have lost claim pa
 not know the blocks of a lost segment: those are found through the local claims, and repaired like damaged blocks. A
 data directory that was restored from a backup is refilled too, once the node hears of a catalog head that it signed
 after that backup.
+
+Nodes also list the claim parts of removed data, and a new node has missed all earlier releases. So it asks for the
+releases of a claim part before it downloads the part's blocks, and leaves removed data in the bins where it is.
 """
 
 from __future__ import annotations
@@ -13,7 +16,7 @@ import asyncio
 import logging
 import math
 from collections import Counter
-from collections.abc import Container, Sequence
+from collections.abc import Sequence, Set
 from contextlib import suppress
 
 from capsa.core.claims import ClaimPart
@@ -70,6 +73,7 @@ class Refiller(Component):
         self._placement = replication.placement
         self._fetcher = replication.fetcher
         self._pause = replication.pause
+        self._releases = replication.releases
         self._evicted = replication.rebalancer.evicted
         self._limits = limits
         self._claim_recovery = replication.claim_recovery
@@ -145,8 +149,27 @@ class Refiller(Component):
     async def wanted(self, part: ClaimPart) -> list[tuple[BlockId, ClaimId]]:
         """Return the blocks of a claim part that should be stored on this node, each with its claim.
 
-        For this node's own claims, that excludes offloaded data. For other claims, placement decides.
+        For this node's own claims, that excludes offloaded data. For other claims, placement decides. The claims whose
+        releases this node has are left out, unless they are still retained.
         """
+        return await self._without_released(part, await self._assigned(part))
+
+    async def _without_released(
+        self, part: ClaimPart, blocks: Sequence[tuple[BlockId, ClaimId]], withheld: Set[ClaimId] = frozenset()
+    ) -> list[tuple[BlockId, ClaimId]]:
+        """Return those of a claim part's blocks whose claims are unreleased or still retained.
+
+        The claims in `withheld` count as released, although their releases have not been sent yet.
+        """
+        if not blocks:
+            return []
+        now = self._clock.now()
+        unretained = [item.claim for item in part.items if item.retain_until <= now]
+        ended = await self._storage.segments.released(part.owner, unretained) | (withheld & set(unretained))
+        return [(block, claim) for block, claim in blocks if claim not in ended]
+
+    async def _assigned(self, part: ClaimPart) -> list[tuple[BlockId, ClaimId]]:
+        """Return the blocks of a claim part that belong on this node for as long as their claims last."""
         node, rule = self._config.node, self._storage.copy_rule(part.owner)
         if part.home == node or not await self._on_disk(self._state.copies.unknown, [part.digest]):
             offloaded = await self._on_disk(self._state.offloaded.of_part, part.digest)
@@ -274,9 +297,8 @@ class Refiller(Component):
         for digest in parts:
             await self._pause.wait_until_resumed()
             if (part := await self._storage.readable_part(digest)) is not None and not self._members.is_own(part):
-                ended = set(await self._storage.segments.released_in(digest))
                 try:
-                    whole &= await self._keep(part, self._storage.guests, ended, lost=False)
+                    whole &= await self._keep(part, self._storage.guests, lost=False)
                 except NoSpaceError:
                     # These copies are surplus, so the rest of the share is simply left with its present holders.
                     return True
@@ -328,6 +350,9 @@ class Refiller(Component):
                 if part.digest not in known:
                     whole &= await self._take_part(part, lost=part.digest in lost)
                 await self._claim_recovery.count_copies_at(node, part)
+            # The node may have sent some of its claim parts by itself, which the loop has skipped. Their released
+            # claims would keep shared blocks, such as packs, after the last needed file in them was removed.
+            await self._releases.review_after_refill(node)
             return whole
         except CapsaError as error:
             _log.debug("node %s could not be asked for its claims: %s", node.hex()[:8], error.message)
@@ -346,32 +371,30 @@ class Refiller(Component):
             return True
         store = self._store if self._members.is_own(part) else self._storage.guests
         try:
-            async with self._claim_recovery.taking(part) as ended:
-                return await self._keep(part, store, ended, lost=lost)
+            async with self._claim_recovery.taking(part):
+                return await self._keep(part, store, lost=lost)
         except NoSpaceError:
             self._full_stores.add(store)
             with suppress(NoSpaceError):
                 await self._claim_unclaimed(part, store)
             return True
 
-    async def _keep(self, part: ClaimPart, store: BlockStore, ended: Container[ClaimId], *, lost: bool) -> bool:
+    async def _keep(self, part: ClaimPart, store: BlockStore, *, lost: bool) -> bool:
         """Download the blocks in the signed list `part` that belong on this node, and store the list to keep them.
 
-        Returns False if some are unreachable. `ended` has the released claims, which are skipped. `lost` says that this
-        node has lost the list, which is then stored in any case. Raises `NoSpaceError`; nothing is downloaded into a
-        store that has raised it before.
+        Returns False if some are unreachable. `lost` says that this node has lost the list, which is then stored in any
+        case. Raises `NoSpaceError`; nothing is downloaded into a store that has raised it before.
         """
-        wanted = [(block, claim) for block, claim in await self.wanted(part) if claim not in ended]
-        # Released blocks are skipped, because a bucket would charge for data that is only in other nodes' bins.
-        if self._storage.bucket is not None:
-            claims = [item.claim for item in part.items if not item.retain_until]
-            released = await self._storage.segments.released(part.owner, claims)
-            wanted = [(block, claim) for block, claim in wanted if claim not in released]
+        wanted = await self.wanted(part)
         if self._may_hand_over(part) and not await self._store.room_to_spare(Margin.ROOMY):
             wanted = []
         if lost:
             await store.claim(part)
-        if not wanted and not self._members.is_own(part) and not await self._has_unclaimed(part.ids):
+        is_kept_without_blocks = self._members.is_own(part) or await self._has_unclaimed(part.ids)
+        if wanted or lost or is_kept_without_blocks:
+            withheld = await self._releases.catch_up(part)
+            wanted = await self._without_released(part, wanted, withheld)
+        if not wanted and not is_kept_without_blocks:
             return True
         missing = set(await self._store.missing([block for block, _ in wanted]))
         if not missing or store not in self._full_stores:
