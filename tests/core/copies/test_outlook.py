@@ -13,6 +13,7 @@ from capsa.core.copies.outlook import CopyOutlook
         (CopyOutlook(2, 2), "the node makes the missing copies"),
         (CopyOutlook(3, 1), "when more computers are online"),
         (CopyOutlook(1, 1), "need more computers: run 'capsa invite', or 'capsa copies 1'"),
+        (CopyOutlook(1, 1, has_one_owner=True), "add one with 'capsa join --kit FILE', or run 'capsa copies 1'"),
         (CopyOutlook(0, 0, is_serving=False), "stored on this computer only: add a destination"),
         (CopyOutlook(0, 0, has_targets=True), "'capsa target sync'"),
         (CopyOutlook(2, 0, is_serving=False), "'capsa up' makes"),

@@ -227,3 +227,9 @@ def test_times_are_told_as_people_do() -> None:
         "Saturday",
         "25 November",
     ]
+
+
+def test_an_owner_whose_own_computers_are_full_is_not_advised_to_invite_a_person():
+    known = facts(count(short=9), holders="laptop", status={"refusing": named("laptop")})
+    advice = judge(replace(known, files=replace(known.files, has_one_owner=True)), NOW).advice
+    assert advice.startswith("Give your computers more space, or add another computer.")

@@ -21,7 +21,7 @@ from capsa.api.health.backups import check_backups, check_other_backups, targets
 from capsa.api.health.warnings import check_warnings
 from capsa.api.home.adjustments import ask_pause
 from capsa.api.home.connection import CommandContext
-from capsa.api.home.node_status import NodeStatus, ask_peers, ask_status
+from capsa.api.home.node_status import NodeStatus, ask_peers, ask_status, have_one_owner
 from capsa.api.keystore.kit import were_words_shown
 from capsa.api.keystore.unlock import only_unlocked, read_keys_state, unlock_with
 from capsa.api.results import KeysState, moment_if
@@ -180,7 +180,8 @@ async def _assess(connection: CommandContext, patience: float | None) -> Assessm
     findings += check_warnings(home.root)
     findings += check_quorum(status.quorum_fault, [host.called for host in status.exempt_hosts])
     findings += await check_overlaps(connection, patience)
-    peers = await ask_peers(link) if status.suspect or status.gone else ()
+    may_need_computers = status.refusing or 0 < status.alive < summary.wanted
+    peers = await ask_peers(link) if status.suspect or status.gone or may_need_computers else ()
     silent = tuple(line for line in peers if line.state != "alive")
     binned = await _find_binned(connection) if status.refusing else None
     # Ask again, because reading the catalog may have revealed damage on the targets.
@@ -204,6 +205,7 @@ async def _assess(connection: CommandContext, patience: float | None) -> Assessm
         binned,
         targets,
         pause_reason=reason,
+        has_one_owner=have_one_owner(peers, home.owner),
     )
     if status.blocks and judge_files(facts).safety is Safety.EMPTY:
         facts = structs.replace(facts, guests=await _find_hosted_owners(connection))

@@ -54,6 +54,11 @@ async def ask_peers(link: ControlClient) -> Sequence[PeerLine]:
     return (*nodes[:1], *sorted(nodes[1:], key=lambda line: (line.name.casefold(), line.node)))
 
 
+def have_one_owner(peers: Sequence[PeerLine], owner: bytes) -> bool:
+    """Whether nodes are listed, and all of them belong to `owner`, as the hosts of a cluster do."""
+    return {line.owner for line in peers} == {owner}
+
+
 async def ask_transfers(link: ControlClient) -> Sequence[NodeTransfers]:
     """Return the traffic exchanged with each peer since the local node started."""
     return (await link.ask(q.Transfers(), q.TransfersReply)).nodes

@@ -119,6 +119,8 @@ class FileFacts(Struct, frozen=True):
     """Why the node has paused by itself."""
     guests: tuple[BalanceLine, ...] = ()
     """The other owners whose data this node holds; known only while the owner has no files."""
+    has_one_owner: bool = False
+    """Whether all other computers are the owner's own, as in a cluster; known only while they are too few or full."""
 
     @property
     def others(self) -> int:

@@ -32,6 +32,10 @@ _NEW_PLACES: Final = (Remedy("target add", ("DISK",), ("DISK",)), Remedy("invite
 _INVITE: Final = Advice(
     "Invite a person who will keep copies for you.", "Invite a person to keep copies.", (Remedy("invite"),)
 )
+_ADD_COMPUTER: Final = advise(
+    "Add another computer: run `capsa join --kit FILE` on it, with your recovery kit.",
+    web="Add another computer with your recovery kit.",
+)
 _FIRST_PLACE: Final = advise(
     "Add a disk with `capsa target add DISK`, or a friend with `capsa invite`.",
     web="Add a disk, or invite a person to keep copies.",
@@ -137,7 +141,8 @@ class _Describer:
             case Situation.TOO_FEW_MEMBERS:
                 more = facts.summary.wanted - facts.others
                 sentence = f"{lack} until {'another computer joins' if more == 1 else f'{more} more computers join'}."
-                return Wording(sentence, _INVITE + _advise_fewer_copies(facts.others))
+                more_computers = _ADD_COMPUTER if facts.has_one_owner else _INVITE
+                return Wording(sentence, more_computers + _advise_fewer_copies(facts.others))
             case Situation.COPYING:
                 end = f", done {tell_end(now, facts.status.repair_seconds)}" if facts.status.repair_seconds else ""
                 return Wording(f"{lack}; they are being made{end}.", self._advise_leaving_on())
@@ -302,7 +307,10 @@ class _Describer:
         """Say how to get space at full holders."""
         status, binned, now = self._facts.status, self._facts.binned, self._now
         days = status.shortest_bin or BIN_DAYS
-        advice = "Ask for more space, or invite another person." + SEE_USAGE
+        if self._facts.has_one_owner:
+            advice = "Give your computers more space, or add another computer." + SEE_USAGE
+        else:
+            advice = "Ask for more space, or invite another person." + SEE_USAGE
         if binned is None:
             return advice
         until = moment(binned.until).astimezone(now.tzinfo) + timedelta(days=days - (status.bin_days or days))

@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.advice import Hint, advise, at_terminal
+from capsa.advice import Advice, Hint, advise, at_terminal
 from capsa.core.catalog.gaps import Gap, incomplete
 from capsa.core.control.status import MISPLACED, StatusReply
 from capsa.core.gossip.quorum import advise_on_missing_quorum
@@ -152,10 +152,7 @@ def check_peers(peers: Sequence[Peer], *, copies: int, owners: int, targets: Seq
                 "size",
                 Level.WARNING,
                 f"{count_of(len(peers), 'other node')} cannot hold the {copies} copies that this network wants.",
-                at_terminal(
-                    "Invite more members with `capsa invite`, or ask for fewer copies with `capsa copies {others}`.",
-                    others=len(peers),
-                ),
+                _advise_on_size(len(peers), owners=owners),
             )
         )
     # A network with a single owner gets no note, because it is not meant to have other members.
@@ -170,6 +167,18 @@ def check_peers(peers: Sequence[Peer], *, copies: int, owners: int, targets: Seq
             )
         )
     return findings
+
+
+def _advise_on_size(others: int, *, owners: int) -> Advice:
+    """Say how to get enough computers for the copies. A network with a single owner grows by that owner's computers."""
+    if owners == 1:
+        return at_terminal(
+            "Add more computers with `capsa join --kit FILE`, or ask for fewer copies with `capsa copies {others}`.",
+            others=others,
+        )
+    return at_terminal(
+        "Invite more members with `capsa invite`, or ask for fewer copies with `capsa copies {others}`.", others=others
+    )
 
 
 def _check_silence(peers: Sequence[Peer]) -> Finding:

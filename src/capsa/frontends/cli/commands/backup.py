@@ -413,7 +413,8 @@ def _summary(
     elif outlook.has_only_same_disk and not outlook.others and done.exit_code == Exit.FEWER_COPIES:
         lines.append(outlook.advise_without_members().text)
     elif copies and outlook.others:
-        rest = f"; {outlook.explain(copies.wanted)}" if done.exit_code == Exit.FEWER_COPIES else ""
+        explain = outlook.explain_for_snapshot if copies.complete else outlook.explain
+        rest = f"; {explain(copies.wanted)}" if done.exit_code == Exit.FEWER_COPIES else ""
         rest = f"; no space for more at {join(done.full)}, see 'capsa status'" if done.full else rest
         lines.append(f"{_show_places(copies, done.holders, here=not done.remote)}{rest}")
     if done.remote:
