@@ -27,6 +27,7 @@ A method of a client calls one function of these packages, and so does a command
 | run a test restore | `drill` |
 | status, metrics, `doctor` | `health` |
 | list, invite and revoke members | `members` |
+| join a friend with existing backups, or go on alone | `network_change` |
 | unlock the owner's keys, print the recovery kit | `keystore` |
 | create a data directory, read its settings, connect to its node | `home`, which all other packages use |
 """

@@ -24,6 +24,7 @@ from capsa.api.home.router import allowed_router, apply_option
 from capsa.api.home.running_node import IN_PROCESS_NODE, attempts, has_node
 from capsa.api.home.settings import HomeSettings, check_relay, read_settings
 from capsa.api.machine import system_probe
+from capsa.api.network_change.change import wait_for_network_change
 from capsa.api.runtime import SystemClock, ThreadWorkers
 from capsa.api.schedule.supervisor import Supervisor
 from capsa.api.web.endpoint import save_address
@@ -172,6 +173,7 @@ async def run_home(
     If another program has locked the data directory, `waiting` is called once, and `HomeInUseError` is raised after
     `LOCK_SECONDS`. If `until_exit` is set, the data directory stays locked until the process exits.
     """
+    await wait_for_network_change(root)
     home = DataDirectory.open(root)
     # These threads start now, so that a limit on threads makes the node fail at once, not in its first scrub.
     workers = ThreadWorkers(Lane.DISK, Lane.READ, Lane.CARE)

@@ -103,6 +103,13 @@ async def find_source(
             "Give the folder that has the folder capsa-target in it, a data directory, or a bucket node's prefix. "
             + IF_DESCRIPTOR_IS_LOST,
         )
-    if card is not None and card.network != target.card.network:
-        raise RefusedError("The card and the target belong to different networks.", "Leave out the card.")
-    return target, card or target.card
+    # A kit that was printed before the owner changed networks still has the right words.
+    if card is None or card.network in target.former_networks:
+        return target, target.card
+    if card.network != target.card.network:
+        raise RefusedError(
+            "The card and the target belong to different networks.",
+            "Leave out the card. If you changed networks after this target's last update, the members have newer "
+            "backups: recover with the card alone, and add the target afterwards.",
+        )
+    return target, card

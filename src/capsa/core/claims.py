@@ -170,6 +170,11 @@ class ReleaseNote:
         return cls(OwnerId(envelope.signer), claims, verbatim, blake3(verbatim).digest())
 
 
+def parse_stored_part(signed: bytes) -> ClaimPart:
+    """Decode and verify a claim part from one's own store, whichever network it was signed for."""
+    return ClaimPart.parse(signed, NetworkId(decode_signed(signed).network))
+
+
 def counted_claims(random: ClaimId) -> Iterator[ClaimId]:
     """Yield claim ids that consist of one random prefix and a counter.
 

@@ -40,6 +40,16 @@ def sign(key: SigningKey, kind: str, network: NetworkId | bytes, body: bytes) ->
     return Signed(kind, bytes(network), key.public, body, key.sign(_message(kind, network, body)))
 
 
+def sign_again(key: SigningKey, signed: Buffer, network: NetworkId) -> bytes:
+    """Return one of the signer's own values with the same body, signed for another network.
+
+    The caller has verified the value. Signatures are deterministic, so repeating this gives the same bytes.
+    """
+    envelope = decode_signed(signed)
+    assert envelope.signer == key.public
+    return encode_signed(sign(key, envelope.kind, network, envelope.body))
+
+
 def check(signed: Signed) -> None:
     """Raise `SignatureError` unless the signature holds; who may sign what is the caller's to judge."""
     verify(signed.signer, _message(signed.kind, signed.network, signed.body), signed.signature)

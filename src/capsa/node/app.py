@@ -80,7 +80,7 @@ class Node:
         Commands connect through the `control` transport, or else through one of `transports`. The transport for local
         sockets must not be in `transports`, because those dial addresses that other nodes supply.
         """
-        self._config = config
+        self.config = config
         self._workers = workers = WatchedWorkers(workers)
         self._control_transport = control
         self.open_storage = partial(
@@ -112,7 +112,7 @@ class Node:
 
         Raises `HomeError` if a newer capsa wrote the data directory, and `RefusedError` if an address is in use.
         """
-        config, clock, entropy, workers = self._config, self._clock, self._entropy, self._workers
+        config, clock, entropy, workers = self.config, self._clock, self._entropy, self._workers
         try:
             async with self.open_storage() as storage:
                 await self._run(NodeContext(config, storage, workers, clock, entropy), ready)

@@ -15,6 +15,7 @@ from capsa.core.messages import PAYLOAD_SIZE_MAX
 from capsa.core.signatures import decode_signed
 from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError
 from capsa.node.settings import NodeConfig
+from capsa.node.state.network_change import check_network
 from capsa.node.state.pieces import PieceTable
 from capsa.node.state.tables import EMPTIED, REFILLING, SHARE_DUE, STATE_NAME, State
 from capsa.runtime import Clock, Entropy, Lane, Workers
@@ -136,8 +137,10 @@ class Storage:
         storage = cls(config, state=state, segments=segments, disk=disk, workers=workers)
         storage.bucket = in_bucket
         try:
+            await workers.run(Lane.DISK, check_network, state, config.network)
             await storage.tier.places.open()
             await storage.guests.open()
+            await segments.use_network(config.network, config.owner)
             with suppress(NoSpaceError):
                 await storage._note_loss(workers)
             yield storage

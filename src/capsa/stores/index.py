@@ -16,13 +16,14 @@ from typing import Final
 import apsw
 
 from capsa.core.claims import ClaimPart, ReleaseNote
-from capsa.core.ids import BlockId, ClaimId, OwnerId
+from capsa.core.ids import BlockId, ClaimId, NetworkId, OwnerId
 from capsa.core.store.segments import RecordKind
 from capsa.stores.tables.blocks import BlockRows
 from capsa.stores.tables.candidates import Candidates
 from capsa.stores.tables.claims import ClaimRows
 from capsa.stores.tables.id_map import TIERS, WritableIdMap
 from capsa.stores.tables.lost_claims import LostClaimsFlag
+from capsa.stores.tables.networks import NETWORK_SCHEMA
 from capsa.stores.tables.queries import Place, Queries
 from capsa.stores.tables.records import DecodedPayload, DecodedRecord, decode_payload, runs_of_blocks
 from capsa.stores.tables.schema import SCHEMA, VERSION, check_version
@@ -77,8 +78,10 @@ class Index(Queries):
         self._lost_claims = LostClaimsFlag(connection)
         if not has_tables:
             with self._transaction():
-                connection.execute(SCHEMA)
+                connection.execute(SCHEMA + NETWORK_SCHEMA)
                 connection.pragma("user_version", VERSION)
+        else:
+            connection.execute(NETWORK_SCHEMA)
 
     def limit_cache(self, size_kib: int) -> None:
         """Keep at most this much of the index in memory."""
@@ -101,6 +104,21 @@ class Index(Queries):
             if self._db.in_transaction:
                 self._db.execute("ROLLBACK")
             raise
+
+    @property
+    def network(self) -> NetworkId | None:
+        """Return the network whose claim parts and releases are listed; None if the index was never given one."""
+        return self._claims.networks.current
+
+    def change_network(self, before: NetworkId, after: NetworkId, keeper: OwnerId) -> None:
+        """List the records of the network `after` from now on (`capsa.stores.tables.networks`).
+
+        Records whose network is not recorded belong to `before`. In the claim parts of other networks, all claims end
+        except those of the owner `keeper`, because no release for them can arrive any more.
+        """
+        with self._transaction():
+            self._claims.networks.change(before, after)
+            self._claims.end_foreign(keeper)
 
     def segments(self) -> list[SegmentState]:
         """Return the states of all segments, ordered by number."""

@@ -14,7 +14,8 @@ from typing import Final, TypeAlias
 import apsw
 from blake3 import blake3
 
-from capsa.core.ids import BlockId, Buffer, ClaimId, OwnerId, format_block_id
+from capsa.core.ids import BlockId, Buffer, ClaimId, NetworkId, OwnerId, format_block_id
+from capsa.core.signatures import decode_signed
 from capsa.core.store.segments import PAYLOAD_SIZE_MAX, RECORD_HEADER_SIZE
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, OverstrainedError
 from capsa.stores.base import take_up_to_size
@@ -29,6 +30,8 @@ INDEX_NAME: Final = "index.db"
 """The file name of the index database, which is next to the folder of segments."""
 _OFFSET_MAX: Final = 2**62
 _HINT: Final = "Fetch its blocks from other holders."
+_SAMPLES_MAX: Final = 1024
+"""How many damaged records may be passed over to find out to which network a store belongs."""
 _STRETCH_SIZE: Final = 1024 * 1024
 _GAP_MAX: Final = 16 * 1024
 """The largest gap in bytes between two records that are still fetched in a single read."""
@@ -94,6 +97,13 @@ class SegmentReader:
         places = map(self.index.note_place, digests := self.index.notes_ending(owner, claims, limit))
         found = (place and self.verified(place, digest) for place, digest in zip(places, digests, strict=True))
         return [signed for signed in found if signed]
+
+    def find_unrecorded_network(self) -> NetworkId | None:
+        """Return the network of the records that an earlier release has indexed; None if none of them is intact."""
+        for digest, place in self.index.records_without_network(_SAMPLES_MAX):
+            if (signed := self.verified(place, digest)) is not None:
+                return NetworkId(decode_signed(signed).network)
+        return None
 
     def verified(self, place: Place, identifier: bytes) -> bytes | None:
         """Read a payload, and return it if its BLAKE3 hash is `identifier`; None if it is damaged or unreadable.

@@ -18,7 +18,7 @@ import apsw
 
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart, ReleaseNote
-from capsa.core.ids import BlockId, Buffer, ClaimId, OwnerId
+from capsa.core.ids import BlockId, Buffer, ClaimId, NetworkId, OwnerId
 from capsa.core.store.compaction import TIGHT_SHARE
 from capsa.core.store.segments import RecordKind
 from capsa.errors import CapsaError, DiskError, NoSpaceError
@@ -202,6 +202,22 @@ class SegmentStore:
     def _open_store(self, index_name: str) -> Index:
         now = int(self._clock.now())
         return open_store(self._disk, index_name, self._segments, self._log, self._segment_size, now=now)
+
+    async def use_network(self, network: NetworkId, owner: OwnerId) -> None:
+        """List only the claim parts and releases of one network from now on. Call this after `open`.
+
+        The records of other networks still take effect (`capsa.stores.tables.networks`), except that only the claims of
+        the store's `owner` go on keeping blocks. Nothing is written if the store has this network already.
+        """
+
+        def use() -> None:
+            index = self._writing_index
+            if (before := index.network) != network:
+                before = before or self._readers[Lane.CARE].find_unrecorded_network() or network
+                self._update_index(partial(index.change_network, before, network, owner))
+
+        with translating_store_errors():
+            await self._workers.run(Lane.DISK, use)
 
     async def run(self) -> None:
         while True:
@@ -423,6 +439,13 @@ class SegmentStore:
         """Return the given claims of an owner for which a signed release is stored."""
         return await self._read(self._reading.index.coverage.released, owner, claims)
 
+    async def released_claims(self, owner: OwnerId, after: bytes, limit: int, *, has_part: bool) -> list[ClaimId]:
+        """Return up to `limit` released claims of an owner whose ids follow `after`, in order.
+
+        `has_part` selects either the claims that a claim part in this store lists, or the other claims.
+        """
+        return await self._read(self._reading.index.coverage.released_claims, owner, after, limit, has_part=has_part)
+
     async def claimants(self, claim: ClaimId | None = None) -> list[OwnerId]:
         """Return the owners of all stored claims, released or not, or only the owners of the given claim."""
         return await self._read(self._reading.index.coverage.claimants, claim)
@@ -512,6 +535,10 @@ class SegmentStore:
 
     async def parts(self, owner: OwnerId | None = None) -> list[bytes]:
         return await self._read(self._reading.index.parts, owner)
+
+    async def foreign_parts(self, owner: OwnerId) -> list[bytes]:
+        """Return the digests of the claim parts that an owner has signed for other networks, which `parts` omits."""
+        return await self._read(self._reading.index.foreign_parts, owner)
 
     async def parts_by_arrival(self, owner: OwnerId) -> list[bytes]:
         """Return the digests of an owner's claim parts, the oldest first, which is roughly their blocks' order too."""

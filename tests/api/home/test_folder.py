@@ -113,7 +113,7 @@ def test_a_home_that_was_not_finished_is_absent(tmp_path: Path) -> None:
 def test_a_newer_home_is_left_to_a_newer_capsa(tmp_path: Path) -> None:
     DataDirectory.create(tmp_path, NEW)
     facts = json.loads((tmp_path / "home.json").read_text())
-    (tmp_path / "home.json").write_text(json.dumps(facts | {"format": 2}))
+    (tmp_path / "home.json").write_text(json.dumps(facts | {"format": 3}))
     with pytest.raises(HomeError, match="newer"):
         DataDirectory.open(tmp_path)
 

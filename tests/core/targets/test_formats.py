@@ -75,7 +75,7 @@ def test_a_descriptor_is_frozen():
     assert (descriptor.folder, descriptor.name, descriptor.bin_days) == ("capsa-target/00112233445566ff", "USB-1", 30)
     assert descriptor.encode().decode() == VECTORS["descriptor"]
     with pytest.raises(HomeError, match="newer capsa"):
-        Descriptor.parse(b'{"version": 2}')
+        Descriptor.parse(b'{"version": 3}')
 
 
 @pytest.mark.parametrize("text", VECTORS["bad_descriptors"], ids=range(5))

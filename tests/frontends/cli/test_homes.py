@@ -124,7 +124,7 @@ def test_a_user_without_a_home_folder_is_told_to_name_one(
 @pytest.mark.parametrize("words", COMMANDS, ids=" ".join)
 def test_every_command_refuses_a_home_of_a_newer_version(alone: Capsa, words: list[str]) -> None:
     facts = json.loads((alone.home / "home.json").read_text())
-    (alone.home / "home.json").write_text(json.dumps({**facts, "format": 2}))
+    (alone.home / "home.json").write_text(json.dumps({**facts, "format": 3}))
     code, [told] = alone(*words)
     assert code == 10
     assert "newer" in told["error"]["message"]

@@ -121,6 +121,8 @@ def test_every_command_and_every_option_does_what_it_says(
             assert walk("ben", "leave", "--now", "--yes")[-1]["left"]
             assert walk("ben", "restart") == [{"restarted": True}]
             assert walk("ben", "stop") == [{"stopped": True}]
+        has(walk("ben", "leave", "--alone", "--now", "--yes")[-1], "left told loss held network targets")
+        walk("ben", "join", "--yes", by_file, code=7)
     walk_the_targets(walk, opened)
     walk_the_manual(walk)
 

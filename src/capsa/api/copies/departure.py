@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.advice import advise, at_terminal
 from capsa.api.home.connection import CommandContext
@@ -74,32 +75,57 @@ async def leave(connection: CommandContext, *, now: bool = False) -> AsyncIterat
             ),
         )
     reply = await connection.link.ask(Leave(LeaveStep.ASK if now else LeaveStep.BEGIN), LeaveReply)
-    stuck, before = 0, reply
-    async for _ in status_polls(None):
-        if now or reply.left:
-            break
-        reply = await connection.link.ask(Leave(), LeaveReply)
-        yield _departure(reply)
-        readiness = judge_readiness(reply)
-        if readiness is Readiness.READY:
-            break
-        same = (reply.stuck, reply.alone, reply.others) == (before.stuck, before.alone, before.others)
-        stuck = stuck + 1 if same and readiness is not Readiness.MOVING else 0
-        before = reply
-        if stuck >= _STALLED_POLLS_MAX:
-            await undo_leaving(connection)
-            raise _refusal(readiness, reply)
+    if not (now or reply.left):
+        async for progress in _follow_hand_over(connection, reply, with_own_files=True):
+            reply = progress
+            yield _departure(progress)
     loss = (
         await try_predict_loss(connection, {connection.home.node}, _PREDICTION_SECONDS)
         if now and not reply.left
         else None
     )
     if not reply.left:
-        reply = await connection.link.ask(Leave(LeaveStep.END, await _revoke(connection)), LeaveReply)
+        reply = await connection.link.ask(Leave(LeaveStep.END, await sign_own_revocation(connection)), LeaveReply)
     yield _departure(reply, loss)
 
 
-async def _revoke(connection: CommandContext) -> bytes:
+async def hand_over(connection: CommandContext) -> AsyncIterator[Departure]:
+    """Move the copies that this computer holds for others to other nodes, without leaving, and yield the progress.
+
+    The node accepts no new copies until `undo_leaving` is called. Raises `RefusedError` as `leave` does, and at once if
+    no other node is connected.
+    """
+    if not (before := await connection.link.ask(Leave(), LeaveReply)).others:
+        raise _refusal(Readiness.NO_OTHERS, before)
+    before = await connection.link.ask(Leave(LeaveStep.BEGIN), LeaveReply)
+    async for reply in _follow_hand_over(connection, before, with_own_files=False):
+        yield _departure(reply)
+
+
+async def _follow_hand_over(
+    connection: CommandContext, before: LeaveReply, *, with_own_files: bool
+) -> AsyncIterator[LeaveReply]:
+    """Yield the node's progress until it is ready to leave. If it stalls, undo the departure and raise `RefusedError`.
+
+    `with_own_files` says whether the owner's files must be on other computers, too.
+    """
+    stalled = 0
+    async for _ in status_polls(None):
+        reply = await connection.link.ask(Leave(), LeaveReply)
+        reply = reply if with_own_files else replace(reply, alone=0)
+        yield reply
+        readiness = judge_readiness(reply)
+        if readiness is Readiness.READY or reply.left:
+            return
+        same = (reply.stuck, reply.alone, reply.others) == (before.stuck, before.alone, before.others)
+        stalled = stalled + 1 if same and readiness is not Readiness.MOVING else 0
+        before = reply
+        if stalled >= _STALLED_POLLS_MAX:
+            await undo_leaving(connection)
+            raise _refusal(readiness, reply)
+
+
+async def sign_own_revocation(connection: CommandContext) -> bytes:
     """Return a signed revocation of this device, under which the members that it admitted remain members."""
     home, key = connection.home, connection.keys.signing
     roster = await read_roster(connection.link, home.network)

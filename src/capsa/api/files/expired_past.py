@@ -55,7 +55,9 @@ async def find_expired(
                 f"The bins are certain to reach back only to {show_moment(int(ripe))}. "
                 "Check the restored files, or try again with all targets and computers connected.",
             )
-    for device in find_forgotten(past.heads, current, added, before=before, ripe=ripe):
+    # Members and targets have no heads from before the owner came to this network, as if those heads had expired.
+    known_since = max([ripe, *(former.created for former in roster.former_networks(connection.home.owner))])
+    for device in find_forgotten(past.heads, current, added, before=before, ripe=known_since):
         errors[device] = NotFoundError(
             "No computer that answers knows what it had stored at that time.",
             "Give a later time, or try again when more computers are on.",

@@ -35,6 +35,7 @@ from capsa.core.control.claims import BinShare, BinShares, DescribeBin
 from capsa.core.control.status import Balance, BalanceLine, BalanceReply
 from capsa.core.copies.grades import Grade, GradeSummary, effective_grade
 from capsa.core.copies.reconciliation import WEEK_SECONDS
+from capsa.core.health.desertion import is_deserted
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.network import check_gaps, check_quorum
 from capsa.core.health.files import FileFacts, Safety, judge_files, targets_to_check
@@ -42,6 +43,7 @@ from capsa.core.health.lost_catalogs import check_lost_catalogs
 from capsa.core.health.status import HealthFacts, HealthStatus, Notice, judge
 from capsa.core.health.targets import check_targets
 from capsa.core.health.totals import total_status
+from capsa.core.members.revocation import may_revoke
 from capsa.core.text.times import moment
 from capsa.errors import BusyError, CapsaError, DiskError, HomeError, LockedError, UnknownKindError, UnreachableError
 from capsa.runtime import Lane, loop_time
@@ -207,6 +209,13 @@ async def _assess(connection: CommandContext, patience: float | None) -> Assessm
         pause_reason=reason,
         has_one_owner=have_one_owner(peers, home.owner),
     )
+    if silent:
+        roster = await connection.roster()
+        facts = structs.replace(
+            facts,
+            irrevocable=frozenset(line.owner for line in silent if not may_revoke(roster, home.owner, line.owner)),
+            is_deserted=is_deserted(roster, home.node, silent, now),
+        )
     if status.blocks and judge_files(facts).safety is Safety.EMPTY:
         facts = structs.replace(facts, guests=await _find_hosted_owners(connection))
     can_recover = await _can_recover(connection)

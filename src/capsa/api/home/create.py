@@ -257,7 +257,7 @@ async def join_network(root: Path, invite: Invite, *, name: str, passphrase: str
     new = _NewIdentity.make(name, passphrase)
     joined = statements.join(invite.one_time, new.owner.signing, invite.network, created=new.created, name=new.name)
     signed = (invite.card.founding_statement, invite.grant_statement, joined)
-    credentials = Credentials((*map(encode_signed, signed), new.certificate(invite.network)), _addresses(invite.card))
+    credentials = Credentials((*map(encode_signed, signed), new.certificate(invite.network)), addresses_of(invite.card))
     before = _list_entries(root)
     home = new.lay_out(root, invite.network, invite.card.secret, credentials)
     try:
@@ -342,7 +342,7 @@ async def recovering(
     fresh = not is_home_of(root, new.owner, card)
     if fresh:
         credentials = Credentials(
-            (encode_signed(card.founding_statement), new.certificate(card.network)), _addresses(card)
+            (encode_signed(card.founding_statement), new.certificate(card.network)), addresses_of(card)
         )
         new.lay_out(root, card.network, card.secret, credentials)
     # The owner has just typed the recovery words, which an existing data directory should record too.
@@ -511,7 +511,8 @@ def _warn_of_few_answers(answered: int, others: int) -> Hint:
     return warning + at_terminal("Run `capsa recover` here again when more are online.")
 
 
-def _addresses(card: ContactCard) -> tuple[str, ...]:
+def addresses_of(card: ContactCard) -> tuple[str, ...]:
+    """Return each address on a contact card once."""
     return tuple(dict.fromkeys(address for contact in card.members for address in contact.addresses))
 
 

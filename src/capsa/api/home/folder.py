@@ -33,13 +33,14 @@ import errno
 import json
 import os
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.advice import at_terminal
 from capsa.core.encoding import decode, encode
@@ -70,9 +71,15 @@ from capsa.platform.locks import FOLDER_LOCK_FILE, folder_locked, is_locked, loc
 from capsa.platform.privacy import USES_ACLS, User, current_user, make_private, may_use, owner_of, user_name
 from capsa.platform.space import disk_space
 
+if TYPE_CHECKING:
+    from capsa.core.members.former import NetworkIdentity
+
 FORMAT = 1
+CONVERTED_FORMAT: Final = 2
+"""The format of a data directory whose store may have the records of several networks."""
 _FILE_SIZE_MAX = 1024 * 1024
 _KEYSTORE = "keys/owner.json"
+_CHANGING: Final = "changing networks"
 SAVED_FILE: Final = "passphrase.saved"
 """The file with the passphrase, if the owner let capsa save it for scheduled backups. It is never backed up."""
 WORDS_FILE: Final = "recovery.shown"
@@ -83,6 +90,7 @@ _UNFINISHED = {"keys", "store", "papers", "capsa.toml", WORDS_FILE, FOLDER_LOCK_
 _NO_LOCKS = (errno.ENOLCK, errno.ENOSYS, errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL)
 """The error numbers with which network file systems report that they do not support locks."""
 _NUMBER_SIZE_MAX = 20
+_BUSY_MILLISECONDS: Final = 10_000
 _PATH_SIZE_MAX = min(480, PLAIN_PATH_LENGTH_MAX - 90)
 """The maximum length of a data directory's path, in bytes.
 
@@ -130,6 +138,12 @@ class DataDirectory(Struct, frozen=True):
     name: str
     original: Path | None = None
     """The real data directory if this is a temporary copy, else None. Keys are read from there and never copied."""
+    has_changed_networks: bool = False
+    """Whether a change of networks was ever begun here."""
+    is_changing_networks: bool = False
+    """Whether a change of networks was begun, so that `state.db` may have a newer identity than the files."""
+    new_identity: NetworkIdentity | None = None
+    """The identity that an unfinished change of networks has committed. It takes the place of the files."""
 
     @classmethod
     def create(cls, root: Path, new: HomeContents) -> DataDirectory:
@@ -139,13 +153,7 @@ class DataDirectory(Struct, frozen=True):
 
         _check_path(root)
         owner, device = OwnerKeys.from_entropy(new.entropy), DeviceKey(new.device_seed)
-        facts = {
-            "format": FORMAT,
-            "network": format_id(new.network),
-            "owner": format_id(owner.owner),
-            "node": format_id(device.node),
-            "name": new.name,
-        }
+        home = cls(root, new.network, owner.owner, device.node, new.name)
         try:
             _make_root(root)
             _make_private(root)
@@ -163,7 +171,7 @@ class DataDirectory(Struct, frozen=True):
                 write_file(root / _KEYSTORE, (new.sealed or OpenKeystore(new.entropy)).encode())
                 write_file(root / WORDS_FILE, SHOWN if new.has_words else NOT_SHOWN)
                 write_file(root / "papers", encode(new.credentials))
-                write_file(root / "home.json", json.dumps(facts, indent=1).encode())
+                home._write_facts()
         except OSError as error:
             if error.errno in (errno.ENOSPC, errno.EDQUOT):
                 raise NoSpaceError(
@@ -173,7 +181,20 @@ class DataDirectory(Struct, frozen=True):
                 f"The data directory {root} cannot be created: {reason_of(error)}.",
                 at_terminal("Choose another with --home."),
             ) from None
-        return cls(root, new.network, owner.owner, device.node, new.name)
+        return home
+
+    def _write_facts(self) -> None:
+        from capsa.stores.ownership import write_file
+
+        facts = {
+            "format": CONVERTED_FORMAT if self.has_changed_networks else FORMAT,
+            "network": format_id(self.network),
+            "owner": format_id(self.owner),
+            "node": format_id(self.node),
+            "name": self.name,
+            **({_CHANGING: True} if self.is_changing_networks else {}),
+        }
+        write_file(self.root / "home.json", json.dumps(facts, indent=1).encode())
 
     @staticmethod
     def exists(root: Path) -> bool:
@@ -189,21 +210,45 @@ class DataDirectory(Struct, frozen=True):
         _check_path(root)
         facts = _read_json(root, "home.json")
         try:
-            if int(facts["format"]) > FORMAT:
+            if int(facts["format"]) > CONVERTED_FORMAT:
                 raise HomeError(
                     f"The data directory {root} was made by a newer capsa.", "Update capsa on this computer."
                 )
-            return cls(
+            home = cls(
                 root,
                 NetworkId(parse_id(facts["network"])),
                 OwnerId(parse_id(facts["owner"])),
                 NodeId(parse_id(facts["node"])),
                 str(facts["name"]),
+                has_changed_networks=int(facts["format"]) == CONVERTED_FORMAT,
+                is_changing_networks=bool(facts.get(_CHANGING)),
             )
         except (AttributeError, KeyError, TypeError, ValueError, UsageError):
             raise HomeError(
                 f"The data directory {root} is damaged: home.json cannot be read.", "Restore it from a backup."
             ) from None
+        identity = _read_committed_identity(root) if home.is_changing_networks else None
+        return home if identity is None else replace(home, network=identity.network, new_identity=identity)
+
+    def begin_network_change(self) -> None:
+        """Lock earlier releases out, and let `open` look for a new identity in `state.db`. Hold the lock."""
+        replace(self, has_changed_networks=True, is_changing_networks=True)._write_facts()
+
+    def finish_network_change(self) -> None:
+        """Copy the identity that a change of networks has committed, if any, into the files. Hold the lock.
+
+        If the disk refuses that, `open` goes on reading the identity from `state.db`.
+        """
+        from capsa.stores.ownership import write_file
+
+        # The directory is read again, because it may have changed while this process waited for the lock.
+        home = DataDirectory.open(self.root)
+        with suppress(OSError):
+            if home.new_identity is not None:
+                write_file(self.root / "keys" / "network", to_base32(home.secret()).encode())
+                write_file(self.root / "papers", encode(home.credentials()))
+            if home.is_changing_networks:
+                replace(home, is_changing_networks=False)._write_facts()
 
     @property
     def socket(self) -> str:
@@ -212,6 +257,8 @@ class DataDirectory(Struct, frozen=True):
 
     def credentials(self) -> Credentials:
         """Read the membership statements and peer addresses with which the data directory was created."""
+        if self.new_identity is not None:
+            return Credentials(self.new_identity.statements, self.new_identity.addresses)
         try:
             return decode(Credentials, _read(self.root, "papers"), size_max=_FILE_SIZE_MAX)
         except (OSError, FormatError):
@@ -225,6 +272,8 @@ class DataDirectory(Struct, frozen=True):
 
     def secret(self) -> bytes:
         """The network secret, 32 bytes."""
+        if self.new_identity is not None:
+            return self.new_identity.secret
         return _read_secret(self.original or self.root, "keys/network", 32)
 
     @property
@@ -322,6 +371,8 @@ class DataDirectory(Struct, frozen=True):
             check_access(self.root)
             _write_number(descriptor, os.getpid())
             self._remove_keystore_drafts()
+            if self.is_changing_networks:
+                self.finish_network_change()
             if until_exit:
                 # The duplicate is never closed, so the lock is held until the process exits.
                 os.dup(descriptor)
@@ -461,6 +512,25 @@ def _read_json(root: Path, name: str) -> dict[str, Any]:
             f"The data directory {root} is damaged: {name} is not a JSON object.", "Restore it from a backup."
         )
     return value
+
+
+def _read_committed_identity(root: Path) -> NetworkIdentity | None:
+    """Read the identity that the last change of networks has saved in `state.db`; None if none has got that far."""
+    # These imports are deferred because they are needed only during a change of networks, or after an interrupted one.
+    import apsw
+
+    from capsa.core.members.former import IDENTITY_KEY, IDENTITY_SIZE_MAX, NetworkIdentity
+
+    try:
+        with closing(apsw.Connection(str(root / "state.db"), apsw.SQLITE_OPEN_READWRITE)) as database:
+            database.set_busy_timeout(_BUSY_MILLISECONDS)
+            row = database.execute("SELECT value FROM meta WHERE key = ?", (IDENTITY_KEY,)).fetchone()
+        return decode(NetworkIdentity, row[0], size_max=IDENTITY_SIZE_MAX, grows=True) if row else None
+    except (apsw.Error, FormatError) as error:
+        raise HomeError(
+            f"A change of networks in {root} is unfinished, and state.db cannot be read: {error}.",
+            "Check that its disk is writable and has free space, and try again.",
+        ) from None
 
 
 def _read_secret(root: Path, name: str, size: int) -> bytes:

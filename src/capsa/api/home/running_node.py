@@ -155,12 +155,17 @@ async def restart_node(root: Path, on_silent: OnSilent = lambda _: None) -> None
 
     Raises `RefusedError` if none runs, and `HomeInUseError` as `stop_node`.
     """
-    home = DataDirectory.open(root)
-    session = await _join_starting(home, on_silent)
-    if session is None:
+    if not await request_restart(root, on_silent):
         raise no_node()
-    await _request_stop(home, session, again=True)
     await wait_for_node(root, on_silent)
+
+
+async def request_restart(root: Path, on_silent: OnSilent = lambda _: None) -> bool:
+    """Ask the local node to restart, and wait until it has stopped answering. Return whether a node was running."""
+    home = DataDirectory.open(root)
+    if (session := await _join_starting(home, on_silent)) is not None:
+        await _request_stop(home, session, again=True)
+    return session is not None
 
 
 async def wait_for_node(root: Path, on_silent: OnSilent = lambda _: None, *, seconds: float | None = None) -> None:

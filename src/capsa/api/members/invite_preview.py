@@ -77,7 +77,7 @@ async def is_name_taken(invite: Invite, name: str) -> bool:
 
 async def _try(card: ContactCard, expires: int) -> InviteFacts:
     founding, addresses = card.founding, direct_addresses(card)
-    reached = await _any_answers(addresses)
+    reached = await is_reachable(card)
     problem, hint = ("", "") if reached else explain_silence(founding.name or "the other person", addresses)
     return InviteFacts(founding.name, moment_if(expires), founding.copies, reached, problem, hint)
 
@@ -114,8 +114,9 @@ def explain_silence(name: str, addresses: Sequence[str]) -> tuple[str, str]:
     )
 
 
-async def _any_answers(addresses: Sequence[str]) -> bool:
-    transports = make_transports(TlsFiles())
+async def is_reachable(card: ContactCard) -> bool:
+    """Whether any of a card's addresses accepts a connection without a relay."""
+    transports, addresses = make_transports(TlsFiles()), direct_addresses(card)
 
     async def attempt(address: str, lock: asyncio.Lock) -> bool:
         try:

@@ -83,14 +83,20 @@ class LossCount:
         return replace(Loss((), 0, 0, 0, 0, 0), names=names, silent=silent, targets=targets, **self._counts)
 
 
-async def predict_loss(connection: CommandContext, nodes: Collection[NodeId]) -> Loss:
-    """Predict how losing some nodes would affect the files of all the owner's computers, and of other members."""
+async def predict_loss(
+    connection: CommandContext, nodes: Collection[NodeId], *, only_targets: Collection[str] | None = None
+) -> Loss:
+    """Predict how losing some nodes would affect the files of all the owner's computers, and of other members.
+
+    `only_targets` has the ids of the targets whose copies count. By default, those of all independent targets do.
+    """
     link, home = connection.link, connection.home.node
     peers, contents = await ask_peers(link), await connection.contents()
     staying = [peer for peer in peers if peer.node not in nodes]
     holders = None if home in nodes else sum(peer.node != home and peer.capacity > 0 for peer in staying)
     count = LossCount(holders=holders)
     needed, targets = await NeededData.open(link, contents), protecting(await ask_targets(connection))
+    targets = [line for line in targets if only_targets is None or line.id in only_targets]
     async for batch in abatched(_kept_versions(needed), BATCH_MAX):
         found = await forecast(link, [version for version, _ in batch], home=home, without=nodes)
         for (_, kind), left in zip(batch, await _add_targets(connection, found, targets, nodes), strict=True):

@@ -124,7 +124,7 @@ def _has_home(root: Path, card: ContactCard | None) -> bool:
     if not DataDirectory.exists(root):
         return False
     home = DataDirectory.open(root)
-    if card is not None and card.network != home.network:
+    if card is not None and card.network != home.network and not home.has_changed_networks:
         raise RefusedError(f"The card and {root} belong to different networks.", "Use the kit of that network.")
     if home.is_held():
         raise HomeInUseError(

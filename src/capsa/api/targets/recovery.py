@@ -23,9 +23,9 @@ from capsa.core.health.parity import check_corrections
 from capsa.core.keys import OwnerKeys
 from capsa.core.members.cards import ContactCard, make_card
 from capsa.core.signatures import decode_signed
-from capsa.core.targets.layout import DESCRIPTOR, FOLDER, VERSION, Descriptor, is_target_id
+from capsa.core.targets.layout import CONVERTED_VERSION, DESCRIPTOR, FOLDER, VERSION, Descriptor, is_target_id
 from capsa.core.targets.skipped import describe_skipped
-from capsa.core.targets.state import state_key
+from capsa.core.targets.state import TargetState, state_key
 from capsa.core.text.quantities import count_of, show_age, show_size
 from capsa.core.text.times import rfc3339, show_moment
 from capsa.errors import FormatError, IntegrityError, NotFoundError, RefusedError
@@ -58,6 +58,8 @@ class TargetSource:
     progress: Progress = ignore_progress
     id: str = ""
     """The target's id, which its copies have too."""
+    former_networks: frozenset[bytes] = frozenset()
+    """The ids of the networks that the owner had left by the target's last update."""
 
     async def read_into(self, connection: CommandContext) -> SourceReport:
         await check_node_knows(connection, self.address.kind)
@@ -131,8 +133,8 @@ async def find_target_source(
     async with aclosing(SystemPlaces()) as places:
         if (descriptor := await _read_own_descriptor(places, address, keys, last_name)) is None:
             return None
-        card = await _read_newest_card(places, address, keys, descriptor.folder)
-    return TargetSource(address, card, progress, descriptor.id)
+        state = await _read_newest_state(places, address, keys, descriptor.folder)
+    return TargetSource(address, _card_of(state), progress, descriptor.id, frozenset(state.former_networks(keys.owner)))
 
 
 async def _read_own_descriptor(
@@ -162,11 +164,11 @@ async def _read_own_descriptor(
         # `parse_address` cuts the id off a path inside a target. If the id is still there, the path is not in one.
         if is_target_id(last_name) and not place.endswith(last_name):
             try:
-                card = await _read_newest_card(places, address, keys, f"{FOLDER}/{last_name}")
+                state = await _read_newest_state(places, address, keys, f"{FOLDER}/{last_name}")
             except IntegrityError as error:
                 error.advice = "Check the recovery words, because wrong words have the same effect." + error.advice
                 raise
-            raise _offer_descriptor(last_name, keys, card)
+            raise _offer_descriptor(last_name, keys, state)
         return None
     if descriptor.owner != keys.owner.hex():
         raise RefusedError(
@@ -177,12 +179,13 @@ async def _read_own_descriptor(
     return descriptor
 
 
-def _offer_descriptor(target: str, keys: OwnerKeys, card: ContactCard) -> IntegrityError:
+def _offer_descriptor(target: str, keys: OwnerKeys, state: TargetState) -> IntegrityError:
     """Return the error for a backup target whose identifying file (descriptor) is damaged or missing.
 
     The advice contains a rebuilt descriptor. The owner saves it, because a recovery never writes to a failing disk.
     """
-    descriptor = Descriptor(VERSION, target, _REBUILT_NAME, keys.owner.hex(), card.network.hex(), _REBUILT_BIN_DAYS)
+    version = CONVERTED_VERSION if state.former_networks(keys.owner) else VERSION
+    descriptor = Descriptor(version, target, _REBUILT_NAME, keys.owner.hex(), state.network.hex(), _REBUILT_BIN_DAYS)
     text = msgspec.json.format(descriptor.encode(), indent=-1).decode()
     return IntegrityError(
         f"This target has a backup of yours, but its file {DESCRIPTOR} is damaged or missing.",
@@ -192,7 +195,12 @@ def _offer_descriptor(target: str, keys: OwnerKeys, card: ContactCard) -> Integr
     )
 
 
-async def _read_newest_card(places: Places, address: TargetAddress, keys: OwnerKeys, folder: str) -> ContactCard:
+def _card_of(state: TargetState) -> ContactCard:
+    return make_card(decode_signed(state.founding), state.secrets[0], ())
+
+
+async def _read_newest_state(places: Places, address: TargetAddress, keys: OwnerKeys, folder: str) -> TargetState:
+    """Return a target's newest state. Whatever the clocks said, a state from a former network is an older one."""
     requests = Requests(places.open(address, folder), SystemClock(), SystemEntropy())
     listing = await list_states(requests, state_key(keys), salvaging=True)
     if not listing.authentic and not listing.doubtful:
@@ -201,8 +209,8 @@ async def _read_newest_card(places: Places, address: TargetAddress, keys: OwnerK
             "Recover from another target, or from a member.",
         )
     if listing.newest:
-        state = max(listing.newest, key=lambda one: one.name.time).state
-        return make_card(decode_signed(state.founding), state.secrets[0], ())
+        former = set[bytes]().union(*(state.former_networks(keys.owner) for _, state in listing.newest))
+        return max(listing.newest, key=lambda one: (one.state.network not in former, one.name.time)).state
     raise IntegrityError(
         "All states on this target are damaged or unreadable.", "Recover from another target, or from a member."
     )

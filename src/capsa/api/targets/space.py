@@ -21,12 +21,14 @@ from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.needs.walk import Need, NeededData
 from capsa.core.batches import batched
+from capsa.core.catalog.heads import Head
 from capsa.core.claims import make_release
 from capsa.core.control.commands import Done
 from capsa.core.control.target_bins import DescribeTargetBin, TargetBin
 from capsa.core.control.targets import HeldBack, ListHeldBack, ReleaseOnTarget, Task
-from capsa.core.ids import ClaimId
+from capsa.core.ids import ClaimId, NetworkId
 from capsa.core.messages import LIST_MAX
+from capsa.core.signatures import decode_signed, sign_again
 from capsa.errors import UnknownKindError, UnreachableError
 
 
@@ -76,9 +78,17 @@ async def _sort_held_back(connection: CommandContext, target: str) -> _SortedCla
     while True:
         held = await connection.link.ask(ListHeldBack(target, after), HeldBack)
         released.update(map(ClaimId, held.claims))
-        catalogs.update(held.catalogs)
+        catalogs.update(tuple(_for_this_network(connection, head) for head in heads) for heads in held.catalogs)
         if not (after := held.last):
             return await _sort(connection, sorted(catalogs), released) if released else _SortedClaims()
+
+
+def _for_this_network(connection: CommandContext, head: bytes) -> bytes:
+    """Return a head from a target's state as one of this network. The state may be from a former network."""
+    network = NetworkId(decode_signed(head).network)
+    if network == connection.home.network or Head.parse(head, network).owner != connection.home.owner:
+        return head
+    return sign_again(connection.keys.signing, head, connection.home.network)
 
 
 async def _sort(

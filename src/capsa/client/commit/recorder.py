@@ -164,6 +164,14 @@ class Recorder:
         if (await self.contents()).partial:
             await self.transact(lambda _: asyncio.sleep(0))
 
+    async def merge_inactive(self) -> None:
+        """Merge the catalogs of the owner's inactive devices now, as far as they can be read.
+
+        Otherwise each commit merges only a part of them.
+        """
+        while await self.transact(CatalogTransaction.merge_next):
+            pass
+
     async def supersede(self) -> None:
         """Cancel a failed catalog commit that other nodes may have seen, by committing the unchanged catalog over it.
 
@@ -451,6 +459,12 @@ class CatalogTransaction:
     async def merge(self, shares: Sequence[MergeBatch], *, may_use_reserve: bool = True) -> None:
         """Publish a catalog head that adds only entries merged from other devices' catalogs or from branches."""
         await self._publish(shares, may_use_reserve=may_use_reserve)
+
+    async def merge_next(self) -> bool:
+        """Commit the next entries of inactive devices' catalogs, and return whether there were any to merge."""
+        if shares := await find_entries_to_merge(self.before, self._taken, self.chain, self._recorder.clock.now()):
+            await self.merge(shares, may_use_reserve=False)
+        return bool(shares)
 
     async def copy_in(self, entries: Sequence[Entry]) -> None:
         """Make a commit that only copies the given entries of other catalogs, unchanged, into this device's catalog."""

@@ -121,6 +121,10 @@ class FileFacts(Struct, frozen=True):
     """The other owners whose data this node holds; known only while the owner has no files."""
     has_one_owner: bool = False
     """Whether all other computers are the owner's own, as in a cluster; known only while they are too few or full."""
+    irrevocable: frozenset[bytes] = frozenset()
+    """The owners of silent nodes whom this member may not revoke."""
+    is_deserted: bool = False
+    """Whether every other member has been gone for long, and this computer could go on alone."""
 
     @property
     def others(self) -> int:

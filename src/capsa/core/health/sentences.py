@@ -43,6 +43,10 @@ _FIRST_PLACE: Final = advise(
 _OTHER_DISK: Final = Advice(
     "Add a target on another disk, or invite a person.", "Add another disk, or invite a person.", _NEW_PLACES
 )
+_GO_ALONE: Final = advise(
+    "If the others do not come back, `capsa leave --alone` lets you go on with your own disks.",
+    web="If the others do not come back, you can go on with your own disks: run 'capsa leave --alone' in a terminal.",
+)
 _SYNC_NOW: Final = advise("Run `capsa target sync`.", web="Update your disk.")
 _SYNC: Final = advise(
     "Run `capsa target sync` while a target is connected.",
@@ -64,6 +68,8 @@ def describe_files(judgment: FileJudgment, facts: FileFacts, now: datetime) -> W
     wording = _Describer(judgment, facts, now).describe()
     if judgment.safety is Safety.SAFE and facts.may_have_no_files:
         wording = Wording(f"{wording.sentence} Whether it includes any files has not been checked yet.")
+    if facts.is_deserted and judgment.safety not in (Safety.SAFE, Safety.EMPTY):
+        wording = Wording(wording.sentence, join_advice(wording.advice, _GO_ALONE))
     if judgment.safety is Safety.EMPTY or facts.summary.targets.replace_members:
         return wording
     return Wording(" ".join((wording.sentence, *_tell_places(judgment.places, now, also=True))), wording.advice)
@@ -257,6 +263,9 @@ class _Describer:
         silent, sentence = self._judgment.nodes, f"{self._tell_silence() or 'No other computer answers.'} {consequence}"
         if self._judgment.safety is Safety.WORKING:
             return Wording(sentence)
+        silent = tuple(line for line in silent if line.owner not in self._facts.irrevocable)
+        if not silent and self._judgment.nodes:
+            return Wording(sentence, "Have the computers switched on.")
         if not (own := [line for line in silent if line.owner == self._facts.owner][:_NAMED_MAX]):
             return Wording(
                 sentence,

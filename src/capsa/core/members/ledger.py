@@ -17,6 +17,7 @@ from capsa.core.members.statements import (
     Certificate,
     Confirmation,
     CopyChoice,
+    FormerNetwork,
     Founding,
     Grant,
     Naming,
@@ -60,6 +61,8 @@ class Ledger(Struct, frozen=True):
     """Each owner's signed choices of the default number of copies."""
     renamings: Mapping[tuple[bytes, bytes], list[SignedBody[Renaming]]]
     """The statements that rename devices, keyed by (owner, device)."""
+    former_networks: Mapping[bytes, list[FormerNetwork]]
+    """The networks from which each owner has brought its data."""
 
     @classmethod
     def read(cls, network: NetworkId, statements: Iterable[Signed]) -> Ledger:
@@ -77,6 +80,7 @@ class Ledger(Struct, frozen=True):
         replacements: list[SignedBody[Replacement]] = []
         choices: defaultdict[bytes, list[SignedBody[CopyChoice]]] = defaultdict(list)
         renamings: defaultdict[tuple[bytes, bytes], list[SignedBody[Renaming]]] = defaultdict(list)
+        former_networks: defaultdict[bytes, list[FormerNetwork]] = defaultdict(list)
         for name in sorted(signed):
             signer = signed[name].signer
             match read_statement(signed[name]):
@@ -104,6 +108,8 @@ class Ledger(Struct, frozen=True):
                     choices[signer].append(SignedBody(name, signer, body))
                 case Renaming() as body:
                     renamings[signer, body.device].append(SignedBody(name, signer, body))
+                case FormerNetwork() as body:
+                    former_networks[signer].append(body)
                 case _:
                     # Other kinds of statements do not affect who is a member.
                     pass
@@ -124,6 +130,7 @@ class Ledger(Struct, frozen=True):
             replacements,
             choices,
             renamings,
+            former_networks,
         )
 
     @property

@@ -2,6 +2,7 @@
 
 A replacement counts once the owner has revoked the old computer. Of several replacements of one computer, the oldest
 counts, and the lowest digest breaks a tie. So all nodes find the same replacement, whatever the signers' clocks did.
+Replacements in an owner's former networks come first.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Container, Mapping
 
 from capsa.core.ids import NodeId
+from capsa.core.members.former import former_computers
 from capsa.core.members.ledger import Ledger
 
 
@@ -18,6 +20,10 @@ def find_successors(ledger: Ledger, members: Container[bytes]) -> dict[NodeId, N
     Only `members` have a say: the thief of a computer can certify it with any key.
     """
     successors: dict[NodeId, NodeId] = {}
+    for member in sorted(owner for owner in ledger.former_networks if owner in members):
+        for computer in former_computers(ledger, member).values():
+            if computer.successor and last_successor(successors, computer.successor) != computer.node:
+                successors.setdefault(computer.node, computer.successor)
     for statement in sorted(ledger.replacements, key=lambda each: each.body.created):
         owner, old, new = statement.signer, NodeId(statement.body.old), NodeId(statement.body.new)
         if owner not in members or ledger.device_scope(owner, old) is None:

@@ -107,6 +107,13 @@ def inviters_of(roster: Roster, owner: OwnerId) -> frozenset[OwnerId]:
     return roster.members & _inviters(roster).get(owner, set())
 
 
+def may_revoke(roster: Roster, me: OwnerId, owner: bytes) -> bool:
+    """Whether `me` may revoke another member, or, if `owner` is `me`, one of the own computers."""
+    if not roster.is_member(me):
+        return False
+    return owner == me or (owner != roster.leader and me in {roster.leader, *inviters_of(roster, OwnerId(owner))})
+
+
 def check_revoker(roster: Roster, subject: bytes, me: OwnerId, here: NodeId) -> None:
     """Raise `RefusedError` unless `me`, whose device is `here`, may revoke this owner or device."""
     owner = owner_of(roster, subject)
@@ -126,8 +133,8 @@ def check_revoker(roster: Roster, subject: bytes, me: OwnerId, here: NodeId) -> 
     if subject == roster.leader:
         did = "founded" if subject == roster.founder else "leads"
         raise RefusedError(f"{called} {did} this network, and cannot be revoked.")
-    inviters = inviters_of(roster, owner) - {roster.leader}
-    if me not in {roster.leader, *inviters}:
+    if not may_revoke(roster, me, owner):
+        inviters = inviters_of(roster, owner) - {roster.leader}
         names = [
             f"{_called(roster, roster.leader)} ({'the founder' if roster.leader == roster.founder else 'the leader'})",
             *sorted(_called(roster, each) for each in inviters),

@@ -16,13 +16,14 @@ leader revoked it. Otherwise an owner could readmit itself with an old invite.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Container, Iterable, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from msgspec import Struct
 
 from capsa.core.ids import NetworkId, NodeId, OwnerId, format_id
 from capsa.core.members.choices import CopyRule, in_order
+from capsa.core.members.former import former_computers
 from capsa.core.members.invite_chains import InviteChain, closure, derive, inviter_of, valid_joins
 from capsa.core.members.ledger import Ledger
 from capsa.core.members.replacements import find_successors, last_successor
@@ -31,6 +32,7 @@ from capsa.core.members.statements import (
     KIND_NAMING,
     KIND_TAKEOVER,
     Certificate,
+    FormerNetwork,
     Founding,
     Grant,
     Naming,
@@ -177,13 +179,18 @@ class Roster:
         return signers & self._full.keys()
 
     def revoked_devices(self, owner: OwnerId) -> frozenset[NodeId]:
-        """Return the computers that an owner has revoked. Their files stay the owner's."""
-        return frozenset(
+        """Return the computers that an owner has revoked, here or in a former network. Their files stay the owner's."""
+        revoked_here = frozenset(
             node
             for node, certificates in self.ledger.certificates.items()
             if self.ledger.device_scope(owner, node) is not None
             and any(each.signer == owner and each.body.name != CHAIN_NAME for each in certificates)
         )
+        return revoked_here | (former_computers(self.ledger, owner).keys() - self.ledger.certificates.keys())
+
+    def former_networks(self, owner: OwnerId) -> Sequence[FormerNetwork]:
+        """Return the networks from which an owner has brought its data into this one."""
+        return self.ledger.former_networks.get(owner, ())
 
     def has_rejoined(self, node: NodeId) -> bool:
         """Whether a member's device is older than its owner's last join, so that it may hold data from before."""
@@ -195,6 +202,10 @@ class Roster:
     def successor_of(self, node: NodeId) -> NodeId:
         """Return the latest replacement of a computer, even if revoked; the computer itself if it has none."""
         return last_successor(self._successors, node)
+
+    def direct_successor_of(self, node: NodeId) -> NodeId | None:
+        """Return the computer that took the place of a computer, even if it was replaced in turn."""
+        return self._successors.get(node)
 
     def predecessors(self, node: NodeId) -> frozenset[NodeId]:
         """Return the computers that this one replaced, and those that they replaced."""
@@ -216,14 +227,20 @@ class Roster:
         """
         certificates = (each for each in self.ledger.certificates.get(node, ()) if each.signer in self._full)
         if (first := next(certificates, None)) is None:
-            return ""
+            return self._former_name(node)
         name = self.new_name(first.signer, node) or first.body.name or self.given_name(OwnerId(first.signer))
         return name or f"computer-{format_id(node)[:_ID_SHOWN]}"
+
+    def _former_name(self, node: NodeId) -> str:
+        owners = sorted(self._full.keys() & self.ledger.former_networks.keys())
+        computers = (former_computers(self.ledger, owner).get(node) for owner in owners)
+        return next((computer.name for computer in computers if computer), "")
 
     def devices_added(self, owner: OwnerId) -> dict[NodeId, int]:
         """Return the Unix time at which an owner has added each of its devices, revoked ones too."""
         certificates = (each for some in self.ledger.certificates.values() for each in some if each.signer == owner)
-        return {NodeId(each.body.device): each.body.created for each in certificates}
+        added = {NodeId(each.body.device): each.body.created for each in certificates}
+        return added | {node: computer.added for node, computer in former_computers(self.ledger, owner).items()}
 
     def new_name(self, owner: bytes, node: NodeId) -> str:
         """Return the name to which an owner renamed a device; nothing if it never did."""

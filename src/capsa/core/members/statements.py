@@ -20,7 +20,7 @@ from msgspec.structs import replace
 from capsa.core.encoding import decode, encode, without_added
 from capsa.core.ids import NetworkId, OwnerId
 from capsa.core.keys import Label, SigningKey, length_prefixed, verify
-from capsa.core.signatures import KIND_FOUNDING, Signed, check, encode_signed, sign
+from capsa.core.signatures import KIND_FOUNDING, Signed, check, decode_signed, encode_signed, sign
 from capsa.errors import FormatError, SignatureError, UsageError
 
 KIND_GRANT: Final = "grant"
@@ -34,6 +34,7 @@ KIND_CONFIRMATION: Final = "confirmation"
 KIND_REPLACEMENT: Final = "replacement"
 KIND_COPIES: Final = "copies"
 KIND_RENAMING: Final = "renaming"
+KIND_FORMER: Final = "former"
 KIND_RECORD: Final = "record"
 
 CHAIN_NAME: Final = "(list of files)"
@@ -50,6 +51,7 @@ WITNESSES_MAX: Final = 7
 ADDRESSES_MAX: Final = 16
 ADDRESS_LENGTH_MAX: Final = 256
 COPIES_MAX: Final = 64
+FORMER_DEVICES_MAX: Final = 64
 STATEMENT_SIZE_MAX: Final = 48 * 1024
 """The maximum size in bytes of a signed statement of any kind. The largest revocation has 36 KiB."""
 
@@ -187,6 +189,26 @@ class Renaming(msgspec.Struct, frozen=True, array_like=True):
     created: Seconds
 
 
+class FormerDevice(msgspec.Struct, frozen=True, array_like=True):
+    """A device that an owner had in a former network."""
+
+    certificate: Annotated[bytes, Meta(max_length=1024)]
+    """The device's signed certificate for that network. Its consent shows that the device was the owner's."""
+    name: Name
+    sequence: Size
+    """The highest number of the device's catalog heads in that network; 0 if it has signed none."""
+    successor: Annotated[bytes, Meta(max_length=32)]
+    """The id of the computer that replaced this device; empty if there is none."""
+
+
+class FormerNetwork(msgspec.Struct, frozen=True, array_like=True):
+    """An owner's statement that it has brought all its data from another network (`capsa.core.members.former`)."""
+
+    network: Hash32
+    created: Seconds
+    devices: Annotated[tuple[FormerDevice, ...], Meta(max_length=FORMER_DEVICES_MAX)]
+
+
 class NodeRecord(msgspec.Struct, frozen=True, array_like=True):
     """A node's description of itself, signed by it. Sizes in bytes; the highest incarnation counts."""
 
@@ -219,6 +241,7 @@ Body: TypeAlias = (
     | Replacement
     | CopyChoice
     | Renaming
+    | FormerNetwork
 )
 B = TypeVar("B", bound=Body)
 
@@ -244,6 +267,7 @@ _BODIES: dict[str, type[Body]] = {
     KIND_REPLACEMENT: Replacement,
     KIND_COPIES: CopyChoice,
     KIND_RENAMING: Renaming,
+    KIND_FORMER: FormerNetwork,
 }
 
 
@@ -270,11 +294,24 @@ def read_statement(signed: Signed) -> Body | None:
     kind = _BODIES.get(signed.kind)
     if kind is None:
         return None
-    body = decode(kind, signed.body, size_max=STATEMENT_SIZE_MAX, grows=kind is Features, grown=kind is Features)
+    grows = kind in (Features, FormerNetwork)
+    body = decode(kind, signed.body, size_max=STATEMENT_SIZE_MAX, grows=grows, grown=kind is Features)
     if isinstance(body, Founding) and body.version != VERSION:
         raise FormatError(f"The network's founding statement has the unknown version {body.version}.", "Update capsa.")
     if isinstance(body, Founding | Grant | Certificate | Renaming):
         _check_text(body.name)
+    for device in body.devices if isinstance(body, FormerNetwork) else ():
+        _check_text(device.name)
+        read_certificate(device)
+    return body
+
+
+def read_certificate(device: FormerDevice) -> Certificate:
+    """Return the body of a former device's certificate; `FormatError` if it is none."""
+    signed = decode_signed(device.certificate)
+    body = read_statement(signed) if signed.kind == KIND_CERTIFICATE else None
+    if not isinstance(body, Certificate):
+        raise FormatError("A former device has no certificate.")
     return body
 
 
@@ -300,6 +337,23 @@ def verify_statement(signed: Signed, network: NetworkId) -> None:
         verify(body.subject, _consent_message(signed.kind, network, signed.signer, body), body.consent)
     elif isinstance(body, Grant) and body.consent:
         raise FormatError("An invite has a consent, which only a join may have.")
+    elif isinstance(body, FormerNetwork):
+        _verify_former_devices(signed.signer, body)
+
+
+def _verify_former_devices(owner: bytes, former: FormerNetwork) -> None:
+    """Raise `FormatError` unless each device has consented to being this owner's in the former network.
+
+    This is no `SignatureError`, because earlier releases pass such a statement on without looking into it.
+    """
+    for device in former.devices:
+        certificate = decode_signed(device.certificate)
+        try:
+            verify_statement(certificate, NetworkId(former.network))
+        except SignatureError:
+            raise FormatError("The certificate of a former device is invalid.") from None
+        if certificate.signer != owner:
+            raise FormatError("A former device belongs to another owner.")
 
 
 def verify_record(signed: Signed, network: NetworkId) -> NodeRecord:
@@ -448,6 +502,11 @@ def rename_device(owner: SigningKey, network: NetworkId, device: bytes, name: st
     if not check_name(name):
         raise UsageError("The name is empty.", "Give one by which the others know this computer.")
     return sign(owner, KIND_RENAMING, network, encode(Renaming(device, name, created)))
+
+
+def name_former_network(owner: SigningKey, network: NetworkId, former: FormerNetwork) -> Signed:
+    """Sign that an owner has brought all its data from a former network into this network."""
+    return sign(owner, KIND_FORMER, network, encode(former))
 
 
 def record(device: SigningKey, network: NetworkId, values: NodeRecord) -> Signed:

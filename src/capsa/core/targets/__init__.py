@@ -9,5 +9,5 @@
 - `typed_places`, `sftp_location` and `rclone_location` parse locations, and `restic_location` translates restic's.
 - `skipped` reports unusable files.
 
-May use, of the packages beside it: `backup`, `bucket`, `catalog`, `control`, `files`, `text`.
+May use, of the packages beside it: `backup`, `bucket`, `catalog`, `control`, `files`, `members`, `text`.
 """

@@ -36,6 +36,8 @@ RESERVE: Final = "reserve"
 PROBE: Final = "probe-"
 """How the name of a file begins that exists for a moment, to find out whether two locations lead to one folder."""
 VERSION: Final = 1
+CONVERTED_VERSION: Final = 2
+"""The version of a target whose owner has changed networks, so that it may have the records of several networks."""
 ID_SIZE: Final = 8
 NAME_SIZE_MAX: Final = 64
 README_NAME: Final = "README.txt"
@@ -89,7 +91,7 @@ class Descriptor(Struct, frozen=True):
         name that is not printable is replaced with an underscore.
         """
         try:
-            if msgspec.json.decode(data, type=_Versioned).version > VERSION:
+            if msgspec.json.decode(data, type=_Versioned).version > CONVERTED_VERSION:
                 raise HomeError("This target was written by a newer capsa.", "Update capsa on this computer.")
             fields = msgspec.json.decode(data)
             if fields.pop("checksum", None) == _checksum(fields):

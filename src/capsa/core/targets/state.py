@@ -6,6 +6,7 @@ key, and so can update a target while the owner's keys are locked. The key opens
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Final
 
 from blake3 import blake3
@@ -13,10 +14,14 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from msgspec import Struct
 
+from capsa.core.catalog.heads import Head
 from capsa.core.encoding import decode, encode, without_added
+from capsa.core.ids import NetworkId
 from capsa.core.keys import Label, OwnerKeys, derive, length_prefixed
+from capsa.core.members.statements import KIND_FORMER, FormerNetwork, read_statement
+from capsa.core.signatures import decode_signed
 from capsa.core.targets.layout import StateName
-from capsa.errors import IntegrityError
+from capsa.errors import FormatError, IntegrityError
 
 NONCE_SIZE: Final = 12
 STATE_SIZE_MAX: Final = 64 * 1024 * 1024
@@ -69,6 +74,25 @@ class TargetState(Struct, frozen=True, array_like=True):
 
     def __repr__(self) -> str:
         return f"TargetState(heads={len(self.heads)})"
+
+    @property
+    def network(self) -> NetworkId:
+        """Return the network in which the state was written. The owner may have left that network since."""
+        return NetworkId(blake3(self.founding).digest())
+
+    def parse_heads(self) -> list[Head]:
+        """Return the state's catalog heads, verified for the state's own network."""
+        return [Head.parse(signed, self.network) for signed in self.heads]
+
+    def former_networks(self, owner: bytes) -> set[bytes]:
+        """Return the ids of the networks that an owner had left when the state was written."""
+        networks = set[bytes]()
+        for statement in map(decode_signed, self.statements):
+            with suppress(FormatError):
+                is_wanted = (statement.kind, statement.signer) == (KIND_FORMER, owner)
+                if is_wanted and isinstance(former := read_statement(statement), FormerNetwork):
+                    networks.add(former.network)
+        return networks
 
     @property
     def with_gaps(self) -> set[bytes]:

@@ -25,6 +25,7 @@ from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.members.node_lists import name_nodes
+from capsa.node.members.own_chain import sequence_key
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.claims import PageChange, PageStatus
 from capsa.node.targets.keeper import TargetKeeper
@@ -32,7 +33,6 @@ from capsa.node.targets.writes import NoTargetError
 from capsa.runtime import flat_task_group
 from capsa.suppression import suppress_and_log
 
-_SEQUENCE = "head sequence"
 _TEXT_LENGTH_MAX: Final = 1024
 _HEADS_SIZE_MAX: Final = 256 * 1024
 """The maximum bytes of catalog heads in one reply.
@@ -140,9 +140,9 @@ class CatalogHandlers(Component):
             raise
         heads, last = fitting_heads(known)
         device = self._members.chain.own.device
-        floor, key = self._members.floor(device), _SEQUENCE
+        floor, key = self._members.floor(device), sequence_key(device, self._config.node)
         if device != self._config.node:
-            floor, key = max(floor, first_number(device)), f"{_SEQUENCE} {device.hex()}"
+            floor = max(floor, first_number(device))
         own = [head.digest for head, _ in self._members.own_newest() if head.device == device]
 
         def prepare() -> tuple[int, PageStatus]:

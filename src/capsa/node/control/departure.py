@@ -35,7 +35,10 @@ class DepartureHandlers(Component):
         if self.left:
             raise RefusedError(
                 "This computer has left the network.",
-                advise("Use another computer of yours, or create a new data directory with `capsa recover`."),
+                advise(
+                    "Use another computer of yours, or create a new data directory with `capsa recover`. If this was "
+                    "your last computer, `capsa leave --alone` lets it go on with its own targets."
+                ),
             )
 
     async def _answer(self, session: Session, message: Leave, payload: memoryview) -> Answer:

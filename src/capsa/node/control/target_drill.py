@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from capsa.core.catalog.heads import Head, keep
+from capsa.advice import advise
+from capsa.core.catalog.heads import keep
 from capsa.core.control import catalog as h
 from capsa.core.control.commands import Done
 from capsa.core.ids import BlockId
@@ -44,13 +45,18 @@ class TargetDrillHandlers(Component):
         return self._connections[target]
 
     async def _hear(self, session: Session, message: h.FetchTargetHeads, payload: memoryview) -> Answer:
-        connection, came = self._connection(message.target), list[Head]()
+        connection = self._connection(message.target)
         try:
             # Discard any index that an interrupted test restore has left behind.
             await connection.forget()
             await connection.locate()
-            for _, state in (await list_states(connection.requests, message.key)).newest:
-                came += [Head.parse(signed, self._config.network) for signed in state.heads]
+            found = await list_states(connection.requests, message.key)
+            came = found.heads_in(self._config.network)
+            if found.newest and not came:
+                raise UnreachableError(
+                    "The target was last updated before you changed networks.",
+                    advise("Run `capsa target sync` first.", web="Update it first."),
+                )
         except CapsaError as error:
             raise UnreachableError(error.message, error.advice) from None
         # The regular connection checks the states too, because otherwise the target's record would not show their

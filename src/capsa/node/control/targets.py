@@ -317,7 +317,7 @@ class TargetHandlers(Component):
         return await read_descriptor(self._keeper.places, address) or descriptor
 
     def _check_is_ours(self, descriptor: Descriptor) -> None:
-        if (descriptor.owner, descriptor.network) != (self._config.owner.hex(), self._config.network.hex()):
+        if not self._keeper.is_own(descriptor):
             raise RefusedError(
                 "This is somebody else's target, or one that you made with other keys or in another network, so "
                 "nothing was written to it.",

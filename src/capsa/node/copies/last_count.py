@@ -10,7 +10,7 @@ from the claims, so only a count can tell whether it has everything.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Set
+from collections.abc import Iterable, Sequence, Set
 from contextlib import suppress
 from typing import Final
 
@@ -19,18 +19,28 @@ from msgspec.structs import replace
 from capsa.core.catalog.heads import Head, newest
 from capsa.core.claims import ClaimPart
 from capsa.core.copies.grades import FileCount, Grade, StoredCount, unacknowledged
+from capsa.core.encoding import decode
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX, GetPartHolders
-from capsa.errors import DiskError, NoSpaceError
+from capsa.errors import DiskError, FormatError, NoSpaceError
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.census import Census
 from capsa.node.copies.inheritance_search import InheritanceSearch
 from capsa.node.peer_stack import PeerStack
+from capsa.node.state.tables import State
 
 _KEPT: Final = "file count"
 _KEPT_SIZE_MAX: Final = 1024 * 1024
+
+
+def read_acknowledged_catalogs(state: State) -> Sequence[bytes]:
+    """Return the digests of the heads whose lost catalogs the owner has acknowledged. This runs in the disk thread."""
+    with suppress(FormatError):
+        if stored := state.value(_KEPT):
+            return decode(StoredCount, stored, size_max=_KEPT_SIZE_MAX, grown=True).acknowledged
+    return ()
 
 
 class LastFileCount(Component):

@@ -7,7 +7,7 @@ import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final
 
-from capsa.core.catalog.chains import OwnChain, StoredChain
+from capsa.core.catalog.chains import OwnChain, StoredChain, is_closed
 from capsa.core.catalog.heads import Head, forked
 from capsa.core.encoding import decode, encode
 from capsa.core.ids import NodeId
@@ -17,6 +17,7 @@ from capsa.node.state.claims import NEWEST
 
 _CHAIN: Final = "chain"
 _FOREIGN: Final = "foreign head "
+_SEQUENCE: Final = "head sequence"
 _SIZE_MAX: Final = 1024 * 1024
 _log = logging.getLogger(__name__)
 
@@ -73,6 +74,15 @@ class CatalogChainStore(Component):
                 # The state stays in memory, and is saved with the next catalog head.
                 _log.warning("could not note a head of another copy of this data directory: %s", error.message)
 
+    async def any_unknown(self, heads: Iterable[Head]) -> bool:
+        """Whether any of these heads has this computer's id, but was neither signed nor merged here.
+
+        A copy of the data directory may have signed it, with a number that this computer has used too.
+        """
+        mine = [head for head in heads if head.device == self._config.node and head.sequence > self.own.since]
+        unknown = [head for head in mine if not is_closed(head) and head.digest.hex() not in self.foreign]
+        return bool(await self._on_disk(self._foreign, unknown))
+
     def _foreign(self, heads: Sequence[Head]) -> list[Head]:
         return [head for head in heads if self._state.value(_name(head.digest)) is None]
 
@@ -111,6 +121,20 @@ class CatalogChainStore(Component):
     def _write(self, own: OwnChain) -> None:
         foreign = {_FOREIGN + digest: b"" for digest in sorted(self.foreign)}
         self._state.change_values({_CHAIN: encode(StoredChain.of(own)), **foreign}, ())
+
+
+def sequence_key(device: NodeId, node: NodeId) -> str:
+    """Return the `state.db` key for the last number that a node has used for a head under a device id."""
+    return _SEQUENCE if device == node else f"{_SEQUENCE} {device.hex()}"
+
+
+def values_of_new_chain(chain: OwnChain, offered: Iterable[Head]) -> dict[str, bytes]:
+    """Return the `state.db` values that save a chain which begins in another network.
+
+    `offered` are the heads that this node has signed, but never committed.
+    """
+    signed = {_name(head.digest): b"" for head in (*chain.branches, *offered)}
+    return {_CHAIN: encode(StoredChain.of(chain)), **signed}
 
 
 def _name(head: bytes) -> str:

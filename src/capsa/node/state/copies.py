@@ -243,8 +243,12 @@ class CopyRecords:
         self._rule = rule
         if (self.database.value(_RULE) or b"") == _mark_of(rule):
             return None
-        self.database.set_value(_RULE, b"between two rules")
+        self.forget_rule()
         return self.known_parts()
+
+    def forget_rule(self) -> None:
+        """Record that the wanted numbers of copies may be outdated, so that the next `begin_rule` renews them all."""
+        self.database.set_value(_RULE, b"between two rules")
 
     @durably
     def renew(self, parts: Iterable[ClaimPart], statuses: Mapping[NodeId, HolderStatus]) -> None:

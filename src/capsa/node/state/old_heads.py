@@ -165,6 +165,15 @@ class OldHeads:
             keys.insert(1, _keys(device, times[-1])[1])
         return [signed for key in keys if (signed := self._database.value(key))][:HEADS_PER_DEVICE_MAX]
 
+    def keep_only(self, owner: OwnerId, convert: Callable[[bytes], bytes | None]) -> None:
+        """Delete the histories of all other owners, and replace or delete each of this owner's heads by `convert`."""
+        rows = self._database.rows(f"SELECT key, value {_UNDER}", _owner(owner))
+        self._database.rows(f"DELETE {_UNDER}", _PREFIX)
+        self._database.rows(f"DELETE {_UNDER} AND key <> ?2", _GAPS, _GAPS + owner.hex())
+        converted = ((key, convert(signed)) for key, signed in rows if isinstance(signed, bytes))
+        self._database.each("INSERT INTO meta VALUES(?,?)", [(key, signed) for key, signed in converted if signed])
+        self._sizes.clear()
+
     def thin(self, now: float, ripe: float) -> None:
         """Thin out the history of catalog heads (signed root pointers), keeping fewer of them the older they are.
 

@@ -20,7 +20,7 @@ from capsa.core.backup.settings import DAY
 from capsa.core.batches import batched
 from capsa.core.bucket.objects import OBJECTS
 from capsa.core.bucket.writers import WRITERS
-from capsa.core.claims import ClaimPart, ReleaseNote
+from capsa.core.claims import ClaimPart, ReleaseNote, parse_stored_part
 from capsa.core.control.targets import HeldBack, Task
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
@@ -144,7 +144,7 @@ class TargetCollector(Component):
                 ),
             )
         spent = self._registry.get(connection.id).spent
-        if (await _find_listed(states)).difference(await store.parts(self._config.owner), spent):
+        if (await _find_listed(states)).difference(await self._parts_of_all_networks(store), spent):
             return Hindrance(
                 "the target has lost a record of the data that its last backup needs",
                 advise(
@@ -154,6 +154,10 @@ class TargetCollector(Component):
                 ),
             )
         return None
+
+    async def _parts_of_all_networks(self, store: TargetStore) -> list[bytes]:
+        """Return the owner's claim parts on a target, including those that the states of former networks list."""
+        return [*await store.parts(self._config.owner), *await store.foreign_parts(self._config.owner)]
 
     async def _has_all_parts(self, connection: TargetConnection, store: TargetStore, states: States) -> bool:
         """Whether a target still has all its claim parts (lists of pinned blocks), as safe garbage collection requires.
@@ -197,7 +201,7 @@ class TargetCollector(Component):
         """Yield those of some claim parts on a target that can be read."""
         for digest in digests:
             with suppress(IntegrityError, NotFoundError):
-                yield self._storage.parse_part(await store.part(digest))
+                yield parse_stored_part(await store.part(digest))
 
     async def examine_bin(self, connection: TargetConnection) -> BinContents:
         """Return what emptying a target's bin would delete, once the target has all releases. Nothing is written."""
@@ -206,7 +210,7 @@ class TargetCollector(Component):
             found = BinContents(await self._find_hindrance(connection, store, states))
             sizes, retained = dict[BlockId, int](), set[BlockId]()
             blocks_of = defaultdict[ClaimId, set[BlockId]](set)
-            async for part in self._read_parts(store, await store.parts(self._config.owner)):
+            async for part in self._read_parts(store, await self._parts_of_all_networks(store)):
                 released = await self._segments.released(self._config.owner, [item.claim for item in part.items])
                 # The target's own releases count too, because a recovery does not import all of them.
                 released.update(await store.released_in(part.digest))
@@ -263,6 +267,8 @@ class TargetCollector(Component):
             if await self._find_damage(connection, store, states):
                 return
             await free_reserve(connection.requests, prefix)
+            if releases:
+                await connection.convert_descriptor()
             for note in releases:
                 await store.release(note)
             await store.settle_pending()
@@ -366,9 +372,9 @@ class TargetCollector(Component):
         unclaimed = await self._find_unclaimed(store, retained=False)
         blocks = {*unclaimed.binned, *unclaimed.waiting}
         if only_unlisted:
-            there = set(await store.parts(self._config.owner))
+            there = set(await self._parts_of_all_networks(store))
             for digest in there - await self._find_never_listed(there, states):
-                blocks.difference_update(self._storage.parse_part(await store.part(digest)).ids)
+                blocks.difference_update(parse_stored_part(await store.part(digest)).ids)
         return await self._find_unneeded(sorted(blocks))
 
     async def _find_never_listed(self, there: Set[bytes], states: States) -> set[bytes]:

@@ -10,6 +10,7 @@ from contextlib import asynccontextmanager, suppress
 from typing import Final, Protocol
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.advice import Hint, advise
 from capsa.core.batches import batched
@@ -18,7 +19,7 @@ from capsa.core.claims import ReleaseNote
 from capsa.core.control.targets import TargetAddress
 from capsa.core.ids import BlockId, Buffer, NodeId, block_id
 from capsa.core.messages import LIST_MAX
-from capsa.core.targets.layout import FOLDER, Descriptor
+from capsa.core.targets.layout import CONVERTED_VERSION, FOLDER, Descriptor
 from capsa.core.targets.pacing import REST_SECONDS_MIN
 from capsa.errors import CapsaError, NotFoundError
 from capsa.node.context import Component, NodeContext
@@ -27,7 +28,7 @@ from capsa.runtime import concurrently, in_parallel, loop_time
 from capsa.stores.bucket.base import Bucket, BucketError, BucketRefusedError, MissingBucketError, copy_error
 from capsa.stores.bucket.pacing import Pacer, pacer_of
 from capsa.stores.bucket.requests import AT_ONCE, Requests
-from capsa.stores.targets.contents import Places, Subfolder, read_descriptor
+from capsa.stores.targets.contents import Places, Subfolder, read_descriptor, repair_descriptor, replace_descriptor
 from capsa.stores.targets.correction import Spawn
 from capsa.stores.targets.directory import AbsentError, absence_of
 from capsa.stores.targets.parity import ParityBucket, ParityContext
@@ -133,6 +134,8 @@ class TargetConnection(Component):
         """Where parity corrections and missing parity are recorded. None for another member's target."""
         self.write_lock = asyncio.Lock()
         """The lock that a task must hold while it writes to the target."""
+        self._descriptor: Descriptor | None = None
+        """The target's descriptor, as it was when the target was last located."""
         self._folder = f"targets/{target}{suffix}"
         self._key = key
         self._state_cache = StateCache()
@@ -249,7 +252,26 @@ class TargetConnection(Component):
         if not was_present:
             self.next_update_at, self.are_states_followed = -math.inf, False
             self.reopen()
+        self._descriptor = found
         return found
+
+    async def convert_descriptor(self) -> None:
+        """Give a target from the owner's former network this network, and a version that earlier releases refuse.
+
+        Call this before writing a state or a release. Earlier releases would misread these beside the former ones.
+        """
+        descriptor, network = self._descriptor or await self.locate(), self._config.network.hex()
+        if descriptor.network != network:
+            converted = replace(descriptor, version=CONVERTED_VERSION, network=network)
+            await replace_descriptor(self._requests_beside_folder(), converted)
+            self._descriptor = converted
+
+    async def repair_descriptor(self) -> None:
+        """Restore the descriptor of the located target from its spare copy, or the copy from the descriptor."""
+        await repair_descriptor(self._requests_beside_folder(), self._descriptor or await self.locate())
+
+    def _requests_beside_folder(self) -> Requests:
+        return Requests(self._places.open(self.address), self._clock, self._entropy)
 
     async def _read_descriptor(self, *, is_in_task: bool) -> Descriptor | None:
         began = loop_time()
@@ -352,6 +374,7 @@ class TargetConnection(Component):
         )
         try:
             await store.open()
+            await store.use_network(config.network, config.owner)
             # Only the index knows the objects that a listing leaves out, so its folders must survive a crash.
             for folder in (self._folder, "targets", ""):
                 await self._on_disk(self._storage.disk.sync_folder, folder)

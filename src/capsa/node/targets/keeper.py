@@ -49,7 +49,7 @@ from capsa.node.targets.writes import TargetWrites
 from capsa.runtime import TaskOwner, concurrently, loop_time
 from capsa.stores.bucket.base import BucketError, BucketRefusedError
 from capsa.stores.bucket.requests import Requests
-from capsa.stores.targets.contents import Places, create_target, read_descriptor, repair_descriptor, with_target_options
+from capsa.stores.targets.contents import Places, create_target, read_descriptor, with_target_options
 from capsa.stores.targets.directory import AbsentError, FolderFullError, OutOfReachError, RemoteAbsentError
 from capsa.stores.targets.reserve import try_to_fill
 from capsa.suppression import log_suppressed, suppress_and_log
@@ -137,6 +137,12 @@ class TargetKeeper(Component, TaskOwner):
         if target not in self._connections:
             self._connections[target] = self.make_connection(target, record.address)
         return self._connections[target]
+
+    def is_own(self, descriptor: Descriptor) -> bool:
+        """Whether a target was made by this owner, in this network or in one that the owner has left."""
+        former = (one.network for one in self._members.roster.former_networks(self._config.owner))
+        networks = {network.hex() for network in (self._config.network, *former)}
+        return descriptor.owner == self._config.owner.hex() and descriptor.network in networks
 
     def expire_listings(self) -> None:
         """Make sure that no later command relies on a listing that was made for an earlier one."""
@@ -311,8 +317,8 @@ class TargetKeeper(Component, TaskOwner):
 
     async def _recover(self, connection: TargetConnection, progress: Progress) -> None:
         await self._locate(connection)
-        found, network = await connection.states(salvaging=True), self._config.network
-        await self._recovered.note(Head.parse(signed, network) for _, state in found.newest for signed in state.heads)
+        found = await connection.states(salvaging=True)
+        await self._recovered.note(found.heads_in(self._config.network))
         await self.recovery.recover(connection, progress)
         await self.locations.note_recovery(connection, found, progress.lacking)
         self._inheritance_search.wake()
@@ -326,8 +332,8 @@ class TargetKeeper(Component, TaskOwner):
             try:
                 # An index that an interrupted recovery has left may describe yet another copy.
                 await copy.forget()
-                found, network = await copy.states(salvaging=True), self._config.network
-                await self._recovered.note(Head.parse(head, network) for _, one in found.newest for head in one.heads)
+                found = await copy.states(salvaging=True)
+                await self._recovered.note(found.heads_in(self._config.network))
                 await self.recovery.recover(copy, progress, unreadable_in_original=unreadable)
             finally:
                 await copy.forget()
@@ -386,9 +392,7 @@ class TargetKeeper(Component, TaskOwner):
                 await self._updater.update(connection, progress, upkeep=True)
             await self._eviction.rely_on_targets()
             await self._eviction.catch_up(connection)
-            await repair_descriptor(
-                Requests(self.places.open(connection.address), self._clock, self._entropy), descriptor
-            )
+            await connection.repair_descriptor()
             if task.collects:
                 await self.collector.collect(connection, bin_days, progress, task)
             await self._updater.complete_parity(connection)
@@ -526,7 +530,7 @@ class TargetKeeper(Component, TaskOwner):
                 for states in (await connection.states()).authentic.values():
                     found = await states.last_complete()
                     if found and found != states.newest and found.name.time < before:
-                        heads += [Head.parse(signed, self._config.network) for signed in found.state.heads]
+                        heads += found.state.parse_heads() if found.state.network == self._config.network else ()
         return heads
 
     def _longest_bin(self) -> float:

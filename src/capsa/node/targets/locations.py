@@ -13,7 +13,6 @@ from contextlib import suppress
 from functools import partial
 
 from capsa.core.batches import batched
-from capsa.core.catalog.heads import Head
 from capsa.core.claims import ClaimPart, is_page_claim
 from capsa.core.control.targets import Condition, DeviceMark
 from capsa.core.copies.grades import Grade
@@ -196,8 +195,8 @@ class TargetLocations(Component):
     async def _note_earlier_recovery(self, connection: TargetConnection, found: StateListing) -> None:
         """Infer which computers capsa 0.4.0 recovered from a target, from the store indexes that it left behind."""
         used = await connection.used_prefixes()
-        signed = (head for name, state in found.newest if name.prefix in used for head in state.heads)
-        await self._recovered.note(Head.parse(head, self._config.network) for head in signed)
+        states = (state for name, state in found.newest if name.prefix in used)
+        await self._recovered.note(head for state in states for head in state.parse_heads())
 
     async def _follow(
         self, connection: TargetConnection, found: StateListing, earlier: Listing | None, listing: Listing
@@ -268,7 +267,7 @@ class TargetLocations(Component):
 
     def _summarize(self, states: Sequence[AuthenticState], fault: Condition | None = None) -> Listing:
         newest = dict[bytes, int]()
-        for head in (Head.parse(signed, self._config.network) for one in states for signed in one.state.heads):
+        for head in (head for one in states for head in one.state.parse_heads()):
             newest[head.device] = max(head.sequence, newest.get(head.device, 0))
         return Listing(
             tuple(sorted(str(one.name) for one in states)),

@@ -19,6 +19,7 @@ from capsa.core.messages import Sync
 from capsa.errors import HomeError, IntegrityError, NoSpaceError, NotFoundError
 from capsa.node.context import Component, NodeContext
 from capsa.node.peer_stack import PeerStack
+from capsa.node.state.network_change import read_former_values
 from capsa.node.state.tables import State
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.recovery import TargetRecovery
@@ -70,6 +71,7 @@ class OtherStoreRecovery(Component):
         async with open_other_store(
             borrowed.disk,
             bucket,
+            network=self._config.network,
             owner=owner,
             node=self._config.node,
             workers=self._workers,
@@ -99,18 +101,23 @@ class OtherStoreRecovery(Component):
         try:
             with closing(State.open(borrowed.disk)) as state:
                 statements, records, heads = state.known()
-                known = NetworkState((*borrowed.statements, *statements), tuple(records), tuple(heads))
+                # If that node has left this network, these values are all that it still knows of it.
+                former = read_former_values(state)
+                known = NetworkState((*borrowed.statements, *statements, *former), tuple(records), (*heads, *former))
                 return known, state.old_heads.of(self._config.owner)
         except HomeError as error:
             message = error.message.replace("This data directory", "That data directory")
             raise HomeError(message, "Recover from another store, or from a member.") from None
 
     def _valid(self, blobs: Iterable[bytes]) -> tuple[bytes, ...]:
-        """Return the signed gossip values that verify, because one damaged value would get the whole batch rejected."""
+        """Return the gossip values that verify, because one damaged value would get the whole batch rejected.
+
+        Heads are left out, since they must follow the data to which they refer.
+        """
         valid = list[bytes]()
         for blob in blobs:
             with suppress(IntegrityError):
-                valid += [blob] if check_value(blob, self._config.network) else []
+                valid += [] if isinstance(check_value(blob, self._config.network), Head | None) else [blob]
         return tuple(valid)
 
     def _own_heads(self, blobs: Iterable[bytes]) -> list[Head]:

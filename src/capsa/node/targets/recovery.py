@@ -179,9 +179,10 @@ class TargetRecovery(Component):
     ) -> list[Head]:
         """Import one computer's newest backup from a target, and return its catalog heads.
 
-        The heads are imported only after all the data that they refer to.
+        The heads are imported only after all the data that they refer to. A backup from a former network is skipped,
+        because the owner has brought its data into this network.
         """
-        if states.newest is None:
+        if states.newest is None or states.newest.state.network != self._config.network:
             return []
         name, state = states.newest
         await self._take_releases(state.releases)
@@ -199,7 +200,7 @@ class TargetRecovery(Component):
         progress.unasked.update(state.unasked)
         if state.incomplete and (complete := await states.last_complete()):
             progress.complete_as_of = min(progress.complete_as_of or complete.name.time, complete.name.time)
-        return [Head.parse(signed, self._config.network) for signed in state.heads]
+        return state.parse_heads()
 
     async def _find_lost_or_unreadable(self, unreadable: Set[BlockId], blocks: Sequence[BlockId]) -> list[BlockId]:
         lost = set(await self._storage.tier.missing(blocks))
@@ -213,7 +214,7 @@ class TargetRecovery(Component):
         """
         if states.newest is None or states.rejected_newer:
             return
-        heads = [Head.parse(signed, self._config.network) for signed in states.newest.state.heads]
+        heads = states.newest.state.parse_heads()
         if all(head.sequence <= self._members.floor(head.device) for head in heads):
             await self._take_releases(await self.find_releases(store, self._segments))
 
@@ -258,7 +259,7 @@ class TargetRecovery(Component):
                 self._state.old_heads.add_past(head, time, network)
 
         async for name, state in states.oldest_first():
-            heads = [Head.parse(signed, network) for signed in state.heads]
+            heads = state.parse_heads() if state.network == network else []
             # A computer whose clock is behind must not move a head that is known already into the past.
             known = [head for head in heads if head.sequence <= self._members.floor(head.device)]
             times = {head: max(name.time, head.created) if head in known else name.time for head in heads}

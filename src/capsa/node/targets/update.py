@@ -24,6 +24,7 @@ from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.control.targets import Condition, DeviceMark
 from capsa.core.copies.locations import ClaimSpan
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, Buffer, ClaimId, NodeId
+from capsa.core.members.former import was_brought_along
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
 from capsa.core.signatures import encode_signed
 from capsa.core.targets.deletion import reserve_size
@@ -96,6 +97,8 @@ class _CopiedParts(Struct):
     """The digests of the block lists (claim parts) that other computers' backups on the same target have in full."""
     lacks_carried: bool = False
     """Whether some data of a recovered computer is only on other targets. It is unknown if current files need it."""
+    is_conversion: bool = False
+    """Whether the target's last state is from a former network, so that its releases must be written again."""
     unrecorded: Sequence[ClaimSpan] = ()
     """The claims (pins) of uploads that were still running, and so are not in the catalog that the target gets."""
 
@@ -184,6 +187,7 @@ class TargetUpdater(Component):
         authentic manifest, unless this computer has recorded that it wrote the last one there itself.
         """
         own, listing = short_id(self._config.node), await connection.states(self.own_prefixes(), use_cache=use_cache)
+        await self._check_network(listing)
         usable, recorded = dict(listing.authentic), self._recorded_state(connection)
         usable |= {
             prefix: states
@@ -192,6 +196,28 @@ class TargetUpdater(Component):
         }
         prefix = min(usable.keys() - {own}, default=own)
         return usable.get(prefix) or States(connection.requests, self._registry.key, prefix, ())
+
+    async def _check_network(self, found: StateListing) -> None:
+        """Raise `RefusedError` if a target has a backup from another network whose data this computer may lack.
+
+        A new state would hide that backup, because its records cannot be imported into this network.
+        """
+        former = self._members.roster.former_networks(self._config.owner)
+        for _, state in found.newest:
+            if state.network == self._config.network:
+                continue
+            heads = state.parse_heads()
+            marks = [(head.device, head.sequence) for head in heads]
+            if not was_brought_along(former, state.network, marks) or await self._members.chain.any_unknown(heads):
+                raise RefusedError(
+                    "The target has a backup that you made in another network, and that this computer may lack.",
+                    advise(
+                        "To read it, run `capsa recover --home DIR --from DISK` with a new DIR. To back up this "
+                        "computer to that disk, remove the target, make a new folder on the disk, and add that folder.",
+                        web="To back up this computer to that disk, remove it under Backups, make a new folder on the "
+                        "disk, and add that folder.",
+                    ),
+                )
 
     def _recorded_state(self, connection: TargetConnection) -> StateName | None:
         return parse_state_name(self._registry.get(connection.id).state)
@@ -236,6 +262,7 @@ class TargetUpdater(Component):
         )
         upkeep |= not 0 <= now - record.upkeep < UPKEEP_SECONDS
         found = await connection.states()
+        await self._check_network(found)
         may_be_explained = record.is_damaged and bool(await self._locations.parts_with_gaps(connection.id))
         await self._locations.follow_states(connection, found)
         progress.found_fault = progress.found_fault or self._registry.get(connection.id).fault
@@ -246,7 +273,7 @@ class TargetUpdater(Component):
             is_known = newest is not None and (str(name), newest.digest) == (record.state, record.state_digest)
             # An unknown state is imported first. It may be newer than this computer's data, as after restoring a disk
             # image.
-            if newest and not is_known:
+            if newest and not is_known and newest.network == self._config.network:
                 await self._recovery.take_in(connection, store, states, Progress())
                 # A full target gets no new state, so without this note it would seem to be ahead for ever.
                 if str(name) not in record.taken:
@@ -373,7 +400,7 @@ class TargetUpdater(Component):
             return
         for prefix, states in (await connection.states(others)).authentic.items():
             taken = self._registry.get(connection.id).taken
-            if states.newest is None:
+            if states.newest is None or states.newest.state.network != self._config.network:
                 continue
             is_new = str(states.newest.name) not in taken
             if not (is_new or await self._recovery.missed(connection, prefix)):
@@ -392,8 +419,7 @@ class TargetUpdater(Component):
         carried = self._recovered.carried()
         known = {head.device: head.sequence for head, _ in self._members.own_newest() if head.device in carried}
         for prefix, states in found.authentic.items() if known else ():
-            signed = states.newest.state.heads if states.newest and prefix != used else ()
-            heads = [Head.parse(one, self._config.network) for one in signed]
+            heads = states.newest.state.parse_heads() if states.newest and prefix != used else []
             if not any(head.device in known for head in heads):
                 continue
             is_ahead = any(head.sequence > known.get(head.device, head.sequence) for head in heads)
@@ -475,8 +501,9 @@ class TargetUpdater(Component):
         If `is_trusted` is false, no claim part is assumed to be complete, so that all blocks are looked up.
         """
         copy, owner = _CopiedParts(), self._config.owner
-        if last is not None and is_trusted:
-            devices = {Head.parse(signed, self._config.network).device for signed in last.heads}
+        copy.is_conversion = last is not None and last.network != self._config.network
+        if last is not None and is_trusted and not copy.is_conversion:
+            devices = {head.device for head in last.parse_heads()}
             # The last state is not reused if it includes a recovered computer that is in use again.
             if devices <= {head.device for head in self.heads()}:
                 copy.whole = set(last.parts).difference(last.with_gaps).intersection(await store.parts(owner))
@@ -579,8 +606,8 @@ class TargetUpdater(Component):
             await self._segments.released_in(digest),
         )
         blocks |= {block: item.claim for item in part.items if item.claim in still_listed for block in item.ids}
-        is_partial = len(blocks) < len(part.sizes)
-        releases = await self._segments.releases(part.owner, released, LIST_MAX) if is_partial else ()
+        needs_releases = len(blocks) < len(part.sizes) or copy.is_conversion
+        releases = await self._segments.releases(part.owner, released, LIST_MAX) if needs_releases else ()
         return _PartToCopy(part, blocks, self._without(releases, still_listed))
 
     async def copy_part(
@@ -707,6 +734,7 @@ class TargetUpdater(Component):
         self, connection: TargetConnection, store: TargetStore, state: TargetState, name: StateName
     ) -> None:
         await store.hold()
+        await connection.convert_descriptor()
         sealed = seal_state(state, self._registry.key, name, self._entropy.take(NONCE_SIZE))
         await connection.requests.publish(str(name), [sealed])
 

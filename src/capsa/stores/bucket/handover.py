@@ -7,9 +7,8 @@ from contextlib import closing, suppress
 from typing import Final
 
 from capsa.core.batches import batched
-from capsa.core.claims import ClaimPart, ReleaseNote
-from capsa.core.ids import BlockId, ClaimId, NetworkId, NodeId, OwnerId
-from capsa.core.signatures import decode_signed
+from capsa.core.claims import ClaimPart, ReleaseNote, parse_stored_part
+from capsa.core.ids import BlockId, ClaimId, NodeId, OwnerId
 from capsa.core.store.segments import SEGMENT_HEADER_SIZE, RecordKind, decode_segment_header
 from capsa.errors import FormatError, IntegrityError
 from capsa.stores.commit import Committer, PutBlocks, Request, StoreSigned
@@ -38,7 +37,7 @@ def disk_store_has_files(disk: Disk, owner: OwnerId, node: NodeId) -> bool:
         if reader.index.stats(owner).claims or reader.index.stats(None).size_bytes > _RECOVERED_SIZE_MAX:
             return True
         for signed in map(reader.part, reader.index.parts(owner)):
-            part = ClaimPart.parse(signed, NetworkId(decode_signed(signed).network))
+            part = parse_stored_part(signed)
             if part.home == node and not part.is_of_pages and reader.index.claimed(part.ids):
                 return True
     return False

@@ -10,7 +10,7 @@ blocks, since their owner wants them; a lost release still ends its claims, sinc
 from __future__ import annotations
 
 from array import array
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from itertools import groupby
 from operator import attrgetter
 from typing import Final
@@ -22,12 +22,14 @@ from capsa.core.ids import ClaimId, OwnerId
 from capsa.core.store.segments import RecordKind
 from capsa.stores.tables.blocks import BlockRows
 from capsa.stores.tables.candidates import Candidates
+from capsa.stores.tables.networks import RecordNetworks, is_foreign
 from capsa.stores.tables.queries import Place
 from capsa.stores.tables.totals import RunningTotals
 
 _TABLE_OF_KIND: Final = {RecordKind.CLAIM: "parts", RecordKind.RELEASE: "notes"}
-_UNKNOWN: Final = """
-SELECT count(*) FROM carray(?1) AS asked WHERE NOT EXISTS (SELECT 1 FROM items WHERE owner = ?2 AND claim = asked.value)
+_UNCOUNTED: Final = """
+SELECT count(*) FROM carray(?1) AS asked
+    WHERE NOT EXISTS (SELECT 1 FROM items WHERE owner = ?2 AND claim = asked.value AND released = 0)
     AND NOT EXISTS (SELECT 1 FROM releases WHERE owner = ?2 AND claim = asked.value)
 """
 _PUT_ITEMS: Final = """
@@ -57,6 +59,14 @@ UPDATE items SET released = 0 WHERE owner = ?2 AND released = 1 AND claim IN (SE
     AND NOT EXISTS (SELECT 1 FROM releases WHERE releases.owner = ?2 AND releases.claim = items.claim)
     RETURNING item, claim
 """
+_END_FOREIGN: Final = f"""
+UPDATE items SET released = 1 WHERE released = 0 AND item IN (
+    SELECT items.item FROM parts CROSS JOIN items ON items.item >= parts.item AND items.item < parts.item + parts.items
+    WHERE parts.owner = ?1 AND {is_foreign("parts")})
+    RETURNING item, claim
+"""
+_FORGET_NETWORK: Final = "DELETE FROM foreign_records WHERE digest = (SELECT digest FROM parts WHERE part = ?)"
+_UNRELEASED_AMONG: Final = "SELECT claim FROM items WHERE item >= ? AND item < ? AND released = 0"
 _COVERED: Final = "SELECT DISTINCT number FROM carray(?) AS asked CROSS JOIN cover ON cover.item = asked.value"
 _LOST_AND_SPENT: Final = """
     segment = 0 AND NOT EXISTS (
@@ -79,6 +89,7 @@ class ClaimRows:
         self._totals = totals
         self._candidates = candidates
         self._owners: dict[OwnerId, int] = {}
+        self.networks = RecordNetworks(connection)
 
     def forget(self) -> None:
         """Discard the cached state after a transaction was rolled back."""
@@ -101,7 +112,7 @@ class ClaimRows:
         numbers = self._blocks.numbers(part.ids)
         distinct = array("q", numbers.values())
         new_blocks, new_size = self._uncovered_totals(distinct, owner)
-        new_claims = self._count_unknown([item.claim for item in part.items], owner)
+        new_claims = self._count_uncounted([item.claim for item in part.items], owner)
         first = self._next("item", "items")
         self._db.execute(
             "INSERT INTO parts VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
@@ -116,6 +127,7 @@ class ClaimRows:
                 len(part.items),
             ),
         )
+        self.networks.add(part.digest, part.signed)
         for retain_until, some in groupby(part.items, attrgetter("retain_until")):
             self._db.execute(_PUT_ITEMS, (apsw.carray(tuple([item.claim for item in some])), owner, retain_until))
         cover = [numbers[block] * PART_ITEMS_MAX + at for at, item in enumerate(part.items) for block in item.ids]
@@ -143,6 +155,7 @@ class ClaimRows:
             "INSERT INTO notes VALUES (?, ?, ?, ?, ?, ?)",
             (number, note.digest, owner, place.segment, place.offset, place.length),
         )
+        self.networks.add(note.digest, note.signed)
         self._db.executemany(
             "INSERT OR IGNORE INTO releases VALUES (?, ?, ?)", [(owner, claim, number) for claim in note.claims]
         )
@@ -157,6 +170,13 @@ class ClaimRows:
         released = list(self._db.execute(_RELEASE, (apsw.carray(tuple(claims)), owner)))
         self._candidates.add(item for item, _ in released)
         self._totals.owner(owner).claims -= len({claim for _, claim in released})
+
+    def end_foreign(self, keeper: OwnerId) -> None:
+        """Mark the claims in other networks' claim parts as released, except those of the owner `keeper`."""
+        for (owner,) in list(self._db.execute("SELECT owner FROM owners WHERE id <> ?", (keeper,))):
+            ended = list(self._db.execute(_END_FOREIGN, (owner,)))
+            self._candidates.add(item for item, _ in ended)
+            self._totals.owner(owner).claims -= self._count_uncounted({claim for _, claim in ended}, owner)
 
     def revive(self, owner: OwnerId, claims: Sequence[ClaimId]) -> None:
         """Reactivate the given claims that have no signed release, and take their blocks out of the bin."""
@@ -191,15 +211,16 @@ class ClaimRows:
             among = (first, first + items)
             covered = list(self._db.execute("SELECT DISTINCT number FROM cover WHERE item >= ? AND item < ?", among))
             numbers = array("q", [row[0] for row in covered])
-            claims = list(self._db.execute("SELECT claim FROM items WHERE item >= ? AND item < ?", among))
+            claims = list(self._db.execute(_UNRELEASED_AMONG, among))
             for table in ("cover", "items", "candidates"):
                 self._db.execute(f"DELETE FROM {table} WHERE item >= ? AND item < ?", among)
+            self._db.execute(_FORGET_NETWORK, (part,))
             self._db.execute("DELETE FROM parts WHERE part = ?", (part,))
             blocks, size = self._uncovered_totals(numbers, owner)
             change = self._totals.owner(owner)
             change.blocks -= blocks
             change.size -= size
-            change.claims -= self._count_unknown([row[0] for row in claims], owner)
+            change.claims -= self._count_uncounted([row[0] for row in claims], owner)
             if segment:
                 change.parts_size -= length
                 self._totals.remove_record(Place(segment, offset, length))
@@ -241,9 +262,11 @@ class ClaimRows:
         ((blocks, size),) = list(self._db.execute(_UNCOVERED_TOTALS, (apsw.carray(numbers), owner)))
         return blocks, size
 
-    def _count_unknown(self, claims: Sequence[bytes], owner: int) -> int:
-        """Count the given claims of an owner for which the index has neither a claim part nor a release."""
-        ((count,),) = list(self._db.execute(_UNKNOWN, (apsw.carray(tuple(claims)), owner)))
+    def _count_uncounted(self, claims: Collection[bytes], owner: int) -> int:
+        """Count the given claims of an owner for which the index has neither an unreleased item nor a release."""
+        if not claims:
+            return 0
+        ((count,),) = list(self._db.execute(_UNCOUNTED, (apsw.carray(tuple(claims)), owner)))
         return int(count)
 
     def _owner(self, owner: OwnerId) -> int:

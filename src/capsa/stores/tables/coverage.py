@@ -11,6 +11,7 @@ import apsw
 
 from capsa.core.ids import BlockId, ClaimId, OwnerId
 from capsa.stores.tables.id_map import IdMap
+from capsa.stores.tables.networks import is_foreign
 
 _KEPT: Final = """
 SELECT blocks.id, owners.id, claim FROM carray(?) AS asked CROSS JOIN blocks ON blocks.number = asked.value
@@ -48,9 +49,14 @@ SELECT DISTINCT claim FROM items WHERE owner = (SELECT owner FROM owners WHERE i
         SELECT 1 FROM releases WHERE releases.owner = items.owner AND releases.claim = items.claim)
     ORDER BY claim LIMIT ?3
 """
-_RELEASED: Final = """
-SELECT claim FROM carray(?) AS asked CROSS JOIN releases ON claim = asked.value
-    WHERE owner = (SELECT owner FROM owners WHERE id = ?)
+_RELEASED: Final = f"""
+SELECT claim FROM carray(?) AS asked CROSS JOIN releases ON claim = asked.value CROSS JOIN notes USING (note)
+    WHERE releases.owner = (SELECT owner FROM owners WHERE id = ?) AND NOT {is_foreign("notes")}
+"""
+_ALL_RELEASED: Final = """
+SELECT DISTINCT claim FROM releases WHERE owner = (SELECT owner FROM owners WHERE id = ?1) AND claim > ?2
+    AND EXISTS (SELECT 1 FROM items WHERE items.owner = releases.owner AND items.claim = releases.claim) = ?4
+    ORDER BY claim LIMIT ?3
 """
 
 
@@ -103,9 +109,16 @@ class Coverage:
         return [ClaimId(row[0]) for row in self._db.execute(_OPEN, (owner, after, limit))]
 
     def released(self, owner: OwnerId, claims: Sequence[ClaimId]) -> set[ClaimId]:
-        """Return the given claims of an owner for which a signed release is stored."""
+        """Return the given claims of an owner for which a signed release of the store's network is stored."""
         rows = self._db.execute(_RELEASED, (apsw.carray(tuple(claims)), owner)) if claims else ()
         return {claim for (claim,) in rows}
+
+    def released_claims(self, owner: OwnerId, after: bytes, limit: int, *, has_part: bool) -> list[ClaimId]:
+        """Return up to `limit` claims of an owner that a signed release of any network ends, in order after `after`.
+
+        `has_part` selects either the claims that a claim part in this store lists, or the other claims.
+        """
+        return [ClaimId(row[0]) for row in self._db.execute(_ALL_RELEASED, (owner, after, limit, has_part))]
 
     def ended_claims(self, owner: OwnerId, after: bytes, limit: int) -> list[ClaimId]:
         """Return up to `limit` claims of an owner that were ended without a signed release, in order after `after`."""

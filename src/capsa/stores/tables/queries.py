@@ -16,6 +16,7 @@ from capsa.core.store.segments import RecordKind
 from capsa.stores.base import PENDING_RENEWED_SECONDS, PENDING_SECONDS, StoreStats
 from capsa.stores.tables.coverage import Coverage
 from capsa.stores.tables.id_map import NUMBER_MAX, IdMap, range_of
+from capsa.stores.tables.networks import is_foreign
 from capsa.stores.tables.schema import ID_TIERS, is_covered
 from capsa.stores.tables.sums import SumRows
 
@@ -36,6 +37,10 @@ _KEPT: Final = f"""(
 _RETAINED: Final = """
     EXISTS (SELECT 1 FROM cover CROSS JOIN items USING (item)
             WHERE cover.number = blocks.number AND items.retain_until > 0)
+"""
+_FOREIGN_PART: Final = is_foreign("parts")
+_PARTS_OF_OWNER: Final = """
+SELECT digest FROM parts WHERE segment <> 0 AND owner = (SELECT owner FROM owners WHERE id = ?)
 """
 _BINNED: Final = "EXISTS (SELECT 1 FROM bin WHERE bin.number = blocks.number)"
 # Only released candidates and expired pending blocks are examined. `capsa.stores.tables.candidates` explains why no
@@ -165,9 +170,9 @@ class Queries:
 
     def notes_ending(self, owner: OwnerId, claims: Sequence[ClaimId], limit: int) -> list[bytes]:
         """Return the digests of up to `limit` stored unpin records that end the given claims (pins) of an owner."""
-        sql = """SELECT DISTINCT digest FROM carray(?) AS asked CROSS JOIN releases ON claim = asked.value
+        sql = f"""SELECT DISTINCT digest FROM carray(?) AS asked CROSS JOIN releases ON claim = asked.value
             CROSS JOIN notes USING (note) WHERE releases.owner = (SELECT owner FROM owners WHERE id = ?)
-            AND segment <> 0 LIMIT ?"""
+            AND segment <> 0 AND NOT {is_foreign("notes")} LIMIT ?"""
         return self._column(sql, apsw.carray(tuple(claims)), owner, limit) if claims else []
 
     def missing(self, blocks: Sequence[BlockId]) -> list[BlockId]:
@@ -202,16 +207,23 @@ class Queries:
         If `owner` is None, those of all owners are returned.
         """
         if owner is None:
-            return self._column("SELECT digest FROM parts WHERE segment <> 0 ORDER BY digest")
-        sql = """SELECT digest FROM parts WHERE segment <> 0 AND owner = (SELECT owner FROM owners WHERE id = ?)
-            ORDER BY digest"""
-        return self._column(sql, owner)
+            return self._column(f"SELECT digest FROM parts WHERE segment <> 0 AND NOT {_FOREIGN_PART} ORDER BY digest")
+        return self._column(f"{_PARTS_OF_OWNER} AND NOT {_FOREIGN_PART} ORDER BY digest", owner)
+
+    def foreign_parts(self, owner: OwnerId) -> list[bytes]:
+        """Return the digests of an owner's stored claim parts that belong to other networks than the store's."""
+        return self._column(f"{_PARTS_OF_OWNER} AND {_FOREIGN_PART} ORDER BY digest", owner)
+
+    def records_without_network(self, limit: int) -> list[tuple[bytes, Place]]:
+        """Return the digests and locations of some stored claim parts and releases whose network is not recorded."""
+        sql = """SELECT digest, segment, offset, length FROM {}
+            WHERE segment <> 0 AND digest NOT IN (SELECT digest FROM foreign_records)"""
+        rows = self._db.execute(f"{sql.format('parts')} UNION ALL {sql.format('notes')} LIMIT ?", (limit,))
+        return [(digest, Place(*place)) for digest, *place in rows]
 
     def parts_by_arrival(self, owner: OwnerId) -> list[bytes]:
         """Return the digests of an owner's stored claim parts in the order in which they were indexed."""
-        sql = """SELECT digest FROM parts WHERE segment <> 0 AND owner = (SELECT owner FROM owners WHERE id = ?)
-            ORDER BY item"""
-        return self._column(sql, owner)
+        return self._column(f"{_PARTS_OF_OWNER} AND NOT {_FOREIGN_PART} ORDER BY item", owner)
 
     def released_in(self, digest: bytes) -> list[ClaimId]:
         """Return the claims (pins on blocks) that their owner has ended, within the signed block list `digest`."""
@@ -237,8 +249,9 @@ class Queries:
                 WHERE mine.digest = ?1 AND (cover.item < mine.item OR cover.item >= mine.item + mine.items)
                 AND items.owner = mine.owner AND released = 0 ORDER BY 1"""
             items = [row[0] for row in self._db.execute(sql, (digest, apsw.carray(numbers)))] if numbers else []
-            sql = """SELECT digest, item, item + items FROM parts
-                WHERE owner = (SELECT owner FROM parts WHERE digest = ?) AND item <= ? AND item + items > ?"""
+            sql = f"""SELECT digest, item, item + items FROM parts
+                WHERE owner = (SELECT owner FROM parts WHERE digest = ?) AND item <= ? AND item + items > ?
+                AND NOT {_FOREIGN_PART}"""
             parts = self._db.execute(sql, (digest, items[-1], items[0])) if items else ()
             return [other for other, first, end in parts if bisect_left(items, first) < bisect_left(items, end)]
 
@@ -247,13 +260,14 @@ class Queries:
 
         The result may also include one unrelated claim part of that owner.
         """
-        sql = "SELECT digest FROM parts WHERE owner = (SELECT owner FROM owners WHERE id = ?) LIMIT 1"
+        sql = f"""SELECT digest FROM parts WHERE owner = (SELECT owner FROM owners WHERE id = ?)
+            AND NOT {_FOREIGN_PART} LIMIT 1"""
         any_part = [row[0] for row in self._db.execute(sql, (owner,))]
         return [*any_part, *self.parts_sharing(any_part[0], blocks)] if any_part else []
 
     def lost_parts(self) -> list[bytes]:
         """Return the digests of the claim parts (signed lists of blocks to keep) that are lost or damaged on disk."""
-        return self._column("SELECT digest FROM parts WHERE segment = 0 ORDER BY digest")
+        return self._column(f"SELECT digest FROM parts WHERE segment = 0 AND NOT {_FOREIGN_PART} ORDER BY digest")
 
     def collectable(self, now: float, *, retained: bool, limit: int) -> list[BlockId]:
         """Return up to `limit` blocks outside the bin that no claim or grace period protects at the Unix time `now`.

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby
 from typing import TypeAlias
 
-from capsa.core.claims import ClaimPart, ReleaseNote
+from capsa.core.claims import ClaimPart, ReleaseNote, parse_stored_part
 from capsa.core.ids import ID_SIZE, BlockId, NetworkId
 from capsa.core.signatures import decode_signed
 from capsa.core.store.segments import RecordHeader, RecordKind
@@ -29,7 +29,7 @@ def decode_payload(header: RecordHeader, payload: bytes) -> DecodedPayload:
         case RecordKind.BLOCK:
             return None
         case RecordKind.CLAIM:
-            return ClaimPart.parse(payload, _network_of(payload))
+            return parse_stored_part(payload)
         case RecordKind.RELEASE:
             return ReleaseNote.parse(payload, _network_of(payload))
         case RecordKind.HOLD | RecordKind.DISCARD | RecordKind.BIN:

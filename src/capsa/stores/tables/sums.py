@@ -13,11 +13,13 @@ from msgspec import Struct
 
 from capsa.core.copies.inventories import ADDED_SIZE, sum_of
 from capsa.core.ids import OwnerId
+from capsa.stores.tables.networks import is_foreign
 
 _PARTS_MAX: Final = 64
 _BLOCKS_MAX: Final = 4096
-_BEHIND: Final = """
-SELECT part, digest, id, item, items FROM parts CROSS JOIN owners USING (owner) WHERE part > ? ORDER BY part LIMIT ?
+_BEHIND: Final = f"""
+SELECT part, digest, id, item, items FROM parts CROSS JOIN owners USING (owner)
+    WHERE part > ? AND NOT {is_foreign("parts")} ORDER BY part LIMIT ?
 """
 _ASKED: Final = """
 SELECT part, digest, id, item, items FROM carray(?) AS asked CROSS JOIN parts ON digest = asked.value

@@ -186,6 +186,12 @@ async def create_target(requests: Requests, descriptor: Descriptor) -> None:
         await requests.put(name, [descriptor.encode()])
 
 
+async def replace_descriptor(requests: Requests, descriptor: Descriptor) -> None:
+    """Overwrite a target's descriptor. Its spare copy comes first, so that an interruption leaves the old one valid."""
+    for name in (DESCRIPTOR_COPY, DESCRIPTOR):
+        await requests.put(name, [descriptor.encode()])
+
+
 async def repair_descriptor(requests: Requests, descriptor: Descriptor) -> None:
     """Restore a target's damaged descriptor from its spare copy, or the copy from the descriptor.
 

@@ -13,6 +13,8 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
+from capsa.core.catalog.heads import Head
+from capsa.core.ids import NetworkId
 from capsa.core.targets.deletion import SPARE_STATES, binning_time, outdated_states
 from capsa.core.targets.layout import README_NAME, STATES, StateName, next_state_name, parity_path, parse_state_names
 from capsa.core.targets.state import STATE_SIZE_MAX, TargetState, open_state
@@ -305,6 +307,10 @@ class StateListing(Struct, frozen=True):
     def newest(self) -> list[AuthenticState]:
         """Return the newest authentic state file of each computer, which records its last update of the target."""
         return [states.newest for states in self.authentic.values() if states.newest]
+
+    def heads_in(self, network: NetworkId) -> list[Head]:
+        """Return the catalog heads of the newest states, except of those that were written in another network."""
+        return [head for _, state in self.newest if state.network == network for head in state.parse_heads()]
 
     @property
     def rejected_newer(self) -> list[StateName]:

@@ -150,10 +150,7 @@ def test_a_status_names_who_floods_this_node_and_what_to_do() -> None:
     told = replace(FINE, slowed=(SlowedOwner(NODE, "Ben\n", ("requests",)), SlowedOwner(NODE, "", ("heads",))))
     [line] = [line for line in lines_of(told, CARED, LOCKED, 200) if "slowed " in line]
     names = "Ben\\x0a, aaaqeayeauda"
-    assert (
-        line
-        == f"  slowed     {names}: rate-limited for sending too many requests; 'capsa revoke NAME' ends a membership"
-    )
+    assert line == f"  slowed     {names}: rate-limited for sending too many requests; see 'capsa doctor'"
 
 
 def test_the_health_status_comes_first_and_then_what_to_do() -> None:

@@ -377,8 +377,9 @@ def check_floods(slowed: Sequence[str]) -> list[Finding]:
             Level.WARNING,
             f"This computer is rate-limiting members who send too many requests: {listed(slowed)}.",
             advise(
-                "Ask them what their computers are doing. If it is deliberate, `capsa revoke NAME` ends their "
-                "membership, and `capsa evict NAME` stops storing their data here."
+                "Ask them what their computers are doing. If it is deliberate, `capsa evict NAME` stops storing "
+                "their data here, and their inviter or the network's leader can end their membership with "
+                "`capsa revoke NAME`."
             ),
         )
     ]

@@ -1,5 +1,10 @@
 """`capsa join`: join a network, either as a new member with an invite, or as another computer of yours with a kit.
 
+If the data directory exists already, `join` asks whether its owner is to [move into the invite's
+network](membership.md#changing-networks), with the same 24 words and all backups; a script gives `--yes`. A member must
+answer; otherwise the exit status is 6, and nothing changes. A running node restarts. If the network cannot give the
+owner's number of copies, `join` offers a number that it can give, and `--yes` accepts that number.
+
 If a member already has the name that you chose, `join` asks whether you are that member before it uses the invite,
 because a second computer of the same person needs `--kit` instead. Without a terminal, `join` prints a warning and
 joins.
@@ -13,19 +18,21 @@ With `--again`, `join` uses the existing data directory and its keys, for [a mem
 out](recovery.md#if-a-member-is-locked-out). It exits with status 6 unless the inviter's node then accepts the computer.
 It cannot undo the revocation of a computer, or a revocation by the leader.
 
-JSON: the same fields as `init`; with `--kit`, `owner, network, node, files, answered, warnings[], access_keys[]`;
-with `--again`, only `admitted`
+JSON: the same fields as `init`; for an existing data directory, `owner, network, node, admitted, copies, targets[]`;
+with `--kit`, `owner, network, node, files, answered, warnings[], access_keys[]`; with `--again`, only `admitted`
 """
 
 from __future__ import annotations
 
 from argparse import ArgumentParser, Namespace
 from contextlib import closing
+from pathlib import Path
 from typing import Final
 
 from capsa.advice import advise
 from capsa.api.home.addresses import explain_unusable
 from capsa.api.home.create import join_network, read_invite
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.recovery_phrase import wordlist
 from capsa.api.members.guest import direct_addresses
 from capsa.api.members.invite_preview import is_name_taken
@@ -37,11 +44,13 @@ from capsa.core.members.cards import Invite
 from capsa.core.members.statements import check_name
 from capsa.core.text.armour import SCHEME_INVITE, has_card, has_scheme
 from capsa.errors import NotFoundError, RefusedError, UsageError
-from capsa.frontends.cli.commands.init import new_home_root, show_new_home
+from capsa.frontends.cli.commands.init import show_new_home
 from capsa.frontends.cli.commands.recover import Recovery, prepare_recovery, read_kit, recovered_as_json, show_recovered
+from capsa.frontends.cli.homes import home_root
 from capsa.frontends.cli.inputs import STDIN, read_pasted, read_text
 from capsa.frontends.cli.keys.passphrases import new_passphrase
 from capsa.frontends.cli.keys.prompts import ask_whether, can_prompt, read_or_paste
+from capsa.frontends.cli.network_change.joining import check_can_ask, join_with_backups
 from capsa.frontends.cli.options import add_passphrase_options, expanded
 from capsa.frontends.cli.output import Screen
 from capsa.frontends.cli.runner import run
@@ -50,12 +59,15 @@ from capsa.frontends.cli.start import connect_command
 EXPLANATION: Final = (
     "With an invite, you get your own encryption keys, so no other member can read your files. If no member is "
     "reachable now, run 'capsa up', and the node completes the join automatically.\n\n"
+    "If you make backups already, and are the only member of your network, you join with them: your 24 words, "
+    "snapshots, schedules and targets stay as they are.\n\n"
     "With --kit, this computer gets the keys of the kit's owner, and shares all files with that owner's other "
     "computers. This adds a host to a storage cluster."
 )
 EXAMPLES: Final = (
     ("capsa join --name Ben --invite-file invite.txt", "join with the invite in a file"),
     ("capsa join --name Ben", "ask for the invite, which keeps it out of the shell's history"),
+    ("capsa join --invite-file invite.txt --yes", "join with the backups that you have, without being asked"),
     ("capsa join --kit kit.txt --name store2", "add this computer to your own, with the kit from 'capsa kit'"),
     ("capsa join --again invite.txt", "if members refuse this computer: become a member again, and keep its data"),
 )
@@ -79,24 +91,34 @@ def add_options(parser: ArgumentParser) -> None:
         "--name", default="", metavar="NAME", help="your name (default: user name), or with --kit this computer's name"
     )
     who.add_argument("--again", action="store_true", help="join the same network again, with your keys and data")
+    parser.add_argument("--yes", "-y", action="store_true", help="move existing backups along without asking")
     add_passphrase_options(parser, making=True)
 
 
 def main(options: Namespace, screen: Screen) -> None:
-    """Create a data directory and join a network, or with `--again` rejoin with the existing keys."""
+    """Join a network, as a new member or with the keys and the backups of an existing data directory."""
     if options.kit is not None:
         run(_add_computer(_prepare_with_kit(options, screen), screen, has_kit_file=options.kit != STDIN))
         return
     if options.again:
         run(_join_again(options, _invite_text(options), screen))
         return
-    root = new_home_root(options)
+    root = home_root(options)
+    if has_backups := DataDirectory.exists(root):
+        check_can_ask(root, options)
     text = _invite_text(options)
     if not has_scheme(SCHEME_INVITE, text) and wordlist().count(text) >= PHRASE_WORDS and has_card(text):
         raise UsageError("This is a recovery kit, not an invite.", "To add a computer of its owner, use --kit FILE.")
     invite = read_invite(text)
     # The name is checked first, so that the user does not type a passphrase in vain.
     name = check_name(options.name)
+    if has_backups:
+        run(join_with_backups(invite, name, options, screen))
+    else:
+        _join_as_new_member(root, invite, name, options, screen)
+
+
+def _join_as_new_member(root: Path, invite: Invite, name: str, options: Namespace, screen: Screen) -> None:
     run(_check_is_new(invite, name, screen))
     home = run(join_network(root, invite, name=name, passphrase=new_passphrase(options, screen)))
     show_new_home(home, screen, admitted=home.admitted)

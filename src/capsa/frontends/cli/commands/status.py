@@ -233,9 +233,7 @@ def _throttled_members(members: Sequence[SlowedMember]) -> str:
     """Name the members whom this node rate-limits for sending too many requests; empty if there are none."""
     shown = [show_name(one.name, one.owner) for one in members[:_NODES_SHOWN]]
     names = f"{', '.join(shown)}{and_more(len(members) - len(shown))}"
-    return (
-        f"{names}: rate-limited for sending too many requests; 'capsa revoke NAME' ends a membership" if members else ""
-    )
+    return f"{names}: rate-limited for sending too many requests; see 'capsa doctor'" if members else ""
 
 
 def _repair(work: RepairWork) -> str:

@@ -1,0 +1,95 @@
+"""The dialogue of `capsa join` in a data directory that exists already: join a friend, and keep all backups."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+from pathlib import Path
+
+from capsa.advice import advise
+from capsa.api.home.connection import CommandContext
+from capsa.api.members.choices import ask_copy_policy, set_copies
+from capsa.api.network_change.joining import admission_by, check_can_join, find_feasible_copies
+from capsa.core.ids import format_id
+from capsa.core.members.cards import Invite
+from capsa.core.text.quantities import count_of
+from capsa.errors import RefusedError
+from capsa.frontends.cli.keys.prompts import ask_whether, can_prompt, confirm
+from capsa.frontends.cli.losses import paragraphs
+from capsa.frontends.cli.network_change.move import NO_WAY_BACK, WHAT_STAYS, Move
+from capsa.frontends.cli.output import Screen, safe_line
+from capsa.frontends.cli.start import connect_command
+
+
+def check_can_ask(root: Path, options: Namespace) -> None:
+    """Raise `RefusedError` if nobody can consent to the change of networks. Call this before reading the invite."""
+    if not (options.yes or can_prompt()):
+        raise _unasked_error(root)
+
+
+async def join_with_backups(invite: Invite, name: str, options: Namespace, screen: Screen) -> None:
+    """Move the owner of the data directory into an invite's network. Without `name`, the owner keeps its name."""
+    async with connect_command(options, keys=True) as connection:
+        await check_can_join(connection, invite)
+        if not options.yes:
+            await _ask_consent(connection, invite)
+        move = await Move.prepare(connection, options, screen)
+    await move.carry_out(admission_by(invite, move.keys, name))
+    screen.say(safe_line(f"You are a member of {_network_of(invite)}, and have kept all your backups."))
+    async with move.reconnect() as connection:
+        copies = await _offer_copies(connection, screen, is_agreed=options.yes)
+        fields = await move.finish(connection)
+        home, is_serving = connection.home, connection.facts.serving
+    screen.document(
+        {"owner": format_id(home.owner), "node": format_id(home.node), "admitted": True, "copies": copies, **fields}
+    )
+    start = "The node sends" if is_serving else "Start the node with `capsa up`. It sends"
+    screen.say(advise(start + " your backups to the members, and `capsa wait` waits for that.").text)
+
+
+async def _ask_consent(connection: CommandContext, invite: Invite) -> None:
+    sentences = [
+        f"This computer has a data directory already. {WHAT_STAYS} The members of {_network_of(invite)} then store "
+        "encrypted copies of your backups, and this computer stores theirs.",
+        NO_WAY_BACK,
+        *["The node restarts, which interrupts a running backup."] * connection.facts.serving,
+        "Join with your backups?",
+    ]
+    await confirm(
+        paragraphs(map(safe_line, sentences)),
+        connection.workers,
+        unasked=_unasked_error(connection.home.root),
+        declined=RefusedError(
+            "Nothing has changed, and the invite is still unused.",
+            "To join as a new member without these backups, choose another folder with --home.",
+        ),
+    )
+
+
+async def _offer_copies(connection: CommandContext, screen: Screen, *, is_agreed: bool) -> int:
+    """Offer a number of copies that the network can give, if the owner's is another one. Return the number in force."""
+    if (policy := await find_feasible_copies(connection)) is None:
+        return (await ask_copy_policy(connection)).copies
+    computers = count_of(policy.suggested, "other computer")
+    question = (
+        f"Your files are to be on {count_of(policy.copies, 'other computer')}, and "
+        f"{count_of(policy.holders, 'offers', 'offer')} space. Keep them on {computers} instead? [Y/n]"
+    )
+    if is_agreed or await ask_whether(f"{paragraphs([question])} ", connection.workers, instead="", default=True):
+        await set_copies(connection, policy.suggested)
+        screen.say(
+            advise("Your files are to be on {computers}. `capsa copies N` changes that.", computers=computers).text
+        )
+        return policy.suggested
+    return policy.copies
+
+
+def _network_of(invite: Invite) -> str:
+    founder = invite.card.founding.name
+    return f"{founder}'s network" if founder else "the inviter's network"
+
+
+def _unasked_error(root: Path) -> RefusedError:
+    return RefusedError(
+        f"There is already a data directory in {root}, and no terminal to ask whether it is to change networks.",
+        "Give --yes to join with its backups. To join as a new member, choose another folder with --home.",
+    )

@@ -1,0 +1,270 @@
+"""`capsa join` in a data directory that has backups: everything comes along, or nothing changes."""
+
+from __future__ import annotations
+
+import json
+import random
+import shutil
+
+import pytest
+
+import capsa
+from capsa.errors import CapsaError
+from tests.frontends.cli.commands.people import people
+from tests.frontends.cli.commands.target_owner import days, files_of, objects_of
+from tests.frontends.cli.terminals import AtTerminal
+
+__all__ = ["days", "people"]
+pytestmark = pytest.mark.full
+
+
+@pytest.fixture
+def ben(people):
+    return people("Ben").init("--copies", "1").up()
+
+
+@pytest.fixture
+def ann(people):
+    ann = people("Ann").init("--copies", "1")
+    ann.back_up("--to", ann.usb)
+    ann.back_up()
+    return ann
+
+
+@pytest.mark.safety
+def test_backups_from_before_the_join_restore_from_the_friend_and_from_the_disk(ann, ben):
+    blocks = {path: path.read_bytes() for path in objects_of(ann.usb)[:2]}
+
+    joined = ann.join(ben).last
+
+    assert (ann.network, joined["admitted"], joined["copies"]) == (ben.network, True, 1)
+    assert [update["state"] for update in joined["targets"]] == ["current"]
+    assert {path: path.read_bytes() for path in blocks} == blocks
+    ann.back_up()
+    ann.up().wait_for_copies()
+    ann.check_is_green()
+    ann.lose_computer()
+    ann.recover_from(ben)
+    ann.check_backups()
+    ann.lose_computer()
+    ben.stop()
+    ann.recover("--from", ann.usb)
+    assert ann.network == ben.network
+    ann.check_backups()
+
+
+@pytest.mark.safety
+def test_disk_that_stayed_in_a_drawer_restores_and_is_brought_up_to_date(ann, ben):
+    before, plug_in = list(ann.backups), ann.unplug(ann.usb)
+    assert [update["state"] for update in ann.join(ben).last["targets"]] == ["absent"]
+    ann.back_up(code=None)
+    plug_in()
+    kept = ann.home.rename(ann.folder / "kept")
+
+    ann.recover("--from", ann.usb)
+    ann.check_backups(before)
+
+    ann.lose_computer()
+    kept.rename(ann.home)
+    assert ann("target", "sync").last["update"]["state"] == "current"
+    ann.lose_computer()
+    ann.recover("--from", ann.usb)
+    ann.check_backups()
+
+
+@pytest.mark.safety
+def test_computer_recovered_from_an_old_disk_does_not_overwrite_a_disk_of_the_new_network(ann, ben):
+    ann("target", "add", second := ann.new_disk("second"))
+    plug_in = ann.unplug(second)
+    ann.join(ben)
+    ann.back_up()
+    plug_in()
+    ann.lose_computer()
+    ann.recover("--from", second)
+    before = files_of(ann.usb)
+
+    outcome = ann("target", "add", ann.usb, code=None)
+
+    assert outcome.code
+    assert "another network" in outcome.stderr
+    assert files_of(ann.usb) == before
+
+
+def test_computer_recovered_from_the_friend_updates_the_disk_from_the_drawer(ann, ben):
+    plug_in = ann.unplug(ann.usb)
+    ann.join(ben)
+    ann.back_up(code=None)
+    ann.up().wait_for_copies()
+    ann.lose_computer()
+    ann.recover_from(ben, "--replaces", "Ann")
+    plug_in()
+
+    ann("target", "add", ann.usb)
+
+    ann.lose_computer()
+    ben.stop()
+    ann.recover("--from", ann.usb)
+    ann.check_backups()
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize("fate", ["replaced", "revoked"])
+def test_somebody_who_once_lost_a_computer_joins_with_its_backups(ann, ben, fate):
+    lost = ann("status").last["node"]
+    ann.lose_computer()
+    ann.recover("--from", ann.usb, "--replaces", lost if fate == "replaced" else "")
+    ann.back_up("--adopt")
+    if fate == "revoked":
+        assert "capsa revoke NAME" in ann.refused("join", "--yes", stdin=ben.invite())
+        ann("revoke", lost, "--yes")
+
+    ann.join(ben)
+
+    ann.up().wait_for_copies()
+    ann.lose_computer()
+    shutil.rmtree(ann.usb)
+    ann.recover_from(ben)
+    ann.check_backups()
+
+
+@pytest.mark.safety
+def test_backups_without_a_local_copy_reach_the_friend_from_the_disk(people, ben):
+    ann = people("Ann").init("--copies", "1")
+    ann.back_up("--to", ann.usb, "--local-copy", "no")
+    ann.back_up()
+
+    ann.join(ben)
+
+    ann.up().wait_for_copies()
+    ann.lose_computer()
+    shutil.rmtree(ann.usb)
+    ann.recover_from(ben)
+    ann.check_backups()
+
+
+def test_schedules_caps_retention_and_the_bin_come_along(ann, ben):
+    ann.back_up("--daily", "03:00", "--retain", "90d")
+    cap = ann("share", "docs/films/1").last["cap"]
+    ann("put", "-", "--as", "letter", stdin="Dear Ben", code=None)
+    ann("rm", "letter")
+    schedules, snapshots = ann("backup", "--list").documents, ann("snapshots").documents
+    retained = ann("info", "docs/note").last["retain_until"]
+    assert retained
+
+    ann.join(ben)
+
+    assert ann("backup", "--list").documents == schedules
+    assert ann("snapshots").documents == snapshots
+    assert ann("info", "docs/note").last["retain_until"] == retained
+    ann("bin", "restore", "letter")
+    ann("get", "letter", "-o", ann.folder / "letter")
+    assert (ann.folder / "letter").read_text() == "Dear Ben"
+    ann.up().wait_for_copies()
+    ben("get", "-", "-o", ben.folder / "film", stdin=cap)
+    assert (ben.folder / "film").read_text() == (ann.docs / "films/1").read_text()
+
+
+def test_space_of_a_snapshot_from_before_the_join_is_freed_here_and_on_the_disk(ann, ben, days):
+    def size_of(folder):
+        return sum(path.stat().st_size for path in folder.rglob("*") if path.parent.name == "segments")
+
+    (ann.docs / "large").write_bytes(random.Random(1).randbytes(5_000_000))
+    ann("backup", ann.docs)
+    (ann.docs / "large").unlink()
+    ann("backup", ann.docs)
+    ann.join(ben)
+    assert size_of(ann.usb) > 5_000_000
+
+    ann("free", "deleted", ann.docs, "--target", "usb", "--yes")
+    ann("bin", "empty", "--yes")
+
+    assert size_of(ann.usb) < 2_000_000
+    assert ann("status").last["bytes"] < 2_000_000
+
+
+@pytest.mark.parametrize(("before", "friends"), [("2", "2"), ("0", "1"), ("0", "0"), ("1", "3")])
+def test_number_of_copies_becomes_one_that_the_network_can_give(people, before, friends):
+    ann, ben = people("Ann").init("--copies", before), people("Ben").init("--copies", friends).up()
+    ann.back_up("--to", ann.usb)
+
+    assert ann.join(ben).last["copies"] == 1
+
+    ann.back_up()
+    ann.up().wait_for_copies()
+    ann.lose_computer()
+    ann.recover_from(ben)
+    ann.check_backups()
+
+
+def test_running_node_is_restarted_in_the_new_network_and_a_program_from_before_is_refused(ann, ben):
+    ann.up()
+    with capsa.Client(ann.home) as program:
+        ann.join(ben)
+
+        assert ann("status").last["running"]
+        ann.wait_for_copies()
+        with pytest.raises(CapsaError, match="another network"):
+            program.write("late", b"signed for the former network")
+    ann.check_backups()
+
+
+def test_terminal_asks_before_joining_and_offers_copies(people, ben):
+    ann = people("Ann").init("--copies", "2")
+    ann.back_up("--to", ann.usb)
+    (invite := ann.folder / "invite").write_text(ben.invite())
+
+    with AtTerminal(ann.home, "join", str(invite)) as terminal:
+        terminal.expect("Join with your backups? [y/N]")
+        terminal.type("")
+        assert terminal.end() == 7
+    assert ann.network != ben.network
+
+    with AtTerminal(ann.home, "join", str(invite)) as terminal:
+        terminal.expect("Join with your backups? [y/N]")
+        terminal.type("y")
+        terminal.expect("[Y/n]")
+        terminal.type("")
+        terminal.expect("new recovery kit")
+        assert terminal.end() == 0
+    assert (ann.network, ann("copies").last["copies"]) == (ben.network, 1)
+
+
+@pytest.mark.safety
+def test_spent_invite_or_absent_inviter_changes_nothing(ann, ben, people):
+    spent, unused, disk = ben.invite(), ben.invite(), files_of(ann.usb)
+    people("Cleo")("join", stdin=spent)
+
+    assert "--yes" in ann.refused("join", stdin=unused)
+    assert "used before" in ann.refused("join", "--yes", stdin=spent)
+    ben.stop()
+    ann.refused("join", "--yes", stdin=unused, code=6)
+
+    assert json.loads((ann.home / "home.json").read_text())["format"] == 1
+    assert files_of(ann.usb) == disk
+    ann.check_backups()
+
+
+def test_member_of_a_network_with_others_is_told_what_to_do_instead(ann, ben, people):
+    cleo = people("Cleo").join_as_new_member(ben)
+
+    assert "capsa leave --alone" in cleo.refused("join", "--yes", stdin=ann.up().invite())
+    assert "capsa join --again" in cleo.refused("join", "--yes", stdin=ben.invite())
+
+
+def test_owner_with_a_second_computer_is_refused(ann, ben, people):
+    laptop = people("Laptop")
+    laptop.words = ann.words
+    laptop.recover_from(ann.up(), "--name", "laptop")
+
+    assert "another computer in this one: laptop" in ann.refused("join", "--yes", stdin=ben.invite())
+
+
+@pytest.mark.safety
+def test_backups_of_a_computer_that_shares_only_the_disk_are_not_left_behind(ann, ben, people):
+    laptop = people("Laptop")
+    laptop.words = ann.words
+    laptop.recover("--from", ann.usb, "--name", "laptop")
+    laptop("backup", ann.docs, "--as", "work")
+    ann("target", "sync")
+
+    assert "another computer" in ann.refused("join", "--yes", stdin=ben.invite())

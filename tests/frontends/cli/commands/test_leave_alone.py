@@ -1,0 +1,184 @@
+"""`capsa leave --alone`: a member goes on with its own disks, and loses nothing without consent."""
+
+from __future__ import annotations
+
+import pytest
+
+from capsa.frontends.cli.exits import Exit
+from tests.frontends.cli.commands.people import people
+from tests.frontends.cli.commands.target_owner import days
+from tests.frontends.cli.terminals import AtTerminal
+from tests.releases.capsas import until
+
+__all__ = ["days", "people"]
+pytestmark = pytest.mark.full
+
+
+@pytest.fixture
+def ann(people):
+    return people("Ann").init("--copies", "1").up()
+
+
+@pytest.fixture
+def ben(people, ann):
+    ben = people("Ben").join_as_new_member(ann)
+    ben.back_up("--to", ben.usb)
+    return ben
+
+
+def check_goes_on_alone(person):
+    assert len(person("members").last["members"]) == 1
+    person.back_up()
+    person.check_is_green()
+    person.lose_computer()
+    person.recover("--from", person.usb)
+    person.check_backups()
+
+
+def let_hold(holder, owner):
+    """Have `holder` store a backup of `owner`, whose other copy is on its own computer."""
+    holder.up()
+    until(lambda: owner("copies").last["reachable"], "the holder to be known")
+    owner.back_up()
+    holder.stop()
+
+
+@pytest.mark.safety
+def test_member_whose_founder_is_gone_is_offered_to_go_on_alone_and_gets_a_green_status(ann, ben, days):
+    ann.stop()
+    days(10)
+    assert "leave --alone" not in ben("status").last["files"]["advice"]
+    days(390)
+    ben.back_up(code=Exit.FEWER_COPIES)
+    advice = ben("status").last["files"]["advice"]
+    assert "capsa leave --alone" in advice
+    assert "revoke" not in advice
+
+    left = ben("leave", "--alone", "--yes").last
+
+    assert (left["left"], left["told"], left["held"], left["loss"]["safe"]) == (True, 0, [], True)
+    check_goes_on_alone(ben)
+
+
+def test_members_learn_that_the_computer_has_left_and_cannot_be_joined_again(ann, ben):
+    assert ben("leave", "--alone", "--yes").last["told"] == 1
+
+    assert [node["name"] for node in ann("peers").last["nodes"]] == ["Ann"]
+    assert "You have left this network" in ben.refused("join", "--yes", stdin=ann.invite())
+    assert "only member" in ben.refused("leave", "--alone", "--yes")
+    check_goes_on_alone(ben)
+
+
+def test_former_friends_find_together_again_in_the_other_ones_network(ann, ben):
+    ann.back_up("--to", ann.usb, code=None)
+    ben("leave", "--alone", "--yes")
+
+    ann("leave", "--alone", "--yes", "--now")
+    ann.join(ben.up())
+
+    ann.wait_for_copies()
+    ann.lose_computer()
+    ann.recover_from(ben)
+    ann.check_backups()
+
+
+@pytest.mark.parametrize("how", ["left", "was revoked"])
+def test_somebody_who_is_no_member_any_more_goes_on_alone(ann, ben, how):
+    if how == "left":
+        assert "Leaving ends this computer's backups to usb" in ben.up()("leave", "--yes").stderr
+    else:
+        ann("revoke", "Ben", "--yes")
+
+    ben("leave", "--alone", "--yes")
+
+    check_goes_on_alone(ben)
+
+
+@pytest.mark.safety
+def test_data_that_only_the_friend_has_is_fetched_first_or_needs_consent(ann, people):
+    ben = people("Ben").join_as_new_member(ann)
+    ben.back_up()
+    ben.lose_computer()
+    ben.recover_from(ann, "--replaces", "Ben")
+    address = ann.node.listen[0]
+    ann.stop()
+
+    refusal = ben.refused("leave", "--alone", "--yes")
+    assert "docs/films/1" in refusal
+    assert "--now" in refusal
+
+    ann.node = ann.capsa.up(ann.home, listen=address)
+    ben("leave", "--alone", "--yes")
+    ann.stop()
+    ben.check_backups()
+
+
+@pytest.mark.safety
+def test_data_that_only_an_absent_disk_has_needs_consent(ann, people):
+    ben = people("Ben").join_as_new_member(ann)
+    ben.back_up("--to", ben.usb, "--local-copy", "no")
+    ann.stop()
+    plug_in = ben.unplug(ben.usb)
+
+    ben.refused("leave", "--alone", "--yes")
+
+    plug_in()
+    ben("leave", "--alone", "--yes")
+    check_goes_on_alone(ben)
+
+
+@pytest.mark.safety
+def test_last_copies_of_a_friend_need_consent_and_stay_recoverable_for_the_period_of_the_bin(ann, ben, days):
+    let_hold(ben, ann)
+    card = ann("card").last["card"]
+    ann.lose_computer()
+
+    assert "for Ann" in ben.refused("leave", "--alone", "--yes")
+    [held] = ben("leave", "--alone", "--yes", "--now").last["held"]
+    assert held["name"] == "Ann"
+
+    days(29)
+    ben.back_up()
+    ann.recover("-", "--from", ben.home, stdin=card)
+    ann.check_backups()
+
+
+def test_copies_of_the_others_are_handed_over(ann, ben, people):
+    let_hold(ben, ann)
+    cleo = people("Cleo").join_as_new_member(ann).up()
+    ben.up()
+
+    left = ben("leave", "--alone", "--yes").last
+
+    assert (left["held"], left["told"]) == ([], 1)
+    ann.lose_computer()
+    ann.recover_from(cleo)
+    ann.check_backups()
+
+
+def test_terminal_asks_again_about_what_is_affected_and_no_keeps_the_member_as_it_was(ann, ben):
+    let_hold(ben, ann)
+    address = ann.node.listen[0]
+    ann.stop()
+
+    with AtTerminal(ben.home, "leave", "--alone") as terminal:
+        terminal.expect("go on alone? [y/N]")
+        terminal.type("y")
+        terminal.expect("for Ann")
+        terminal.expect("Leave all the same? [y/N]")
+        terminal.type("n")
+        assert terminal.end() == Exit.REFUSED
+
+    ann.node = ann.capsa.up(ann.home, listen=address)
+    let_hold(ben, ann)
+
+
+def test_member_who_replaced_a_lost_computer_goes_on_alone(ann, ben):
+    ben.lose_computer()
+    ben.recover_from(ann, "--replaces", "Ben")
+    ben.back_up("--to", ben.usb)
+
+    ben("leave", "--alone", "--yes")
+
+    ann.stop()
+    check_goes_on_alone(ben)
