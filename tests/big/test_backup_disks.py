@@ -121,6 +121,5 @@ def test_another_user_cannot_set_owners_and_gets_nothing_more_open(computer):
             check=False,
         )
         assert done.returncode == 0, done
-        assert "Not restored: owner 4321, of docs/f." in done.stderr
-        assert "Not restored: group 4322, of docs/f." in done.stderr
+        assert "docs/f is restored, but not these attributes: owner 4321, group 4322" in done.stderr
         assert (read(move.new.docs), stat.S_IMODE((move.new.docs / "f").stat().st_mode)) == ({"f": "f"}, 0o600)

@@ -41,7 +41,7 @@ from capsa.client.gets.attributes import AttributeRules, FileMetadata
 from capsa.client.gets.opened_folders import OpenedFolders
 from capsa.client.gets.order import Comparison
 from capsa.client.gets.prefetch import POSTPONED, Prefetcher
-from capsa.client.gets.target_tree import OnlineOnlyError, TargetTree, is_missing_itself
+from capsa.client.gets.target_tree import OnlineOnlyError, TargetTree
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.client.scan.walk import shown
 from capsa.client.snapshots.series import newest_first
@@ -50,6 +50,7 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import read_attributes
 from capsa.core.files.names import folders_of
 from capsa.core.files.restore_paths import RestorePath
+from capsa.core.text.unrestored import is_missing_itself
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, RefusedError, UnreachableError
 from capsa.runtime import Lane
 from capsa.suppression import log_suppressed

@@ -499,11 +499,6 @@ def compare_existing(
     return existing if existence is None else existence
 
 
-def is_missing_itself(lacking: str) -> bool:
-    """Whether an item in a list of unrestored attributes means that a special file could not be created at all."""
-    return lacking.startswith("the ")
-
-
 def _remove_mark(folder: int) -> bool:
     """Remove the file that marks an unfinished folder where there are no modes; return whether there was one."""
     if is_marked := not HAS_MODES and has_name(UNFINISHED_MARK, folder=folder):

@@ -22,6 +22,7 @@ from capsa.api.snapshots.listing import Snapshot
 from capsa.core.files.names import last_part
 from capsa.core.files.windows_names import describe_renamed
 from capsa.core.text.quantities import count_of
+from capsa.core.text.unrestored import describe_unrestored
 from capsa.errors import BusyError, CapsaError, NotFoundError
 
 _log = logging.getLogger(__name__)
@@ -178,7 +179,7 @@ class Restorations:
         notes += describe_flaws(done.unread, done.changing)
         notes += [describe_left_out(done.left_out, done.left_out_count)] if done.left_out else []
         notes += [describe_renamed(done.renamed)] if done.renamed else []
-        notes += [f"Not restored: {what}, of {count_of(count, 'file')}." for what, count in done.lacking.items()]
+        notes += describe_unrestored({what: count_of(count, "file") for what, count in done.lacking.items()})
         problem = f"{count_of(done.failed, 'file')} could not be restored. {done.failure}" if done.failed else _INEXACT
         self._note(
             path,

@@ -660,7 +660,8 @@ async def test_a_replacement_names_what_it_cannot_restore_or_take_over(house):
     new = await house.next("new", "laptop")
     async with new.client() as client:
         assert (await client.restore_backup("documents")).notes == (
-            "Not restored: setuid or setgid (needs --privileged), of documents/program.",
+            "The content of documents/program is restored, but not this attribute: "
+            "setuid or setgid (needs --privileged).",
         )
         hidden, missing = (await client.resume_backup("documents")).notes
         with pytest.raises(RefusedError, match="--stdin-from"):

@@ -467,5 +467,5 @@ def test_files_without_an_owner_belong_to_whoever_restores_them(ann, monkeypatch
         for module in ("client.files.accounts", "api.backup.pipeline"):
             patch.setattr(f"capsa.{module}.HAS_OWNERS", False)
         assert ["ACLs" in str(ann.backup()["warnings"]) for _ in range(2)] == [True, False]
-    assert "Not restored" not in ann.text("restore", "docs", "-o", "out")
+    assert "is restored, but not" not in ann.text("restore", "docs", "-o", "out")
     assert (ann.folder / "out/docs/a").stat().st_uid == os.geteuid()

@@ -296,7 +296,7 @@ def test_a_disk_without_attributes_or_hard_links_gets_closed_copies_and_that_is_
     refuse(monkeypatch, "link", errno.EPERM)
     outcome = ann("restore", "docs", "-o", "out")
     assert outcome.last["restore"]["lacking"] == {"ACL": 1, "user.tags": 1, "hard link": 1}
-    assert "Not restored: ACL, of docs/a." in outcome.stderr
+    assert "The content of docs/a is restored, but not these attributes: user.tags, ACL." in outcome.stderr
     assert (mode("docs/a"), mode("out/docs/a"), read("out/docs")) == (0o660, 0o600, read("docs"))
 
 
@@ -375,7 +375,8 @@ def open_folder():
 @pytest.mark.parametrize("user", [0, USER])
 def test_rsync_finds_no_difference_in_a_tree_with_every_kind_of_entry(open_folder, user):
     shell(EVERY_KIND + AS_ROOT * (not user), open_folder, user)
-    assert "Not restored" not in shell(BACK, open_folder, user)
+    said = shell(BACK, open_folder, user)
+    assert "Not restored" not in said and "is restored, but not" not in said
     compare = "rsync -aHAXS --checksum --dry-run --itemize-changes --delete tree/ out/tree/"
     assert shell(compare, open_folder) == ""
     spoil = (
@@ -391,8 +392,7 @@ def test_another_user_cannot_set_owners_and_gets_nothing_more_open(open_folder):
     shell("mkdir tree; echo x > tree/f; chown 4321:4322 tree/f; chmod 2660 tree/f" + BACK, open_folder)
     shell(f"mv home-0 home-{USER}; chown -R {USER} home-{USER}", open_folder)
     said = shell("capsa restore tree -o mine --privileged", open_folder, USER)
-    assert "Not restored: owner 4321, of tree/f." in said
-    assert "Not restored: group 4322, of tree/f." in said
+    assert "The content of tree/f is restored, but not these attributes: owner 4321, group 4322" in said
     assert mode(open_folder / "mine" / "tree" / "f") == 0o600
 
 

@@ -72,7 +72,6 @@ from capsa.client.catalog.contents import CatalogView
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.files.disk_paths import is_unfinished, status_of
 from capsa.client.gets.order import RestoreOptions, selected
-from capsa.client.gets.target_tree import is_missing_itself
 from capsa.client.listings.snapshots import StoredSnapshot, open_snapshot
 from capsa.client.scan.exclude_files import MISSING_HINT
 from capsa.core.backup.records import describe_pinned, describe_schedule, mark_of, restored_mark_of
@@ -90,6 +89,7 @@ from capsa.core.snapshots.rules import KeepRules
 from capsa.core.snapshots.selector import ID_SHOWN, OUTSIDE_BACKUP
 from capsa.core.text.quantities import count_of, join
 from capsa.core.text.times import show_moment
+from capsa.core.text.unrestored import describe_unrestored, is_missing_itself
 from capsa.errors import CapsaError, NotFoundError, RefusedError, UsageError
 from capsa.platform.machine.paths import is_share
 from capsa.platform.status import read_status
@@ -191,10 +191,8 @@ async def restore_backup(
             await note_continued_from(connection, continued, is_restored=not done.failed)
     if done.complete and backup.shown.state != "paused":
         note_restored(connection.home.root, backup.record, stored_path, backup.snapshots[0].id, place)
-    notes: list[Hint] = [
-        f"Not restored: {what}, of {_listed(stored_paths, len(stored_paths))}."
-        for what, stored_paths in lacking.items()
-    ]
+    affected = {what: _listed(paths, len(paths)) for what, paths in lacking.items()}
+    notes: list[Hint] = [*describe_unrestored(affected)]
     notes += [describe_renamed(renamed)] if renamed else []
     if unreadable and (readable := await find_readable(connection, stored_path, backup.snapshots, unreadable)):
         notes.append(describe_readable(stored_path, Snapshot.of(readable)))

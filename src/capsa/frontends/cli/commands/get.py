@@ -34,6 +34,7 @@ from capsa.core.files.windows_names import describe_renamed
 from capsa.core.text.armour import SCHEME_CARD, SCHEME_INVITE, has_scheme
 from capsa.core.text.quantities import show_size
 from capsa.core.text.ranges import ByteRange, parse_range
+from capsa.core.text.unrestored import describe_unrestored
 from capsa.errors import UsageError
 from capsa.frontends.cli.conflicts import report_conflicts
 from capsa.frontends.cli.drawing.progress import Progress
@@ -299,9 +300,11 @@ class FolderReport(Report):
 
     def warn_of_unrestored(self) -> None:
         """Warn about file attributes that could not be restored, and about files that had to be renamed."""
-        for what, (first, more) in self._lacking.items():
-            others = " With --json, each is named." * bool(more and not self._each and not self._screen.json)
-            self._screen.warn(f"Not restored: {what}, of {first}{and_more(more)}.{others}")
+        affected = {what: f"{first}{and_more(more)}" for what, (first, more) in self._lacking.items()}
+        for warning in describe_unrestored(affected):
+            self._screen.warn(warning)
+        if any(more for _, more in self._lacking.values()) and not (self._each or self._screen.json):
+            self._screen.note("With --json, each of these files is named.")
         if self._renamed:
             self._screen.warn(f"{describe_renamed(self._renamed)} The first is {self._first_renamed}.")
 
