@@ -161,7 +161,7 @@ class VerifiedVersion(Struct):
     def add(self, findings: Iterable[Finding]) -> Self:
         """Add the verification results for some of the version's blocks to the totals, and return `self`."""
         for found in findings:
-            copies = CopyStatus(found.durable, found.wanted, found.offline)
+            copies = CopyStatus(found.durable, found.wanted, found.offline, at_home=not found.is_remote_only)
             self.copies = worst((self.copies, copies)) if self.blocks else copies
             self.blocks += found.blocks
             self.missing += found.missing

@@ -49,6 +49,8 @@ class Finding(Struct, frozen=True, array_like=True):
     """How many of the least replicated block's copies are on nodes that do not answer."""
     unchecked: Count = 0
     """The number of blocks that may exist only on targets that cannot be read now."""
+    is_remote_only: bool = False
+    """Whether the least replicated block is meant to have no local copy, so that `wanted` counts only remote copies."""
 
 
 class Verified(Message, frozen=True, array_like=True):

@@ -63,11 +63,15 @@ class _Block(Struct, eq=False):
 
     @property
     def copies(self) -> CopyStatus:
-        """Return the block's copy counts, treating the owner's node like any other holder."""
+        """Return the block's copy counts, treating the owner's node like any other holder.
+
+        `at_home` of the result says whether one of the wanted copies is a local copy.
+        """
         anywhere = Redundancy(
             self.redundancy.copies, at_home=False, without_local_copy=self.redundancy.without_local_copy
         )
-        return anywhere.status(len(self.held | self.offline), len(self.held))
+        status = anywhere.status(len(self.held | self.offline), len(self.held))
+        return replace(status, at_home=self.redundancy.at_home and not self.redundancy.without_local_copy)
 
 
 class Verifier(Component):
@@ -376,4 +380,5 @@ def _find(claim: int, blocks: Sequence[_Block]) -> Finding:
         wanted=copies.wanted,
         offline=copies.offline,
         unchecked=sum(block.unchecked for block in blocks),
+        is_remote_only=not copies.at_home,
     )

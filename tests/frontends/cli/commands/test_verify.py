@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from capsa.frontends.cli import main
+from tests.frontends.cli.commands.backing import write
 from tests.frontends.cli.inprocess import run, run_well
 from tests.frontends.cli.networks import Network, start, until_alive
 from tests.node.network import noise
@@ -68,3 +70,22 @@ def test_lost_copies_are_named_made_again_and_counted_on_a_recovered_home(tmp_pa
             until_alive(anew, 2)
             for words in (["verify"], ["verify", "--deep"]):
                 assert run_well(anew, *words).last["blocks"] == 5  # one is the catalog
+
+
+@pytest.mark.full
+def test_without_a_local_copy_all_copies_count_as_remote(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    ann, ben = tmp_path / "ann", tmp_path / "ben"
+    write(tmp_path / "docs", {"film": noise(300_000).hex()})
+    run_well(ann, "init", "--name", "Ann", "--copies", "1")
+    with start(ann):
+        run_well(ben, "join", "--name", "Ben", stdin=run_well(ann, "invite").last["invite"].encode())
+        with start(ben):
+            until_alive(ann, 2)
+            run_well(ann, "backup", str(tmp_path / "docs"), "--local-copy", "no")
+            cleo = tmp_path / "cleo"
+            run_well(cleo, "join", "--name", "Cleo", stdin=run_well(ann, "invite").last["invite"].encode())
+            with start(cleo):
+                until_alive(ann, 3)
+            run_well(ann, "copies", "2")
+            main(["--home", str(ann), "verify"])
+    assert "docs/film: 1 of 2 remote copies" in capsys.readouterr().out
