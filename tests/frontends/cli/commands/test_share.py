@@ -28,7 +28,7 @@ def test_a_cap_goes_from_one_owner_to_another_by_file(network: Network, stored_p
     words = [word for word in command(network.ann, "share", stored_path) if word != "--json"]
     with (tmp_path / "cap").open("wb") as file:
         told = subprocess.run(words, stdout=file, stderr=subprocess.PIPE, check=True).stderr.decode()
-    assert "cannot be revoked" in told
+    assert "cannot be revoked" in told and "'capsa get --cap-file FILE'" in told
     assert told.count("\n") == 1
     cap = (tmp_path / "cap").read_text()
     assert cap.startswith("capsa-cap:")
@@ -36,6 +36,12 @@ def test_a_cap_goes_from_one_owner_to_another_by_file(network: Network, stored_p
     assert run_well(network.ann, "share", stored_path).documents == [{"key": stored_path, "cap": cap.strip()}]
     run_well(network.home("eve"), "get", "--cap-file", str(tmp_path / "cap"), "-o", str(tmp_path / "back"))
     assert (tmp_path / "back").read_bytes() == CONTENT
+
+
+def test_sharing_a_file_that_is_not_stored_names_put(network: Network) -> None:
+    outcome = run(network.ann, "share", "new.txt")
+    assert (outcome.code, outcome.last["error"]["kind"]) == (3, "not_found")
+    assert "put new.txt" in outcome.stderr and "another member's file" not in outcome.stderr
 
 
 def test_quiet_shares_the_cap_and_says_nothing(network: Network, stored_path: str) -> None:

@@ -8,8 +8,11 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
+from capsa.advice import advise
 from capsa.api.files.shares import share
+from capsa.core.files.names import NotStoredError
 from capsa.core.files.restore_paths import Selection
+from capsa.errors import NotFoundError
 from capsa.frontends.cli.options import add_stored_path
 from capsa.frontends.cli.output import Screen
 from capsa.frontends.cli.point_in_time import add_at, view_at
@@ -43,8 +46,17 @@ async def main(options: Namespace, screen: Screen) -> None:
     asked = Selection.spellings(options.key)
     async with connect_command(options, keys=True) as context:
         view = await view_at("now" if options.at is None else options.at, context, asked, screen)
-        shared = await share(view, asked, folders=True, at=options.at)
+        try:
+            shared = await share(view, asked, folders=True, at=options.at)
+        except NotStoredError as error:
+            # Unlike the original error, the new one gets no hint on how to read the files of other members.
+            hint = advise("Only stored files can be shared: store it first with `capsa put {path}`.", path=options.key)
+            raise NotFoundError(error.message, error.advice if options.at else hint + error.advice) from None
     screen.document({"key": shared.path, "cap": shared.cap})
     screen.result(shared.cap)
     what = f"the folder as it {'was then' if options.at else 'is now'}" if shared.folder else "this version of the file"
-    screen.note(f"Any member who has this cap can read {what}. A cap cannot be revoked.")
+    command = "capsa get -r --cap-file FILE" if shared.folder else "capsa get --cap-file FILE"
+    screen.note(
+        f"Any member who has this cap can read {what}. A cap cannot be revoked. "
+        f"Save it in a file, and ask the member to run '{command}'."
+    )
