@@ -28,7 +28,7 @@ PURPOSES: Final = {
     "getting started": {
         "init": "create your keys and your recovery words",
         "join": "join a network with an invite, or add a host with a kit",
-        "target": "manage backup targets: disks, network shares and S3 buckets",
+        "target": "manage backup targets: disks, shares, S3, SFTP and rclone",
         "resume": "restore a lost computer's folders, and resume their backups",
         "cluster": "run several nodes on this computer, to try capsa or test a program",
         "demo": "run a one-minute demonstration network on this computer",
