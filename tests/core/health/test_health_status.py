@@ -79,8 +79,9 @@ CASES = [
      "Have the computers switched on, and run 'capsa revoke NAME' for one that is lost."),
     (facts(count(asleep=2), off("laptop", 4 * DAY), off("Ben", 4 * DAY), holders="Ben laptop", alive=0), "risk",
      "Ben's computer and your computer attic have been off since Friday. Your 2 files have copies there.",
-     "Have the computers switched on. If attic is lost, run 'capsa recover --replaces nrqxa5dpoa' if this computer "
-     "replaces it, or else 'capsa revoke nrqxa5dpoa'. Run 'capsa revoke NAME' for any other that is lost."),
+     "If attic is lost, run 'capsa recover --replaces nrqxa5dpoa' if this computer replaces it, or else "
+     "'capsa revoke nrqxa5dpoa'. Run 'capsa revoke NAME' for any other that is lost. "
+     "Have the other computers switched on."),
     (facts(count(asleep=2), off("Ben", 9 * DAY, NOW.timestamp() + 20 * DAY), holders="Ben", alive=0), "working",
      "Ben's computer is away until 4 January 2027. Your 2 files have copies there.", ""),
     # copies that lack
@@ -107,8 +108,8 @@ CASES = [
      "Your computer attic has been off since 13:00. One file could not be found.", ""),
     (facts(count(safe=45, unknown=1), off("laptop", -1)), "risk",
      "Your computer attic does not answer. One file could not be found.",
-     "Have the computers switched on. If attic is lost, run 'capsa recover --replaces nrqxa5dpoa' if this computer "
-     "replaces it, or else 'capsa revoke nrqxa5dpoa'."),
+     "If attic is lost, run 'capsa recover --replaces nrqxa5dpoa' if this computer replaces it, or else "
+     "'capsa revoke nrqxa5dpoa'. Otherwise switch it on."),
     (facts(count(safe=1, lost=1, marks=OLD), worst=Grade.SAFE, locked=True), "lost",
      "One file could not be found on any computer at the last count (13:59).",
      f"Run 'capsa repair' to see which. {UNLOCK}"),

@@ -41,7 +41,10 @@ def check_backups(
     known, records, findings = job_histories(home.root, now), read_records(home.root), []
     if known and not serving:
         message = f"No node is running, so {count_of(len(known), 'folder is', 'folders are')} not being backed up."
-        start = advise("Run `capsa service install`, so that the node always runs in the background.")
+        start = advise(
+            "Run `capsa service install`, so that the node always runs in the background. If this computer has no "
+            "service manager, run `capsa up`, and leave it running."
+        )
         findings.append(Finding("backup", Level.ERROR, message, start))
     if not known and records.folders:
         findings += _check_settings(home)

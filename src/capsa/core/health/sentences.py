@@ -52,6 +52,8 @@ _SYNC: Final = advise(
     "Run `capsa target sync` while a target is connected.",
     web="Connect your disk or server, and update it.",
 )
+SYNC_ADVICE: Final = (_SYNC_NOW, _SYNC)
+"""The forms of the general advice to update the targets, which names no particular target."""
 
 
 class Wording(Struct, frozen=True):
@@ -253,7 +255,10 @@ class _Describer:
 
     def _tell_awaited_holders(self) -> Wording:
         count = self._count
-        waiting = f"{self._some('waits', *_LACKING)} for {'it' if len(self._judgment.nodes) == 1 else 'them'}."
+        them = "it" if len(self._judgment.nodes) == 1 else "them"
+        if any(place.is_independent and place.extent is Extent.EVERYTHING for place in self._judgment.places):
+            return self._tell_waiting(f"{self._some('lacks', *_LACKING)} copies, but can be restored without {them}.")
+        waiting = f"{self._some('waits', *_LACKING)} for {them}."
         if count is not None and count.of(*_LACKING) == count.of(Grade.ALONE) > 0:
             waiting = waiting.replace(" file", " new file")
         return self._tell_waiting(waiting)
@@ -282,7 +287,9 @@ class _Describer:
                     web="Remove any other that is lost under Network.",
                 )
             )
-        return Wording(sentence, join_advice("Have the computers switched on.", *if_lost))
+        # The loss comes first, because after a recovery the computer that does not answer is usually the lost one.
+        otherwise = "Otherwise switch it on." if len(silent) == 1 else "Have the other computers switched on."
+        return Wording(sentence, join_advice(*if_lost, otherwise))
 
     def _tell_silence(self) -> str:
         """Say whose computers are off, and since or until when; nothing if there are none."""

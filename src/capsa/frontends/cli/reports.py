@@ -187,7 +187,7 @@ class PutReport(Report):
             if not (stored.unchanged or self._many):
                 what += f" in {stored.seconds:.1f} s"
             what += ", still growing" if stored.growing else ""
-            shown = show_copies(copies, local=False) if self._many else self._show_copies(copies, stored.away)
+            shown = self._count_copies(copies) if self._many else self._show_copies(copies, stored.away)
             retained = f", retained until {show_deadline(until)}" if until else ""
             self._screen.say(f"{one_line(stored.key)}: {what}, {shown}{retained}")
         if stored.redated:
@@ -252,9 +252,15 @@ class PutReport(Report):
             copies = f"; {new}{self._show_copies(self._copies, away)}"
         self._screen.say(f"{count_of(self.count, 'file')}{': ' if listed else ''}{listed}{copies}")
 
+    def _count_copies(self, copies: Copies, away: Sequence[AwayLine] = ()) -> str:
+        """Describe the number of remote copies, unless targets take the place of other computers."""
+        if self._outlook.has_targets and not self._outlook.others and not copies.complete:
+            return "not on a target yet"
+        return show_copies(copies, away, local=False)
+
     def _show_copies(self, copies: Copies, away: Sequence[AwayLine]) -> str:
         """Describe the number of remote copies and, if some are missing, how they will be made."""
-        shown, outlook = show_copies(copies, away, local=False), self._outlook
+        shown, outlook = self._count_copies(copies, away), self._outlook
         if copies.complete:
             return shown
         can_wait = outlook.is_serving and outlook.online >= copies.wanted and not self._wait

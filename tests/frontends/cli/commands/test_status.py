@@ -174,10 +174,10 @@ def test_a_node_on_loopback_is_not_said_to_be_reachable_from_outside(address: st
         ({"scrub_since": 0, "scrub_percent": 0}, "  checked    nothing yet"),
         ({"scrub_percent": 40}, f"  checked    40 % since {show_moment(CARED.scrub_since)}"),
         ({"scrub_damaged": 2}, f"  checked    all, done {show_moment(CARED.scrub_finished)}, 2 blocks damaged"),
-        ({"binned": 1, "binned_size": 999}, "  bin        999 B"),
+        ({"binned": 1, "binned_size": 999}, "  bin        999 B of removed files or outdated metadata"),
         (
             {"binned": 1, "binned_size": 999, "hindrance": "it rains"},
-            "  bin        999 B; nothing is deleted now, because it rains",
+            "  bin        999 B of removed files or outdated metadata; nothing is deleted",
         ),
         ({"hindrance": "it rains"}, "  bin        empty"),
     ],
@@ -189,7 +189,8 @@ def test_how_the_store_is_cared_for(changes: dict[str, object], line: str) -> No
 @pytest.mark.gate
 def test_a_home_whose_node_does_not_run_keeps_no_folders(alone: Capsa, tmp_path: Path) -> None:
     reason = "No node is running, so 1 folder is not being backed up. "
-    reason += "Run 'capsa service install', so that the node always runs in the background."
+    reason += "Run 'capsa service install', so that the node always runs in the background. "
+    reason += "If this computer has no service manager, run 'capsa up', and leave it running."
     assert reason not in alone("status")[1][-1]["reasons"]
     (alone.home / "capsa.toml").write_text(f'[[keep]]\nfolder = "{tmp_path}"\n')
     assert reason in alone("status")[1][-1]["reasons"]

@@ -1,11 +1,15 @@
 from __future__ import annotations
 
+import asyncio
 import io
 import sys
 from itertools import count
+from types import SimpleNamespace
 
 import pytest
 
+from capsa.api.home.node_status import NodeTransfers
+from capsa.frontends.cli.drawing import progress as drawing
 from capsa.frontends.cli.drawing.progress import Progress
 from capsa.frontends.cli.output import Screen
 from tests.frontends.cli.screens import ScreenModel
@@ -75,3 +79,30 @@ def test_a_warning_is_not_drawn_over(monkeypatch):
         progress(40)
     shown.write(stderr.getvalue())
     assert [line for line in shown.shown if line] == ["Take care."]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("nodes", [1, 2])
+async def test_remote_copies_are_counted_only_if_there_is_another_node(monkeypatch, nodes):
+    monkeypatch.setattr(sys, "stderr", stderr := _Terminal())
+    monkeypatch.setenv("TERM", "xterm")
+    home, polls, has_drawn = bytes(32), count(), asyncio.Event()
+
+    async def ask_transfers(link):
+        if (poll := next(polls)) == 2:
+            has_drawn.set()
+        others = dict.fromkeys(NodeTransfers.__struct_fields__[3:], 0)
+        return [NodeTransfers(home, copies=poll, copies_size=poll * 1000, **others)]
+
+    async def ask_peers(link):
+        return []
+
+    monkeypatch.setattr(drawing, "ask_transfers", ask_transfers)
+    monkeypatch.setattr(drawing, "ask_peers", ask_peers)
+    connection = SimpleNamespace(
+        link=SimpleNamespace(on_lost=None), home=SimpleNamespace(node=home), facts=SimpleNamespace(members=nodes)
+    )
+    with Progress(Screen(), "put", 100, count().__next__) as progress:
+        async with progress.watching(connection, wanted=4):
+            await has_drawn.wait()
+    assert ("of 3 remote copies" in stderr.getvalue()) == (nodes > 1)

@@ -70,6 +70,7 @@ from capsa.api.restore.run import dismiss_restore, restore_folder
 from capsa.api.restore.saved_files import SAVED
 from capsa.api.restore.tar import restore_as_tar
 from capsa.api.results import FailedFile
+from capsa.core.files.names import SEPARATOR
 from capsa.core.ids import format_id
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join, show_size
@@ -346,9 +347,15 @@ def _show(plan: RestoreSummary, maker: str, options: Namespace, screen: Screen) 
         screen.warn(f"The existing folder {path} keeps its permissions, which admit more users than the backup's.")
     # Without --overwrite, each differing file is reported later, as a failure.
     if options.overwrite:
-        _list_files(plan.different, "to overwrite", most, screen.note)
+        _list_files([_local_path(plan, one) for one in plan.different], "to overwrite", most, screen.note)
     what, say = ("to delete", screen.note) if options.delete else ("extra (--delete removes)", screen.warn)
     _list_files([*map(path_as_text, plan.extra)], what, most, say)
+
+
+def _local_path(plan: RestoreSummary, stored_path: str) -> str:
+    """Return where a stored file is restored to, as text."""
+    relative = stored_path.removeprefix(plan.key).removeprefix(SEPARATOR)
+    return path_as_text(str(Path(plan.path, relative)))
 
 
 def _list_files(names: Sequence[str], what: str, most: int | None, say: Callable[[str], None]) -> None:

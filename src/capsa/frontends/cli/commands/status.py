@@ -62,6 +62,7 @@ from capsa.api.home.node_status import NodeMaintenance
 from capsa.api.home.router import Router
 from capsa.api.results import KeptFolder, KeysState, NamedNode, WatchedFolder, moment_if
 from capsa.core.health.diagnosis.network import check_router, describe_copies, has_misplaced_files
+from capsa.core.health.sentences import SYNC_ADVICE
 from capsa.core.schedule import describe_slower
 from capsa.core.text.quantities import count_of, show_seconds, show_size
 from capsa.core.text.times import moment, rfc3339, tell_time
@@ -195,8 +196,12 @@ def _reachable(status: Status) -> str:
 
 def _steps(report: StatusReport) -> list[str]:
     """Return the advice on each problem, the worst first, without repetitions."""
-    steps = dict.fromkeys(notice.advice.text for notice in report.notices if notice.advice)
-    return list(steps) or [report.status.advice]
+    steps = dict.fromkeys(notice.advice for notice in report.notices if notice.advice)
+    # A problem of one target comes with more precise advice than the general request to update the targets.
+    specific = [step for step in steps if step not in SYNC_ADVICE]
+    is_sync_advised = any(remedy.action == "target sync" for step in specific for remedy in step.remedies)
+    texts = dict.fromkeys(step.text for step in (specific if is_sync_advised else steps))
+    return list(texts) or [report.status.advice]
 
 
 def _router(router: Router | None) -> str:
@@ -261,7 +266,7 @@ def _bin(care: NodeMaintenance) -> str:
     if not care.binned_size:
         return "empty"
     held = f"; nothing is deleted now, because {care.hindrance}" if care.hindrance else ""
-    return f"{show_size(care.binned_size)}{held}"
+    return f"{show_size(care.binned_size)} of removed files or outdated metadata{held}"
 
 
 def _bin_period(days: int | None) -> str:

@@ -83,6 +83,7 @@ class Progress(AbstractContextManager["Progress"]):
         self._files = 0
         self._home: NodeId | None = None
         self._wanted = 0
+        self._has_other_nodes = False
         self._nodes: dict[NodeId, _NodeMeters] = {}
         self._names: dict[NodeId, str] = {}
         self._next = clock() + _REDRAW_SECONDS
@@ -131,6 +132,7 @@ class Progress(AbstractContextManager["Progress"]):
             yield
             return
         link, self._home, self._wanted = connection.link, connection.home.node, wanted
+        self._has_other_nodes = connection.facts.members > 1
         before = link.on_lost
 
         def clear_and_report() -> None:
@@ -193,7 +195,7 @@ class Progress(AbstractContextManager["Progress"]):
             rate=self._meter.rate,
             current=self._current,
             files=self._files,
-            copies=(min(sent / here, wanted), wanted) if wanted > 0 and here else None,
+            copies=(min(sent / here, wanted), wanted) if wanted > 0 and here and self._has_other_nodes else None,
             nodes=nodes,
         )
 
