@@ -90,6 +90,7 @@ class Label(StrEnum):
     SIGN_REPLACEMENT = "capsa/1 sign replacement"
     SIGN_COPIES = "capsa/1 sign copies"
     SIGN_RENAMING = "capsa/1 sign renaming"
+    SIGN_FORMER = "capsa/1 sign former"
     SIGN_SECRET = "capsa/1 sign secret"
     SIGN_RECORD = "capsa/1 sign record"
     SIGN_CLAIM = "capsa/1 sign claim"

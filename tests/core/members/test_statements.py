@@ -14,6 +14,8 @@ from capsa.core.members.statements import (
     KEEPS_MAX,
     NAME_LENGTH_MAX,
     STATEMENT_SIZE_MAX,
+    FormerDevice,
+    FormerNetwork,
     NodeRecord,
     Revocation,
     admit,
@@ -26,6 +28,7 @@ from capsa.core.members.statements import (
     invite,
     join,
     name_follower,
+    name_former_network,
     network_id,
     read_statement,
     record,
@@ -52,10 +55,17 @@ from tests.core.members.samples import (
 
 GOOD = {name: bytes.fromhex(vector["signed"]) for name, vector in VECTORS["statements"].items()}
 T = 1_800_000_000
+FORMER_NETWORK = NetworkId(bytes(range(32)))
 
 
 def named(name: str) -> bytes:
     return digest(decode_signed(GOOD[name]))
+
+
+def former_network(certifier, certified_for) -> FormerNetwork:
+    certificate = certify(certifier, FOUNDER_DEVICE, certified_for, created=T, name="old")
+    device = FormerDevice(encode_signed(certificate), "attic", 7, JOINER_DEVICE.node)
+    return FormerNetwork(FORMER_NETWORK, T + 12, (device,))
 
 
 MAKERS: dict[str, Callable[[], Signed]] = {
@@ -80,6 +90,7 @@ MAKERS: dict[str, Callable[[], Signed]] = {
     "replacement": lambda: replace_device(JOINER, NETWORK, FOUNDER_DEVICE.node, JOINER_DEVICE.node, created=T + 9),
     "copies": lambda: choose_copies(JOINER, NETWORK, 2, created=T + 10),
     "renaming": lambda: rename_device(JOINER, NETWORK, JOINER_DEVICE.node, "Büro", created=T + 11),
+    "former": lambda: name_former_network(JOINER, NETWORK, former_network(JOINER, FORMER_NETWORK)),
     "record": lambda: record(JOINER_DEVICE, NETWORK, RECORD),
     "of a later version": lambda: sign(FOUNDER, "oath", NETWORK, b"\x93\x01\x02\x03"),
 }
@@ -137,6 +148,14 @@ def test_what_must_fail_fails(vector: dict[str, str]) -> None:
     with pytest.raises(IntegrityError) as caught:
         verify_statement(decode_signed(bytes.fromhex(vector["signed"])), NETWORK)
     assert caught.value.kind == vector["error"]
+
+
+@pytest.mark.parametrize(
+    ("certifier", "network"), [(FOUNDER, FORMER_NETWORK), (JOINER, NETWORK)], ids=["another owner", "another network"]
+)
+def test_nobody_claims_a_former_computer_without_its_consent(certifier, network) -> None:
+    with pytest.raises(FormatError, match="former device"):
+        verify_statement(name_former_network(JOINER, NETWORK, former_network(certifier, network)), NETWORK)
 
 
 def test_an_unknown_kind_is_kept_unread_within_bounds() -> None:

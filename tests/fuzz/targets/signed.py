@@ -17,6 +17,8 @@ from capsa.core.keys import SigningKey
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import (
     CopyChoice,
+    FormerDevice,
+    FormerNetwork,
     NodeRecord,
     Renaming,
     Replacement,
@@ -38,7 +40,7 @@ GENUINE: Final = [
 ]
 _KINDS: Final = (
     *("grant", "admission", "revocation", "certificate", "features"),
-    *("naming", "takeover", "confirmation", "replacement", "oath", "copies", "renaming"),
+    *("naming", "takeover", "confirmation", "replacement", "oath", "copies", "renaming", "former"),
 )
 _SIGNERS: Final[list[SigningKey]] = [
     CAST.key("olga"),
@@ -75,7 +77,7 @@ def _statement(data: bytes) -> None:
     body = read_statement(signed)
     assert (body is None) == (kind == "oath")
     known = encode(without_added(body, 1) if kind == "features" else body)
-    assert body is None or known == signed.body or (kind == "features" and _is_grown(signed.body, known))
+    assert body is None or known == signed.body or (kind in ("features", "former") and _is_grown(signed.body, known))
     roster = Roster.evaluate(NETWORK, [*CAST.statements, signed])
     assert roster.is_member(roster.founder)
     for node, owner in roster.nodes.items():
@@ -89,10 +91,12 @@ def _statements() -> list[bytes]:
         kind = _KINDS.index(signed.kind)
         seeds += [bytes([kind + len(_KINDS) * signer]) + signed.body for signer in range(len(_SIGNERS))]
         seeds += [bytes([kind]) + body for body in odd_fields(signed.body)]
+    certificate = next(signed for signed in CAST.statements if signed.kind == "certificate")
     later = {
         "replacement": encode(Replacement(CAST.node("ben"), CAST.node("anna"), 1)),
         "copies": encode(CopyChoice(2, 1)),
         "renaming": encode(Renaming(CAST.node("anna"), "attic", 1)),
+        "former": encode(FormerNetwork(NETWORK, 1, (FormerDevice(encode_signed(certificate), "attic", 2, b""),))),
     }
     return seeds + [
         bytes([_KINDS.index(kind)]) + body for kind, good in later.items() for body in (good, *odd_fields(good))

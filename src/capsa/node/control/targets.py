@@ -37,6 +37,7 @@ from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.aliases import is_same_folder
 from capsa.stores.targets.contents import create_target, read_descriptor
 from capsa.stores.targets.directory import AbsentError, OutOfReachError
+from capsa.stores.targets.states import list_states
 from capsa.suppression import suppress_and_log
 
 _PROBE_SIZE: Final = 16
@@ -225,7 +226,7 @@ class TargetHandlers(Component):
                 line = await self._keeper.describe(max(expected.values(), key=lambda one: one.updated))
                 return t.TargetAdded(replace(line, is_present=False), is_new=False, size=0), ()
             descriptor = await self._create(message)
-        self._check_is_ours(descriptor)
+        await self._check_is_ours(descriptor, message)
         if descriptor.id in self._registry.records:
             await self._check_is_no_clone(self._registry.get(descriptor.id), message)
         # Parity is set before the target is registered, because a running node starts to fill a new target at once.
@@ -316,8 +317,19 @@ class TargetHandlers(Component):
         # The descriptor is read back, because another computer may have overwritten it at the same time.
         return await read_descriptor(self._keeper.places, address) or descriptor
 
-    def _check_is_ours(self, descriptor: Descriptor) -> None:
-        if not self._keeper.is_own(descriptor):
+    async def _has_state_of_this_network(self, descriptor: Descriptor, message: t.AddTarget) -> bool:
+        """Whether a target has a backup of this owner from this network, whichever network its descriptor names.
+
+        The two differ if the first update after a change of networks was interrupted.
+        """
+        if descriptor.owner != self._config.owner.hex():
+            return False
+        requests = Requests(self._keeper.places.open(message.address, descriptor.folder), self._clock, self._entropy)
+        listing = await list_states(requests, message.key, salvaging=True)
+        return any(state.network == self._config.network for _, state in listing.newest)
+
+    async def _check_is_ours(self, descriptor: Descriptor, message: t.AddTarget) -> None:
+        if not (self._keeper.is_own(descriptor) or await self._has_state_of_this_network(descriptor, message)):
             raise RefusedError(
                 "This is somebody else's target, or one that you made with other keys or in another network, so "
                 "nothing was written to it.",

@@ -105,6 +105,14 @@ class Person:
             self("restore", "docs", "--at", snapshot, "-o", out)
             assert read(out / "docs") == self.backups[snapshot]
 
+    def check_backups_on(self, disk):
+        """Check that a new computer could restore all backups from a disk alone."""
+        kept = self.home.rename(self.folder / "kept")
+        self.recover("--from", disk)
+        self.check_backups()
+        shutil.rmtree(self.home)
+        kept.rename(self.home)
+
     def check_is_green(self):
         files = self("status").last["files"]
         assert files["safety"] == "safe", files

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from argparse import Namespace
 from collections.abc import Sequence
-from contextlib import suppress
 from typing import Final
 
 from capsa.advice import advise
@@ -28,6 +27,7 @@ from capsa.frontends.cli.losses import loss_as_json, paragraphs, warnings_of
 from capsa.frontends.cli.network_change.move import NO_WAY_BACK, WHAT_STAYS, Move
 from capsa.frontends.cli.output import Screen, safe_line, show_name
 from capsa.frontends.cli.start import connect_command
+from capsa.suppression import suppress_and_log
 
 _QUESTION: Final = "Leave the network, and go on alone?"
 _STAYS: Final = "This computer stays in the network."
@@ -83,8 +83,7 @@ async def _hand_over(connection: CommandContext, screen: Screen, *, is_skipped: 
 
 async def _stay(connection: CommandContext) -> None:
     """Accept copies again, so that the node goes on as before if the change of networks does not take place."""
-    # A computer that has left already cannot undo that.
-    with suppress(CapsaError):
+    with suppress_and_log(CapsaError, reason="A computer that has left already cannot undo that."):
         await undo_leaving(connection)
 
 
