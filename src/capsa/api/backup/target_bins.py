@@ -17,8 +17,10 @@ from capsa.api.targets.space import find_last_backups, offer_releases
 from capsa.api.targets.tasks import run_task
 from capsa.client.bin.listing import removed_versions_of
 from capsa.client.scan.jobs import Progress, ignore_progress
+from capsa.core.bucket.objects import SEGMENT_SIZE
 from capsa.core.control.target_bins import DescribeTargetBin, TargetBin
 from capsa.core.control.targets import TargetLine, Task
+from capsa.core.targets.deletion import reserve_size
 from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError, RefusedError, UnreachableError
 from capsa.stores.targets.directory import is_absence
 
@@ -49,6 +51,8 @@ class EmptiedTargetBin(Struct, frozen=True):
     """The bytes that stay in the target's bin, because no other member's clock confirms that their retention ended."""
     full: bool = False
     """Whether the target still has no space for its update. This is false in a preview."""
+    reserve: int = 0
+    """If the target is still full, about how many bytes it needs as a reserve in addition to the backups; else 0."""
 
 
 class _Deletable(Struct, frozen=True):
@@ -100,7 +104,11 @@ async def empty_target_bin(
     # If the bin has not shrunk, the node has refused to delete anything.
     if left.size >= before.size > 0 and (left.hindrance or not is_full):
         raise _refusal(line, left.hindrance or "this computer cannot tell which of its data is needed", left.advice)
-    return replace(await _describe(connection, line, before.without(left)), full=is_full)
+    emptied = await _describe(connection, line, before.without(left))
+    if not is_full:
+        return emptied
+    stored_size = named_target(await ask_targets(connection), line.id).size
+    return replace(emptied, full=True, reserve=reserve_size(stored_size, SEGMENT_SIZE))
 
 
 async def _check_safe_to_delete(connection: CommandContext, line: TargetLine) -> None:

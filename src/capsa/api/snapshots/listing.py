@@ -47,7 +47,7 @@ class Snapshot(Struct, frozen=True):
     For another computer's snapshot, it is the number at creation.
     """
     id: str = ""
-    """The snapshot's permanent identifier."""
+    """The snapshot's identifier. It changes if files are removed from any snapshot of the folder."""
     folder: str = ""
     """The local path that was backed up; empty if the snapshot was not made from a local folder."""
     partial: bool = False

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from msgspec import Struct
 
 from capsa.advice import advise
+from capsa.api.backup.mass_changes import accept_changes, look_for_changes
 from capsa.api.backup.targets import is_safe_to_delete
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_status
@@ -24,7 +25,8 @@ from capsa.core.catalog.scan import PathRange
 from capsa.core.files.restore_paths import Selection
 from capsa.core.health.space import SEE_USAGE, Use
 from capsa.core.snapshots.rules import KeepRules
-from capsa.errors import ChangedError, NotFoundError, RefusedError
+from capsa.errors import CapsaError, ChangedError, NotFoundError, RefusedError
+from capsa.suppression import suppress_and_log
 
 
 class Reclamation(Struct, frozen=True):
@@ -122,6 +124,8 @@ async def reclaim(connection: CommandContext, plan: Reclamation) -> int:
         versions = folder.groups.get(plan.use, VersionGroup()).versions
         await _remove_from_snapshots(connection, plan)
         await _remove_from_catalog(connection, plan.use, versions)
+        if plan.use is Use.EXCLUDED:
+            await _acknowledge_own_removal(connection, plan.path)
     await count_needed(connection)
     return await _count_remaining(connection, plan.versions)
 
@@ -155,6 +159,18 @@ async def _remove_from_catalog(connection: CommandContext, use: Use, versions: S
             async for removed in connection.files().remover.remove(paths, None, ids.__contains__):
                 if removed.error is not None:
                     raise removed.error
+
+
+async def _acknowledge_own_removal(connection: CommandContext, path: str) -> None:
+    """Acknowledge the changes in a folder if the removal that the owner has just confirmed counts as a mass change.
+
+    There was no mass change before the removal. Otherwise nothing is acknowledged, so that the folder's other changes
+    still count towards a later mass change.
+    """
+    with suppress_and_log(CapsaError, reason="The health status then asks the owner to acknowledge the removal."):
+        watch = await look_for_changes(connection, await connection.contents())
+        if watch is not None and watch.hit:
+            await accept_changes(connection, path)
 
 
 async def _count_remaining(connection: CommandContext, versions: Sequence[VersionEntry]) -> int:

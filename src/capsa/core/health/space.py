@@ -181,8 +181,11 @@ _DESCRIPTIONS: Final = {
 
 def _describe(one: SpaceUse) -> str:
     """Name a thing that takes space, and its largest file."""
-    example = "" if one.largest in ("", one.name) else f" (largest: {one.largest.removeprefix(f'{one.name}/')})"
-    return _DESCRIPTIONS[one.use].format(name=one.name) + example
+    description = _DESCRIPTIONS[one.use].format(name=one.name)
+    if one.largest in ("", one.name):
+        return description
+    within = one.largest.removeprefix(f"{one.name}/")
+    return f'{description} (largest file: "{within}")'
 
 
 def _advise_freeing(one: SpaceUse, place: Place) -> Advice:

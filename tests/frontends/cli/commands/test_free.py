@@ -193,7 +193,7 @@ def test_a_first_backup_that_is_too_large_for_the_target_fits_after_an_exclusion
     ann.capacity = 30 * MB
     ann.make("large", 31 * MB)
     said = terminal("backup", ann.docs, "--to", ann.usb, code=Exit.FAILED)
-    assert "Current files of docs (largest: large)" in said
+    assert 'Current files of docs (largest file: "large")' in said
     (ann.docs / ".capsaignore").write_text("large\n")
     terminal.follow("excluded", "target", terminal("backup", ann.docs, code=Exit.FEWER_COPIES))
     ann.backup()
@@ -250,6 +250,56 @@ def test_a_backup_says_that_newly_excluded_files_are_still_stored(ann, terminal,
     assert "12.0 MB  docs/large" in terminal.questions[0]
     assert [one["key"] for one in ann("ls").documents] == ["docs/note", "docs/sub/film"]
     assert (ann.docs / "large").stat().st_size == 12 * MB
+
+
+def test_free_says_that_snapshots_get_new_ids(ann, terminal):
+    back_up_large(ann)
+    delete(ann)
+    before = ann("snapshots").documents
+    terminal("free", "deleted", "docs", "--keep-bin")
+    after = ann("snapshots").documents
+    assert "snapshots get new ids, but keep their times" in terminal.questions[0]
+    assert [one["time"] for one in after] == [one["time"] for one in before]
+    assert {one["id"] for one in after}.isdisjoint(one["id"] for one in before)
+
+
+def test_a_target_that_has_space_for_the_files_but_not_for_its_reserve_says_so(ann, terminal):
+    ann.capacity = 15 * MB
+    ann.backup("--to", ann.usb)
+    ann.make("large", 12 * MB)
+    ann.backup()
+    ann.make("note", 100_000)
+    ann.backup(code=Exit.FEWER_COPIES)
+    said = terminal("bin", "empty", "--target", "usb", code=Exit.FAILED)
+    assert "Besides your backups, it must hold a reserve of about 6.9 MB" in said
+
+
+def store_many_files(ann, folder, count):
+    (ann.docs / folder).mkdir()
+    for number in range(count):
+        ann.make(f"{folder}/{number}", 20_000)
+    ann.backup("--to", ann.usb)
+
+
+def test_freeing_most_files_of_a_folder_is_no_mass_change(ann, terminal):
+    store_many_files(ann, "cache", 30)
+    ann.backup("--exclude", "cache", "--acknowledge")
+    assert "Deleted" in terminal("free", "excluded", "docs", "--target", "usb")
+    assert "removed or changed" not in terminal("status")
+
+
+@pytest.mark.safety
+def test_freeing_a_few_excluded_files_does_not_acknowledge_other_changes(ann, terminal):
+    store_many_files(ann, "letters", 30)
+    back_up_large(ann)
+    for number in range(15):
+        ann.make(f"letters/{number}", 10)
+    exclude(ann)
+    terminal("free", "excluded", "docs", "--keep-bin")
+    for number in range(15, 30):
+        ann.make(f"letters/{number}", 10)
+    ann.backup()
+    assert "removed or changed" in terminal("status")
 
 
 def test_outdated_metadata_is_not_called_removed_files(ann, terminal):

@@ -40,6 +40,7 @@ JSON:
 - `dropped`, `dropped_names`: The number of those files that were current at the target's last update, and some of their
   paths.
 - `retained`: The bytes that stay because they were retained.
+- `reserve`: If the target is still too full, about how many bytes it needs as a reserve besides your backups.
 - `full`: Whether the target is still too full for its update.
 """
 
@@ -391,7 +392,10 @@ async def empty_target(connection: CommandContext, target: str, screen: Screen, 
             "retention has ended."
         )
     if emptied.full:
-        screen.note(f"{name} is still full, and was not updated. {SEE_USAGE}")
+        screen.note(
+            f"{name} is still too full, and was not updated. Besides your backups, it must hold a reserve of about "
+            f"{show_size(emptied.reserve)}, which capsa needs to delete data from a full target. {SEE_USAGE}"
+        )
     return Exit.FAILED if emptied.full else None
 
 

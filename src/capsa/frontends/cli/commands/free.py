@@ -136,7 +136,12 @@ def _describe(plan: Reclamation, named_max: int) -> str:
         lines.append(f"  and {more:,} more, which --dry-run lists")
     if plan.snapshots:
         snapshots = count_of(len(plan.snapshots), "earlier snapshot")
-        lines.append(f"It forgets {snapshots}." if plan.forgets else f"They are removed from {snapshots}.")
+        if plan.forgets:
+            lines.append(f"It forgets {snapshots}.")
+        else:
+            lines.append(
+                f"They are removed from {snapshots}. The folder's snapshots get new ids, but keep their times."
+            )
     if plan.not_on_disk:
         lines.append(f"The folder on your disk no longer has {plan.not_on_disk:,} of these files, so no copy remains.")
     if plan.use is Use.EXCLUDED:
