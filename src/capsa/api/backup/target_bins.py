@@ -175,9 +175,11 @@ async def _empty(connection: CommandContext, line: TargetLine, progress: Progres
             done = await run_task(connection, Task.EMPTY, line.id, progress=progress)
             if done.elsewhere:
                 reason = "it lacks data that only your other targets have"
-                raise _refusal(
-                    line, reason, advise("Connect all targets, or forget the snapshots that `capsa status` names.")
+                advice = advise(
+                    "Connect all targets, or forget the snapshots that `capsa status` names.",
+                    web="Connect all targets, or forget the snapshots that this target lacks.",
                 )
+                raise _refusal(line, reason, advice)
             if done.lacking:
                 raise _refusal(line, "this computer cannot find all the data that the target should have")
             return True

@@ -2,8 +2,9 @@
 
 `archives` downloads folders as ZIP files, and `bin_rows` lists and restores the bin. `local_folders` browses this
 computer's disk, and `backups` schedules backups, for which `passphrase` gives the node access to the keys.
-`preferences` has the editable settings. `space` measures the local copy and the disks of targets.
+`preferences` has the editable settings. `space` measures the local copy and the disks of targets, `deletions`
+frees space once the user has confirmed what is lost, and `exclusions` leaves large files out of a backup.
 
 May use, of the packages beside it: `backup`, `copies`, `files`, `health`, `home`, `keystore`, `members`,
-`publications`, `restore`, `snapshots`.
+`publications`, `restore`, `snapshots`, `space`, `targets`.
 """

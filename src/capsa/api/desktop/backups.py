@@ -23,6 +23,7 @@ from capsa.api.backup.progress import BackupProgress, running_backups
 from capsa.api.backup.settled import check_folder
 from capsa.api.copies.local_copy import find_other_places, keeps_local_copy
 from capsa.api.desktop.local_folders import typed_folder, usual_folders
+from capsa.api.files.run_snapshot import CHECK_EXCLUSIONS
 from capsa.api.health.notifications import notifier_of
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.places import without_links
@@ -100,6 +101,8 @@ class LocalBackup(Struct, frozen=True):
     """The latest runs, the oldest first."""
     local_copy: bool = True
     """Whether the backup keeps an encrypted local copy in the data directory."""
+    excludes_too_much: bool = False
+    """Whether the last run was refused because the exclusions leave nearly none of the folder's files."""
 
 
 class LocalBackups(Struct, frozen=True):
@@ -162,6 +165,7 @@ def _read_backups(root: Path, now: float, *, unattended: bool) -> LocalBackups:
             size=history.size,
             runs=tuple(BackupRun(moment(one.began), one.outcome, one.new_bytes, one.reason) for one in history.runs),
             local_copy=keeps_local_copy(root, job.key, job.local_copy),
+            excludes_too_much=bool(history.problem) and history.advice == CHECK_EXCLUSIONS,
         )
 
     jobs = settings.keep or ()

@@ -57,9 +57,10 @@ from capsa.core.text.quantities import count_of
 from capsa.errors import ChangedError, IntegrityError, NotFoundError, RefusedError, UnreachableError
 from capsa.runtime import Lane
 
-_CHECK_EXCLUSIONS: Final = "Check the exclusions." + at_terminal(
+CHECK_EXCLUSIONS: Final = "Check the exclusions." + at_terminal(
     "If they are right, repeat the command with --acknowledge."
 )
+"""The advice of a backup that is refused because its exclusions leave too few files."""
 
 
 class RunSnapshot:
@@ -155,7 +156,7 @@ class RunSnapshot:
             left = f"only {count_of(found, 'file')}" if found else "nothing"
             raise RefusedError(
                 f"The exclusions leave {left} of {shown(self._path)}, which had {count_of(files, 'file')}.",
-                _CHECK_EXCLUSIONS,
+                CHECK_EXCLUSIONS,
             )
         raise RefusedError(
             f"{shown(self._path)} {f'has only {found}' if found else 'is empty'}, but had {count_of(files, 'file')}.",
@@ -182,7 +183,7 @@ class RunSnapshot:
         if tags and not (before.run and self.stored_path in before.run.skipped):
             with suppress(OSError):  # the walk reports a folder that cannot be listed
                 if tag := find_tag(self._path, {entry.name for entry in path.iterdir()}, tags):
-                    raise RefusedError(f"{tag.name} now excludes all of {shown(self._path)}.", _CHECK_EXCLUSIONS)
+                    raise RefusedError(f"{tag.name} now excludes all of {shown(self._path)}.", CHECK_EXCLUSIONS)
 
     async def is_all_excluded(self) -> bool:
         """Whether the folder has files, and the exclusions leave none of them."""

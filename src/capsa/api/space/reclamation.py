@@ -1,14 +1,17 @@
-"""Move the excluded files, the deleted files or the earlier versions of a folder to the bin."""
+"""Free a folder's space: remove its excluded files, deleted files, earlier versions, snapshots or local copy."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Collection, Sequence
+from contextlib import asynccontextmanager
 
 from msgspec import Struct
 
 from capsa.advice import advise
+from capsa.api.backup.jobs.editing import choose_local_copy
 from capsa.api.backup.mass_changes import accept_changes, look_for_changes
 from capsa.api.backup.targets import is_safe_to_delete
+from capsa.api.copies.local_copy import drop_local_copy, find_other_places
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_status
 from capsa.api.snapshots.count import count_needed
@@ -25,7 +28,7 @@ from capsa.core.catalog.scan import PathRange
 from capsa.core.files.restore_paths import Selection
 from capsa.core.health.space import SEE_USAGE, Use
 from capsa.core.snapshots.rules import KeepRules
-from capsa.errors import CapsaError, ChangedError, NotFoundError, RefusedError
+from capsa.errors import CapsaError, ChangedError, NoSpaceError, NotFoundError, RefusedError
 from capsa.suppression import suppress_and_log
 
 
@@ -74,7 +77,49 @@ async def plan_reclamation(connection: CommandContext, use: Use, typed: str) -> 
     await _check_safe_to_delete(connection)
     # A full holder could not take the rewritten snapshots, which would then lose their copies.
     forgets = use is Use.OLDER or bool((await ask_status(connection.link)).refusing)
-    return await _plan(*await _survey(connection, typed), use, forgets=forgets)
+    survey, folder = await _survey(connection, typed)
+    return await _plan(survey, folder, use, folder.groups.get(use, VersionGroup()), forgets=forgets)
+
+
+async def plan_forgetting(connection: CommandContext, typed: str, ids: Collection[str]) -> Reclamation:
+    """Plan to forget chosen earlier snapshots of a folder, and list the file versions that only they contain.
+
+    Refuses like `plan_reclamation`, and also if a snapshot is not among `SurveyedFolder.earlier`.
+    """
+    await _check_safe_to_delete(connection)
+    survey, folder = await _survey(connection, typed)
+    if not ids or not {one.id for one in folder.earlier}.issuperset(ids):
+        raise RefusedError(
+            f"Nothing was forgotten, because a chosen snapshot of {folder.path} is gone, or has to stay.",
+            "Choose the snapshots again.",
+        )
+    return await _plan(survey, folder, Use.OLDER, VersionGroup(snapshots=survey.mask_of(ids)), forgets=True)
+
+
+async def forget_planned(connection: CommandContext, plan: Reclamation) -> None:
+    """Forget the snapshots in a plan from `plan_forgetting`.
+
+    Raises `ChangedError`, with nothing forgotten, if the plan is out of date.
+    """
+    async with _changing(connection, plan.path):
+        if await plan_forgetting(connection, plan.path, plan.snapshots) != plan:
+            raise _outdated(plan)
+        await forget_snapshots(connection, SnapshotChoice(ids=plan.snapshots))
+
+
+@asynccontextmanager
+async def _changing(connection: CommandContext, path: str) -> AsyncIterator[None]:
+    """Keep a folder's backups from running while data is removed from it, and explain a lack of space for that."""
+    try:
+        async with named_lock(connection.home.root, lock_of(path)):
+            yield
+    except NoSpaceError as error:
+        hint = "Recording the removal needs a few megabytes. Delete any file of that size, and try again."
+        raise NoSpaceError(error.message, hint) from None
+
+
+def _outdated(plan: Reclamation) -> ChangedError:
+    return ChangedError(f"Nothing was removed, because {plan.path} has changed meanwhile.", "Run the command again.")
 
 
 async def _check_safe_to_delete(connection: CommandContext) -> None:
@@ -82,12 +127,13 @@ async def _check_safe_to_delete(connection: CommandContext) -> None:
         raise RefusedError(
             "Nothing was removed, because a mass change has not been acknowledged, or your catalog is incomplete. "
             "The earlier files may be the only good ones.",
-            advise("See `capsa status`."),
+            advise("See `capsa status`.", web="See the warning at the top of the page."),
         )
 
 
-async def _plan(survey: SpaceSurvey, folder: SurveyedFolder, use: Use, *, forgets: bool) -> Reclamation:
-    group = folder.groups.get(use, VersionGroup())
+async def _plan(
+    survey: SpaceSurvey, folder: SurveyedFolder, use: Use, group: VersionGroup, *, forgets: bool
+) -> Reclamation:
     further = set(survey.find_shown_only_by(group.snapshots) if forgets else ()).difference(group.versions)
     if returned := sorted(survey.returned.intersection(one.key for one in further)):
         raise RefusedError(
@@ -114,16 +160,14 @@ async def reclaim(connection: CommandContext, plan: Reclamation) -> int:
 
     Raises `ChangedError`, with nothing removed, if the plan is out of date.
     """
-    # The folder's lock keeps its backups from running meanwhile.
-    async with named_lock(connection.home.root, lock_of(plan.path)):
+    async with _changing(connection, plan.path):
         await _check_safe_to_delete(connection)
         survey, folder = await _survey(connection, plan.path)
-        if await _plan(survey, folder, plan.use, forgets=plan.forgets) != plan:
-            message = f"Nothing was removed, because {plan.path} has changed meanwhile."
-            raise ChangedError(message, "Run the command again.")
-        versions = folder.groups.get(plan.use, VersionGroup()).versions
+        group = folder.groups.get(plan.use, VersionGroup())
+        if await _plan(survey, folder, plan.use, group, forgets=plan.forgets) != plan:
+            raise _outdated(plan)
         await _remove_from_snapshots(connection, plan)
-        await _remove_from_catalog(connection, plan.use, versions)
+        await _remove_from_catalog(connection, plan.use, group.versions)
         if plan.use is Use.EXCLUDED:
             await _acknowledge_own_removal(connection, plan.path)
     await count_needed(connection)
@@ -181,3 +225,32 @@ async def _count_remaining(connection: CommandContext, versions: Sequence[Versio
 
 def _ranges_of(versions: Sequence[VersionEntry]) -> list[PathRange]:
     return [PathRange.only(path) for path in sorted({one.key for one in versions})]
+
+
+async def find_droppable(connection: CommandContext, typed: str) -> str:
+    """Return the stored path of a backup whose local copy may be deleted. Raises `RefusedError` if it may not."""
+    folder = await find_folder(connection, typed)
+    path = folder.path
+    if not folder.is_backup:
+        raise RefusedError(
+            f"{path} is no backup of this computer.", advise("Run: `capsa offload -r {path}`", path=path)
+        )
+    if not await find_other_places(connection):
+        raise RefusedError(
+            f"The local copy is the only backup of {path}, so it stays.",
+            advise(
+                "First add a disk with `capsa target add FOLDER`, or a friend with `capsa invite`.",
+                web="First add a disk, or invite a friend.",
+            ),
+        )
+    return path
+
+
+async def free_local_copy(connection: CommandContext, path: str) -> tuple[int, tuple[str, ...]]:
+    """Delete a backup's local copy as far as its other copies are verified, and keep none in later backups.
+
+    `path` is from `find_droppable`. Returns the bytes that stay, and a warning if the choice could not be saved.
+    """
+    staying = await drop_local_copy(connection, path)
+    # The choice is saved last, because the disk may have been too full to write it before.
+    return staying, await choose_local_copy(connection, path, "no")

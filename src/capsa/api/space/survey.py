@@ -33,6 +33,7 @@ from capsa.core.hash_set import HashSet
 from capsa.core.health.space import Use
 from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX
+from capsa.core.snapshots.record import SHARED
 from capsa.core.snapshots.runs import PINNED
 from capsa.runtime import Lane
 
@@ -59,6 +60,8 @@ class SurveyedFolder(Struct):
     """The folder's newest snapshot by this computer, or by one that this computer replaces."""
     changeable: int = 0
     """A bit mask of the folder's snapshots that may be rewritten or forgotten, as in `Need.snapshots`."""
+    earlier: tuple[StoredSnapshot, ...] = ()
+    """The snapshots that the owner may choose to forget, the newest first. Named snapshots are included."""
     source: SourceFolder | None = None
     """The source folder on the disk, if this computer made the newest snapshot from a local folder."""
     excluded_size: int = 0
@@ -127,6 +130,10 @@ class SpaceSurvey:
         await connection.workers.run(Lane.SEAL, survey._sort_histories)
         return survey
 
+    def mask_of(self, ids: Collection[str]) -> int:
+        """Return the bit mask of the snapshots with the given ids, as in `Need.snapshots`."""
+        return bits_of(place for place, one in enumerate(self.needed.snapshots) if one.id in ids)
+
     def find_shown_only_by(self, snapshots: int) -> list[VersionEntry]:
         """Return the file versions that would be removed if the snapshots in a bit mask were forgotten."""
         found = []
@@ -153,9 +160,11 @@ class SpaceSurvey:
             newest = snapshots[0]
             # A partial or an interim snapshot does not take the place of the last complete one.
             complete = next((place for place, one in enumerate(snapshots) if not (one.partial or one.interim)), 0)
-            earlier = {one.id for one in snapshots[complete + 1 :] if not one.name} - spared
-            changeable = bits_of(place for place, one in enumerate(self.needed.snapshots) if one.id in earlier)
-            folder = self.folders[path] = SurveyedFolder(path, newest=newest, changeable=changeable)
+            earlier = tuple(
+                one for one in snapshots[complete + 1 :] if one.id not in spared and one.name not in (PINNED, SHARED)
+            )
+            changeable = self.mask_of({one.id for one in earlier if not one.name})
+            folder = self.folders[path] = SurveyedFolder(path, newest=newest, changeable=changeable, earlier=earlier)
             if newest.run and newest.run.folder and newest.maker == home.node and not newest.imported:
                 folder.source = SourceFolder.of(home.root, path, newest.run)
 

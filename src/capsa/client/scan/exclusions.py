@@ -251,6 +251,21 @@ def matches_source(patterns: Sequence[str], source: Path) -> bool:
     return Exclusions(patterns, [parent]).of(parent).exclude(source.name, is_folder=is_folder)
 
 
+def pattern_for(folder: str, path: str, *, is_folder: bool) -> str:
+    """Return the `--exclude` pattern that matches one file or subfolder of `folder`, and nothing else.
+
+    `path` is relative to the folder, and its wildcard characters are escaped. Raises `UsageError` if the pattern would
+    also be read as an absolute path into the folder, and would therefore match a second file.
+    """
+    pattern = "".join(f"/{_escape(name)}" for name in path.split("/")) + ("/" if is_folder else "")
+    if Exclusions([pattern], [folder]).patterns_of(folder)[0] != pattern:
+        raise UsageError(
+            f"A pattern for {path} would also exclude another path in {folder}.",
+            "List it in the folder's .capsaignore instead.",
+        )
+    return pattern
+
+
 def with_slashes(pattern: str) -> str:
     """On Windows, replace the backslashes in a path or pattern by slashes. Elsewhere, return it unchanged."""
     return pattern.replace("\\", "/") if HAS_WINDOWS_NAMES else pattern

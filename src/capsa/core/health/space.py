@@ -10,7 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.advice import Advice, advise, at_terminal
-from capsa.core.text.quantities import count_of, join
+from capsa.core.text.quantities import count_of, join, show_size
 
 SIZE_MIN: Final = 100_000
 """The minimum size in bytes of an item in the disk usage report.
@@ -129,6 +129,14 @@ def is_out_of_space(target: str, failure: str) -> bool:
     return failure in (f"{target} is full.", f"{target} has reached its quota.")
 
 
+def describe_shortfall(target: str, reserve: int) -> str:
+    """Say that a target is too full even after its bin was emptied. `reserve` is the size of its reserve in bytes."""
+    return (
+        f"{target} is still too full, and was not updated. Besides your backups, it must hold a reserve of about "
+        f"{show_size(reserve)}, which capsa needs to delete data from a full target."
+    )
+
+
 def rank(uses: Iterable[SpaceUse], place: Place, bin_days: int) -> Ranking:
     """Build the disk usage report for this computer, a target or holders: the largest items, and how to free them.
 
@@ -222,5 +230,6 @@ def _advise_on(place: Place, bin_days: int) -> Advice:
     when = f"The space returns there after {count_of(bin_days, 'day')}, or when they empty their bin."
     return when + advise(
         "`capsa repair` then sends the missing copies. "
-        "You can also ask them for more space ('owner_limit' and 'capacity' in capsa.toml)."
+        "You can also ask them for more space ('owner_limit' and 'capacity' in capsa.toml).",
+        web="You can also ask them to give you more space under Settings.",
     )

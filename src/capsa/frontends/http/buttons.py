@@ -21,8 +21,10 @@ class Button(Struct, frozen=True):
 
 LINKS: Final = {
     "backup": Button("Open Backups", "#/backups/"),
+    "bin empty": Button("Free up space", "#/space/"),
     "bin restore": Button("Open Removed", "#/removed/"),
     "copies": Button("Change the number of copies", "#/settings/"),
+    "du": Button("Free up space", "#/space/"),
     "invite": Button("Invite a person", "#/network/"),
     "kit": Button("Save the recovery words", "#/welcome/"),
     "restore": Button("Open Earlier days", "#/past/"),

@@ -15,13 +15,13 @@ from capsa.errors import BusyError, CapsaError
 _log = logging.getLogger(__name__)
 _JOBS_MAX: Final = 100
 
-Action: TypeAlias = Literal["sync", "check", "remove", "import"]
+Action: TypeAlias = Literal["sync", "check", "remove", "import", "empty"]
 Work: TypeAlias = Callable[[Callable[[int], None]], Awaitable[str]]
 """The body of a job: it takes a progress callback for copied bytes, and returns a message about the outcome."""
 
 
 class TargetJob(Struct, frozen=True):
-    """The state of a background job that updates, checks, removes or imports a backup target."""
+    """The state of a background job that updates, checks, removes or imports a backup target, or empties its bin."""
 
     target: str
     """The target's id; empty for an import."""

@@ -64,7 +64,7 @@ from capsa.api.targets.listing import ask_targets
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import Spellings, overlap, prefix_spellings, spellings, typed_new_path, usual
 from capsa.core.files.restore_paths import Selection
-from capsa.core.health.space import SEE_USAGE
+from capsa.core.health.space import SEE_USAGE, describe_shortfall
 from capsa.core.text.quantities import count_of, join, show_seconds, show_size
 from capsa.core.text.times import (
     SECOND_WIDTH,
@@ -392,10 +392,7 @@ async def empty_target(connection: CommandContext, target: str, screen: Screen, 
             "retention has ended."
         )
     if emptied.full:
-        screen.note(
-            f"{name} is still too full, and was not updated. Besides your backups, it must hold a reserve of about "
-            f"{show_size(emptied.reserve)}, which capsa needs to delete data from a full target. {SEE_USAGE}"
-        )
+        screen.note(f"{describe_shortfall(name, emptied.reserve)} {SEE_USAGE}")
     return Exit.FAILED if emptied.full else None
 
 

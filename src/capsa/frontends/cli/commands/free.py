@@ -13,16 +13,14 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.advice import advise, at_terminal
-from capsa.api.backup.jobs.editing import choose_local_copy
+from capsa.advice import at_terminal
 from capsa.api.copies.compaction import compact
-from capsa.api.copies.local_copy import drop_local_copy, find_other_places
 from capsa.api.home.connection import CommandContext
-from capsa.api.space.reclamation import Reclamation, find_folder, plan_reclamation, reclaim
+from capsa.api.space.reclamation import Reclamation, find_droppable, free_local_copy, plan_reclamation, reclaim
 from capsa.api.targets.listing import ask_targets, named_target
 from capsa.core.health.space import SEE_USAGE, Use
 from capsa.core.text.quantities import count_of, show_size
-from capsa.errors import CapsaError, NoSpaceError, RefusedError, UsageError
+from capsa.errors import CapsaError, RefusedError, UsageError
 from capsa.frontends.cli.commands.bin import empty_local_bin, empty_target
 from capsa.frontends.cli.drawing.progress import Progress
 from capsa.frontends.cli.exits import Exit
@@ -91,11 +89,7 @@ async def _free_files(connection: CommandContext, plan: Reclamation, options: Na
         screen.result(_describe(plan, len(plan.versions)))
         return None
     await _confirm(connection, _describe(plan, _NAMED_MAX), "Move them to the bin?", options, screen)
-    try:
-        staying = await reclaim(connection, plan)
-    except NoSpaceError as error:
-        hint = "Recording the removal needs a few megabytes. Delete any file of that size, and repeat the command."
-        raise NoSpaceError(error.message, hint) from None
+    staying = await reclaim(connection, plan)
     removed = len(plan.versions) - staying
     screen.document(facts | {"removed": removed})
     screen.say(f"Moved {count_of(removed, 'version')} to the bin.")
@@ -150,17 +144,7 @@ def _describe(plan: Reclamation, named_max: int) -> str:
 
 
 async def _free_local_copy(connection: CommandContext, typed: str, options: Namespace, screen: Screen) -> Exit | None:
-    folder = await find_folder(connection, typed)
-    path = folder.path
-    if not folder.is_backup:
-        raise RefusedError(
-            f"{path} is no backup of this computer.", advise("Run: `capsa offload -r {path}`", path=path)
-        )
-    if not await find_other_places(connection):
-        raise RefusedError(
-            f"The local copy is the only backup of {path}, so it stays.",
-            advise("First add a disk with `capsa target add FOLDER`, or a friend with `capsa invite`."),
-        )
+    path = await find_droppable(connection, typed)
     effect = safe_line(
         f"This deletes the local copy of {path} once its other copies are verified, and later backups keep none. "
         "Restoring then needs a target or another computer. Your original files are not touched."
@@ -170,9 +154,8 @@ async def _free_local_copy(connection: CommandContext, typed: str, options: Name
         screen.report(effect)
         return None
     await _confirm(connection, effect, "Delete the local copy?", options, screen)
-    staying = await drop_local_copy(connection, path)
-    # The choice is saved last, because the disk may have been too full to write it before.
-    for warning in await choose_local_copy(connection, path, "no"):
+    staying, warnings = await free_local_copy(connection, path)
+    for warning in warnings:
         screen.warn(warning)
     screen.document({"key": path, "staying": staying})
     if staying:

@@ -26,7 +26,7 @@ export function show(_place, main) {
     const { node, backups, targets, targets_left_behind: left } = status;
     const [here, jobs, measured] = toDo.local ? await Promise.all([call("GET", "/local/backups"), targetJobs(), withSpace(targets)]) : [];
     const others = backups.filter(({ state }) => state === "elsewhere");
-    return h("div", { class: "column" }, h("h1", {}, title),
+    return h("div", { class: "column" }, h("div", { class: "heading" }, h("h1", {}, title), here && h("a", { class: "button", href: "#/space/" }, draw("disk"), "Disk space")),
       copiesCard(status, here?.running.some(({ stage }) => stage === "storing")),
       here ? [...warnings(here, toDo, node), ...restorations.map(jobCard), ...folderCards(here), adding(here), localCopyCard(here, status), ...targetCards(measured, left, jobs, nodes.length > 1)]
         : h("p", { class: "sheet" }, "Backups are set up at the computer that has the folders. Open capsa there, from its menu."),
@@ -74,6 +74,7 @@ function card(backup, index, all, progress) {
     h("p", { class: "note" }, backup.keeps === all[index - 1]?.keeps ? `Deleted files stay as long as in ${all[index - 1].key}.` : backup.keeps),
     h("p", { class: "actions" },
       state === "stopped" ? act("Resume", () => add(path)) : act("Back up now", () => call("POST", "/local/backups/run", { key }), { picture: "upload", disabled: state !== "idle" }),
+      backup.excludes_too_much && h("a", { class: "button", href: "#/space/" }, "Check the exclusions"),
       backup.last && waysBack(key, true, true), state !== "stopped" && act("Stop …", stop, { look: "plain" })));
 }
 

@@ -6,9 +6,9 @@ import { count, list, size } from "./words.js";
 export const endangered = (loss) => loss.lost + loss.older + loss.in_snapshots + loss.unknown + loss.unlisted;
 
 // What has no copy left, or may have none, of the owner's and of others'; nothing if all is safe, or `loss` is null.
-export function lossLines(loss) {
+export function lossLines(loss, noun = "file") {
   if (!loss) return [];
-  const lost = [loss.lost && `${count(loss.lost, "file")} of yours`, loss.older && count(loss.older, "older version"), loss.in_snapshots && `${count(loss.in_snapshots, "file")} of earlier days`].filter(Boolean);
+  const lost = [loss.lost && `${count(loss.lost, noun)} of yours`, loss.older && count(loss.older, "older version"), loss.in_snapshots && `${count(loss.in_snapshots, "file")} of earlier days`].filter(Boolean);
   const silent = `${list(loss.silent) || "A computer"} did not answer`;
   return [
     lost.length && `No copy left: ${lost.join(", ")}.`,

@@ -14,6 +14,7 @@ import { showProblem } from "./problems.js";
 import * as removed from "./removed.js";
 import * as settings from "./settings.js";
 import * as shared from "./shared.js";
+import * as space from "./space.js";
 import { onForgottenPassphrase } from "./unlocking.js";
 import { showUploads } from "./uploadpanel.js";
 import * as welcome from "./welcome.js";
@@ -23,7 +24,7 @@ onForgottenPassphrase(resetPassphrase);
 // Each view has a `title` and an `icon` for the navigation, unless it is `hidden` there, and `show(place, main)`, which
 // fills its own element `main` and may return what ends the view. With `move(place)`, it may go there by itself. One that
 // is a `part` of another is not named there.
-const VIEWS = { files, past, shared, backups, removed, network, settings, welcome, homecoming };
+const VIEWS = { files, past, shared, backups, space, removed, network, settings, welcome, homecoming };
 
 // A phone has space for five tabs, so it lists these views under "More".
 const UNDER_MORE = [removed, settings, welcome, homecoming];

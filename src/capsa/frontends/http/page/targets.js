@@ -6,7 +6,7 @@ import { placeFields } from "./places.js";
 import { count, size } from "./words.js";
 
 const TARGETS = "/local/targets";
-const RUNNING = { sync: "Updating", check: "Checking", remove: "Removing", import: "Importing" };
+const RUNNING = { sync: "Updating", check: "Checking", remove: "Removing", import: "Importing", empty: "Emptying its bin and updating" };
 
 export async function addTarget() {
   const place = placeFields("Plug in a USB disk, or connect a network drive. Other files on it are not touched.", { isWritten: true });
@@ -31,7 +31,7 @@ function removeTarget({ id, name, only_there: only }) {
 
 // Return what says how far a target is, and its running or failed `job`.
 export function targetLines(target, job) {
-  const isOutdated = job?.action === "sync" && (job.state === "done" || target.current); // the sentence says more
+  const isOutdated = ["sync", "empty"].includes(job?.action) && (job.state === "done" || target.current); // the sentence says more
   return [
     h("p", { class: target.overdue ? "bad" : null }, `${target.name}: ${target.sentence}.`, target.overdue && " An update is overdue."),
     target.same_disk && h("p", { class: "bad" }, "It does not protect your files if this computer's disk fails."),
@@ -40,7 +40,7 @@ export function targetLines(target, job) {
   ].filter(Boolean);
 }
 
-const jobLine = ({ action, state, copied, outcome }) => (state === "running"
+export const jobLine = ({ action, state, copied, outcome }) => (state === "running"
   ? h("p", {}, `${RUNNING[action]}${copied ? `: ${size(copied)} copied so far.` : " …"} You may close this page.`)
   : h("p", { class: state === "done" ? "good" : "bad" }, outcome));
 
@@ -50,7 +50,7 @@ export async function withSpace(targets) {
   return targets.map((target) => ({ ...target, space: spaces.find((one) => one.target === target.id) }));
 }
 
-function spaceLine({ space, condition, kind }) {
+export function spaceLine({ space, condition, kind }) {
   if (!space) return kind === "folder" && condition === "absent" && h("p", { class: "note" }, "Its free space is shown while it is plugged in.");
   const used = h("span", {});
   used.style.width = `${Math.round(100 * (1 - space.free / space.size))}%`;

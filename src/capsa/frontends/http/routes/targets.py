@@ -153,7 +153,7 @@ async def remove_target(call: Call, body: TargetToRemove) -> TargetJob:
         removed = await call.client.remove_target(target, force=body.force, progress=count)
         return f"{removed.name} is no longer updated. Nothing was deleted from it."
 
-    return _jobs_of(call).begin(target, "remove", work)
+    return jobs_of(call).begin(target, "remove", work)
 
 
 @routes.add("POST", f"{_TARGETS}/import", status=202, local=True)
@@ -173,7 +173,7 @@ async def import_target(call: Call, body: TargetPlace) -> TargetJob:
             raise IntegrityError(" ".join((took, *done.warnings)), "The owner's computer sends what is still missing.")
         return f"{took} The owner's computer sends only what is still missing."
 
-    return _jobs_of(call).begin("", "import", work)
+    return jobs_of(call).begin("", "import", work)
 
 
 @routes.add("GET", f"{_TARGETS}/jobs", local=True)
@@ -183,7 +183,7 @@ async def get_target_jobs(call: Call) -> TargetJobList:
     Each job has a `state`, the number of bytes `copied`, and a description of the `outcome`. Jobs continue when the
     browser is closed.
     """
-    return TargetJobList(tuple(_jobs_of(call).jobs.values()))
+    return TargetJobList(tuple(jobs_of(call).jobs.values()))
 
 
 @routes.add("GET", f"{_TARGETS}/space", local=True)
@@ -212,13 +212,14 @@ def begin_sync(call: Call, target: str, *, check: bool) -> TargetJob:
             return f"{update.name} was checked, and no further damage was found."
         return f"{update.name} was checked, and no damage was found." if check else f"{update.name} was updated."
 
-    return _jobs_of(call).begin(target, "check" if check else "sync", work)
+    return jobs_of(call).begin(target, "check" if check else "sync", work)
 
 
 async def _id_of(call: Call, name: str) -> str:
     return named_target(await ask_targets(await call.connection(keys=False)), name).id
 
 
-def _jobs_of(call: Call) -> TargetJobs:
+def jobs_of(call: Call) -> TargetJobs:
+    """Return the web UI's background jobs on targets."""
     jobs: TargetJobs = call.request.app.state.target_jobs
     return jobs
