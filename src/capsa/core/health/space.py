@@ -121,7 +121,7 @@ class Ranking(Struct, frozen=True):
             lack = f"{join(self.place.names)} {verb} no more space for your files."
         if not self.items:
             return f"{lack} capsa stores little there, so the space must come from other files."
-        return f"{lack} Of capsa's data there, these take the most:"
+        return f"{lack} Of capsa's data, these need the most:"
 
 
 def is_out_of_space(target: str, failure: str) -> bool:

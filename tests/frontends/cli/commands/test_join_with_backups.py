@@ -268,3 +268,22 @@ def test_backups_of_a_computer_that_shares_only_the_disk_are_not_left_behind(ann
     ann("target", "sync")
 
     assert "another computer" in ann.refused("join", "--yes", stdin=ben.invite())
+
+
+@pytest.mark.safety
+def test_data_directory_that_was_put_back_from_an_image_brings_the_later_backups_along(ann, ben):
+    image = shutil.copytree(ann.home, ann.folder / "image")
+    ann.back_up()
+    ann.lose_computer()
+    image.rename(ann.home)
+    ann.back_up(code=None)
+    ann.back_up()
+
+    ann.join(ben)
+
+    ann.back_up()
+    ann.check_backups_on(ann.usb)
+    ann.up().wait_for_copies()
+    ann.lose_computer()
+    ann.recover_from(ben)
+    ann.check_backups()

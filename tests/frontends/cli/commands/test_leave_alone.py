@@ -182,3 +182,23 @@ def test_member_who_replaced_a_lost_computer_goes_on_alone(ann, ben):
 
     ann.stop()
     check_goes_on_alone(ben)
+
+
+@pytest.mark.safety
+def test_store_that_has_lost_its_segments_is_refused_until_they_are_fetched_from_the_disk(ann, ben):
+    ann.stop()
+    for lost in [*ben.home.glob("store/segments/*"), *ben.home.glob("store/index.db*")]:
+        lost.unlink()
+
+    assert "capsa recover --from DISK" in ben.refused("leave", "--alone", "--yes", "--now")
+
+    ben.recover("--from", ben.usb, code=None)
+    ben("leave", "--alone", "--yes")
+    check_goes_on_alone(ben)
+
+
+def test_keys_that_the_restart_has_locked_again_are_mentioned(ann, people):
+    ben = people("Ben", passphrase="a long passphrase").join_as_new_member(ann).up()
+    ben("unlock")
+
+    assert "capsa unlock" in ben("leave", "--alone", "--yes").stderr

@@ -136,7 +136,11 @@ export function askForm(title, label, send, ...content) {
         go.disabled = false;
       }
     }
-    const dialog = openDialog(title, h("form", { onsubmit: submit }, content, wrong, h("footer", {}, button("Cancel", () => dialog.close()), go)));
+    function clearProblem() {
+      wrong.textContent = "";
+    }
+    const footer = h("footer", {}, button("Cancel", () => dialog.close()), go);
+    const dialog = openDialog(title, h("form", { onsubmit: submit, oninput: clearProblem }, content, wrong, footer));
     dialog.addEventListener("close", () => resolve(null));
     dialog.querySelector("input[autofocus]")?.select();
   });

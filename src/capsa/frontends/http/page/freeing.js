@@ -98,6 +98,7 @@ function chooseSnapshots(key, snapshots) {
     choice("checkbox", one.id, snapshotName(one), `${count(one.files, "file")}, ${size(one.size)}`)));
   function selectAll({ target }) {
     for (const box of target.form.querySelectorAll("input")) box.checked = true;
+    target.form.dispatchEvent(new Event("input"));
   }
   function chosenIds(values) {
     if (Object.keys(values).length === 0) throw new Error("Choose at least one snapshot.");
