@@ -17,10 +17,10 @@ RELEASE = "0.5.0"
 def test_backups_of_the_release_move_to_a_friend_who_runs_the_release(people):
     old = released(RELEASE)
     ann, ben = people("Ann", capsa=old).init("--copies", "1"), people("Ben", capsa=old).init("--copies", "1").up()
-    ann.back_up("--to", ann.usb, code=None)
+    ann.back_up("--to", ann.usb)
     ann.lose_computer()
     ann.recover("--from", ann.usb, "--replaces", "Ann")
-    ann.back_up(code=None)
+    ann.back_up()
     ann.capsa = TODAY
 
     ann.join(ben)

@@ -72,7 +72,10 @@ class Conversion(Component):
 
     async def _gather_facts(self) -> NodeFacts:
         members, chain = self._members, self._members.chain.own
-        others = [head for head in newest(self._heads).values() if head.device != chain.device and head.entries]
+        # A merged fork is no obstacle, even if its old history cannot be closed because the members are gone.
+        own = {chain.device, *chain.ended}
+        forked = {device for owner, device in members.open_forks() if owner == self._config.owner}
+        others = [head for head in newest(self._heads).values() if head.device not in own and head.entries]
         merged = members.merged_among(others)
         acknowledged = await self._on_disk(read_acknowledged_catalogs, self._state)
         listings = {record.name: record.listing for record in self._registry.records.values() if record.listing}
@@ -80,7 +83,7 @@ class Conversion(Component):
             owner=self._config.owner,
             node=self._config.node,
             is_in_bucket=self._storage.bucket is not None,
-            has_open_fork=chain.unsettled or any(owner == self._config.owner for owner, _ in members.open_forks()),
+            has_open_fork=bool(chain.others or chain.left or forked.difference(chain.ended)),
             unmerged=tuple(head.device for head in others if head not in merged and head.digest not in acknowledged),
             sequences=await self._last_sequences(),
             on_targets={name: listing.heads for name, listing in listings.items()},

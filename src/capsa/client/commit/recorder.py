@@ -44,6 +44,7 @@ from capsa.core.control.commands import (
     TakeHeadLock,
 )
 from capsa.core.control.packs import AllowedFormats
+from capsa.core.control.status import Status, StatusReply
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, ClaimId, NodeId
 from capsa.core.keys import ENTROPY_SIZE
@@ -446,15 +447,25 @@ class CatalogTransaction:
         fully merged. Returns whether a commit was made, after which the catalog's write lock must be taken again.
         """
         before, owner = self.before, self._recorder.owner
-        newest = before.newest.get(self.chain)
-        is_complete = newest is not None and newest.digest == self._taken.complete
-        if ended and is_complete and not forks.unmerged_heads(before, ended):
+        if ended and not forks.unmerged_heads(before, ended) and await self._can_replace_old_histories():
             ends = (head.signed for one in ended for head in closing_heads(owner.keys, owner.network, NodeId(one)))
             await self._recorder.link.ask_on(self._session, ChangeChain(ends=tuple(ends)), Done)
         shares = await forks.next_branch_entries(before, self._taken, self.chain, ended)
         if shares:
             await self.merge(shares)
         return bool(shares)
+
+    async def _can_replace_old_histories(self) -> bool:
+        """Whether the newest catalog has all its copies on other nodes, or the network has no other node.
+
+        A target needs no such wait, because it gets the catalog and the end of the old histories in one state.
+        """
+        if (newest := self.before.newest.get(self.chain)) is None:
+            return False
+        if newest.digest == self._taken.complete:
+            return True
+        status = await self._recorder.link.ask(Status(), StatusReply)
+        return not (status.alive or status.suspect or status.gone)
 
     async def merge(self, shares: Sequence[MergeBatch], *, may_use_reserve: bool = True) -> None:
         """Publish a catalog head that adds only entries merged from other devices' catalogs or from branches."""

@@ -8,6 +8,7 @@ import shutil
 import pytest
 
 from capsa.api.home.folder import DataDirectory
+from capsa.frontends.cli.exits import Exit
 from tests.frontends.cli.commands.backing import read, write
 from tests.homes import stop_all
 from tests.releases.capsas import TODAY, until
@@ -67,13 +68,14 @@ class Person:
         stop_all([self.node] if self.node else [])
         self.node = None
 
-    def back_up(self, *options, code=0):
-        """Add a file, change one, and back up the folder."""
+    def back_up(self, *options, code=None):
+        """Add a file, change one, and back up the folder. Without `code`, copies may still be missing afterwards."""
         day = len(self.backups) + 1
         film = random.Random(f"{self.name} {day}").randbytes(150_000).hex()
         write(self.docs, {"note": f"day {day}", f"films/{day}": film})
-        documents = self("backup", self.docs, *options, code=code).documents
-        [snapshot] = [document["snapshot"] for document in documents if "snapshot" in document]
+        outcome = self("backup", self.docs, *options, code=code)
+        assert outcome.code in (Exit.DONE, Exit.FEWER_COPIES), outcome
+        [snapshot] = [document["snapshot"] for document in outcome.documents if "snapshot" in document]
         self.backups[snapshot["id"]] = read(self.docs)
         return snapshot["id"]
 

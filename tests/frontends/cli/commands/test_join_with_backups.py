@@ -57,7 +57,7 @@ def test_backups_from_before_the_join_restore_from_the_friend_and_from_the_disk(
 def test_disk_that_stayed_in_a_drawer_restores_and_is_brought_up_to_date(ann, ben):
     before, plug_in = list(ann.backups), ann.unplug(ann.usb)
     assert [update["state"] for update in ann.join(ben).last["targets"]] == ["absent"]
-    ann.back_up(code=None)
+    ann.back_up()
     plug_in()
     kept = ann.home.rename(ann.folder / "kept")
 
@@ -93,7 +93,7 @@ def test_computer_recovered_from_an_old_disk_does_not_overwrite_a_disk_of_the_ne
 def test_computer_recovered_from_the_friend_updates_the_disk_from_the_drawer(ann, ben):
     plug_in = ann.unplug(ann.usb)
     ann.join(ben)
-    ann.back_up(code=None)
+    ann.back_up()
     ann.up().wait_for_copies()
     ann.lose_computer()
     ann.recover_from(ben, "--replaces", "Ann")
@@ -276,8 +276,9 @@ def test_data_directory_that_was_put_back_from_an_image_brings_the_later_backups
     ann.back_up()
     ann.lose_computer()
     image.rename(ann.home)
-    ann.back_up(code=None)
     ann.back_up()
+    ann.back_up()
+    ann.check_is_green()
 
     ann.join(ben)
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import shutil
+
 import pytest
 
 from capsa.frontends.cli.exits import Exit
@@ -28,7 +30,7 @@ def ben(people, ann):
 
 def check_goes_on_alone(person):
     assert len(person("members").last["members"]) == 1
-    person.back_up()
+    person.back_up(code=Exit.DONE)
     person.check_is_green()
     person.lose_computer()
     person.recover("--from", person.usb)
@@ -40,6 +42,7 @@ def let_hold(holder, owner):
     holder.up()
     until(lambda: owner("copies").last["reachable"], "the holder to be known")
     owner.back_up()
+    owner.wait_for_copies()
     holder.stop()
 
 
@@ -70,7 +73,7 @@ def test_members_learn_that_the_computer_has_left_and_cannot_be_joined_again(ann
 
 
 def test_former_friends_find_together_again_in_the_other_ones_network(ann, ben):
-    ann.back_up("--to", ann.usb, code=None)
+    ann.back_up("--to", ann.usb)
     ben("leave", "--alone", "--yes")
 
     ann("leave", "--alone", "--yes", "--now")
@@ -202,3 +205,17 @@ def test_keys_that_the_restart_has_locked_again_are_mentioned(ann, people):
     ben("unlock")
 
     assert "capsa unlock" in ben("leave", "--alone", "--yes").stderr
+
+
+@pytest.mark.safety
+def test_data_directory_that_was_put_back_from_an_image_goes_on_alone_without_the_founder(ann, ben):
+    ann.stop()
+    image = shutil.copytree(ben.home, ben.folder / "image")
+    ben.back_up(code=Exit.FEWER_COPIES)
+    ben.lose_computer()
+    image.rename(ben.home)
+    ben.back_up(code=Exit.FEWER_COPIES)
+
+    ben("leave", "--alone", "--yes")
+
+    check_goes_on_alone(ben)

@@ -56,7 +56,7 @@ def test_she_joins_him_loses_everything_gets_it_back_and_goes_on_alone(people, d
     for day in range(3):
         set_ahead(clock, day * DAY)
         for person in (ann, ben):
-            person.back_up("--to", person.usb, "--local-copy", local_copy)
+            person.back_up("--to", person.usb, "--local-copy", local_copy, code=Exit.DONE)
     ann.check_is_green()
 
     ann.up().join(ben.up())
@@ -80,9 +80,9 @@ def test_she_joins_him_loses_everything_gets_it_back_and_goes_on_alone(people, d
     set_ahead(clock, 60 * DAY)
     ann.back_up(code=Exit.FEWER_COPIES)
     assert "capsa leave --alone" in ann("status").last["files"]["advice"]
-    # She holds copies for him that she cannot hand over, unless her new computer has not received any.
+    # Her new computer may hold copies for him, which it cannot hand over.
     ann("leave", "--alone", "--yes", "--now")
-    ann.back_up()
+    ann.back_up(code=Exit.DONE)
     ann.check_is_green()
     ann.check_backups()
     ann.check_backups_on(ann.usb)
