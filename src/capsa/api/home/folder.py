@@ -19,6 +19,7 @@
     uploads/         those programs' unfinished uploads
     kept.json        when the scheduled backups ran
     invited.until    when the last invite that was made here expires
+    joining.json     the outcome of the web UI's last attempt to join a friend
     drill.json       the results of the last drills
     checksums/       the checksums of warnings, choices and cached state
     http.token       the token for the HTTP API

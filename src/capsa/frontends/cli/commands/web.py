@@ -6,6 +6,7 @@ JSON, in the first line: `url`, and with `--lan` also `until, fingerprint`. With
 from __future__ import annotations
 
 import asyncio
+import socket
 import webbrowser
 from argparse import ArgumentParser, Namespace
 from collections.abc import Callable
@@ -14,6 +15,7 @@ from threading import Thread
 from typing import Final
 
 from capsa.api import AsyncClient
+from capsa.api.desktop.joining import wait_for_other_network
 from capsa.api.home.folder import DataDirectory
 from capsa.api.home.node_factory import free_listen
 from capsa.api.home.running_node import wait_for_node
@@ -109,10 +111,11 @@ def _open(options: Namespace, screen: Screen) -> None:
         return
     code = new_code(SystemEntropy(), local=True)
     if url is not None:
-        server = HttpServer(root, *listen_for_http(root, None), codes=(code,))
-        show(link_of(server.url, code))
+        listener, url = listen_for_http(root, None)
+        show(link_of(url, code))
         try:
-            run(server.run())
+            with listener:
+                run(_serve_apart_from_node(root, listener, url, code))
         finally:
             # The running node does not serve the web UI itself.
             save_address(root, "")
@@ -120,6 +123,26 @@ def _open(options: Namespace, screen: Screen) -> None:
         _run_node(root, screen, code, show)
     else:
         _run_setup(root, screen, code, show)
+
+
+async def _serve_apart_from_node(root: Path, listener: socket.socket, url: str, code: str) -> None:
+    """Serve the web UI for a node that serves none itself, until the server fails or is cancelled.
+
+    After a change of networks, a new server takes over the socket, since the node refuses the clients from before.
+    """
+    codes = [code]
+    while True:
+        home = DataDirectory.open(root)
+        async with asyncio.TaskGroup() as tasks:
+            serving = tasks.create_task(HttpServer(root, listener.dup(), url, codes=codes).run())
+            moved = tasks.create_task(wait_for_other_network(home))
+            ended, _ = await asyncio.wait((serving, moved), return_when=asyncio.FIRST_COMPLETED)
+            serving.cancel()
+            moved.cancel()
+        if serving in ended:
+            return
+        # The sign-in code works only once, and the browser's session stays valid.
+        codes = []
 
 
 async def _start_service(root: Path) -> str | None:

@@ -1,4 +1,4 @@
-"""Routes for members: invite, list and revoke them, and announce that this computer is away."""
+"""Routes for members: invite, list and revoke them, join a friend, and announce that this computer is away."""
 
 from __future__ import annotations
 
@@ -6,15 +6,19 @@ from typing import Annotated, Final, TypeAlias
 
 from msgspec import Meta, Struct
 
+from capsa.api.desktop.joining import JoinStatus, begin_joining, finish_joining, forget_attempt, read_join_status
+from capsa.api.home.create import read_invite
 from capsa.api.members.network import Absence
 from capsa.api.members.revoke import Revocation
 from capsa.api.members.roster import Member
+from capsa.api.network_change.joining import check_can_join
 from capsa.api.results import Invitation
 from capsa.frontends.http.operations import Call, Confidential, Routes
 
 Id: TypeAlias = Annotated[str, Meta(pattern="^[a-z2-7]{52}$")]
 _PREVIEW: Final = "/api/v1/revocations/preview"
 _ABSENCE: Final = "/api/v1/absence"
+_JOIN: Final = "/api/v1/local/join"
 
 routes = Routes()
 
@@ -83,6 +87,40 @@ class Invite(Struct, frozen=True):
     """How long the invite is valid."""
 
 
+class FriendsInvite(Confidential, frozen=True):
+    """A request with an invite to another network."""
+
+    invite: str
+    """A text that contains the invite."""
+
+
+class JoinPreview(Struct, frozen=True):
+    """The network that this computer can join."""
+
+    founder: str
+    """The name of the network's founder; empty if it has none."""
+
+
+class UpdatedTarget(Struct, frozen=True):
+    """The result of updating a backup target after a change of networks."""
+
+    name: str
+    state: str
+    """`current` if the target has everything now, `absent` if it is not connected, or `failed`."""
+    failure: str
+    """Why the target was not updated; empty if it was."""
+    hint: str
+    """What to do about the failure, in the web UI's wording."""
+    warnings: tuple[str, ...]
+    """The problems that the update found on the target, including those that it repaired."""
+
+
+class UpdatedTargets(Struct, frozen=True):
+    """The results of updating all backup targets after a change of networks."""
+
+    targets: tuple[UpdatedTarget, ...]
+
+
 @routes.add("POST", "/api/v1/invites", status=201)
 async def invite(call: Call, body: Invite) -> Invitation:
     """Create an invite for one person.
@@ -139,3 +177,44 @@ async def announce_absence(call: Call, body: Until) -> Absence:
 async def end_absence(call: Call) -> Absence:
     """Cancel the announced absence of this computer."""
     return await call.client.away(back=True)
+
+
+@routes.add("POST", f"{_JOIN}/preview", local=True)
+async def preview_joining(call: Call, body: FriendsInvite) -> JoinPreview:
+    """Check that this computer can join a friend's network with its backups.
+
+    Nothing changes, and the invite is not used up.
+    """
+    invite = read_invite(body.invite)
+    await check_can_join(await call.connection(keys=False), invite)
+    return JoinPreview(invite.card.founding.name)
+
+
+@routes.add("POST", _JOIN, status=202, local=True)
+async def join_friend(call: Call, body: FriendsInvite) -> JoinStatus:
+    """Begin to join a friend's network, with all your backups.
+
+    The node restarts, and answers no requests until it has changed networks or has been refused.
+    """
+    return await begin_joining(await call.connection(), body.invite)
+
+
+@routes.add("GET", _JOIN, local=True)
+async def get_join_status(call: Call) -> JoinStatus:
+    """Return how far the last attempt to join a friend has got."""
+    return await read_join_status(await call.connection(keys=False))
+
+
+@routes.add("POST", f"{_JOIN}/finish", local=True)
+async def finish_join(call: Call) -> UpdatedTargets:
+    """After joining a friend, update the targets that are connected."""
+    updates = await finish_joining(await call.connection())
+    return UpdatedTargets(
+        tuple(UpdatedTarget(one.name, one.state, one.failure, one.full_advice.web, one.warnings) for one in updates)
+    )
+
+
+@routes.add("DELETE", _JOIN, local=True)
+async def forget_join_attempt(call: Call) -> None:
+    """Forget the outcome of the last attempt to join a friend."""
+    await forget_attempt(call.root)
