@@ -15,7 +15,7 @@ export const inviteMessage = ({ invite, expires }) => `I would like us to keep e
 
 1. Install capsa. It has no public download, so tell me whether you use Windows, macOS or Linux, and I will send you the program and its installation guide.
 2. Open capsa from your computer's menu, or type "capsa web" in a terminal.
-3. Choose “I was invited”, and paste this whole message.
+3. Choose “I was invited”, and paste this whole message. If you use capsa already, choose “Join a friend” under Network instead.
 
 The invite is only for you. It works once, until ${day(expires)}:
 

@@ -6,6 +6,7 @@ import { button, h } from "./dom.js";
 import { follow } from "./events.js";
 import { housesOf } from "./houses.js";
 import { openInvite } from "./invite.js";
+import { joinFriend, resumeJoining } from "./joining.js";
 import { showKeeping } from "./keeping.js";
 import { tellLoss } from "./loss.js";
 import { People } from "./people.js";
@@ -20,15 +21,16 @@ const ALONE = "Only you so far. Invite a person: you then keep each other's file
 const HINT = "Click a house or a person to see what you would lose without them.";
 
 export async function show(_place, main) {
-  const [status, { nodes }] = await Promise.all([call("GET", "/status"), call("GET", "/peers")]);
+  const [status, { nodes }, { local }] = await Promise.all([call("GET", "/status"), call("GET", "/peers"), call("GET", "/to-do")]);
   const ground = h("div", { class: "ground" });
   const answer = h("p", { class: "answer", role: "status" });
   const ways = h("div", { class: "sheet", hidden: true });
   const list = h("div", { class: "homes" });
   const keeping = h("section", { "aria-label": "What is kept" });
   const people = new People(status, () => look());
+  const joinButton = button("Join a friend", joinFriend);
   main.append(
-    h("div", { class: "headline" }, h("h1", {}, "Network"), h("div", { class: "actions" }, button("Reconnect a member", pasteCard), button("Contact card", openCard), button("Invite a person", openInvite, { look: "primary", picture: "plus" }))),
+    h("div", { class: "headline" }, h("h1", {}, "Network"), h("div", { class: "actions" }, button("Reconnect a member", pasteCard), button("Contact card", openCard), joinButton, button("Invite a person", openInvite, { look: "primary", picture: "plus" }))),
     h("div", { class: "sheet" }, ground, answer), ways, list, people.place, keeping);
 
   const here = status.node;
@@ -38,8 +40,10 @@ export async function show(_place, main) {
   let flows = new Map();
   const picture = new Picture(ground, ask);
   update(nodes);
+  if (local) resumeJoining();
 
   function update(known) {
+    joinButton.hidden = !local || known.some((node) => node.owner !== status.owner);
     houses = housesOf(known, here);
     const text = JSON.stringify(known.map((node) => [node.node, node.name, node.zone, node.state, size(node.free), size(node.capacity), describe(node)]));
     if (text === shown) return;
