@@ -28,7 +28,7 @@ from capsa.node.targets.registry import TargetRegistry
 from capsa.stores.base import BlockStore
 from capsa.stores.bucket.base import BucketError
 from capsa.stores.targets.directory import AbsentError
-from capsa.stores.targets.states import States, list_states
+from capsa.stores.targets.states import StateListing, States, list_states
 from capsa.stores.targets.store import TargetStore
 
 _MISSED_MAX: Final = 1024
@@ -157,6 +157,35 @@ class TargetRecovery(Component):
             await self._on_disk(self._state.database.set_value, key, b"".join(missed))
         return heads
 
+    async def take_former_blocks(self, connection: TargetConnection, found: StateListing, *, again: bool) -> None:
+        """Look for the blocks that this computer lacks in a target's backups from the owner's former networks.
+
+        The claims and heads of those backups cannot be imported. But a disk that was not updated since the owner
+        changed networks may have the only copy of a block that this computer claims. Once nothing is lacking, the same
+        backups are not searched again, unless `again` is set.
+        """
+        former = {one.network for one in self._members.roster.former_networks(self._config.owner)}
+        if not (names := [name for name, state in found.newest if state.network in former]):
+            return
+        key, searched = f"searched on target {connection.id}", " ".join(sorted(map(str, names))).encode()
+        if not again and await self._on_disk(self._state.database.value, key) == searched:
+            return
+        is_complete = True
+        for digest in await self._segments.parts(self._config.owner):
+            if (part := await self._storage.readable_part(digest)) is None:
+                continue
+            live = await live_blocks(self._segments, part, self._clock.now())
+            for name in names:
+                if not (lacking := await self._storage.tier.missing(list(live))):
+                    break
+                async with connection.using(name.prefix) as store:
+                    blocks = {block: live[block] for block in lacking}
+                    await self._take_blocks(store, part, blocks, Progress(), connection.id)
+            is_complete &= not await self._storage.tier.missing(list(live))
+        # A listing may have been incomplete, so the search is repeated for as long as blocks are lacking.
+        if is_complete:
+            await self._on_disk(self._state.database.set_value, key, searched)
+
     async def missed(self, connection: TargetConnection, prefix: str) -> list[BlockId]:
         """Return some of the blocks and claim parts that the last `take_in` from a computer's folder did not find."""
         saved = await self._on_disk(self._state.database.value, _missed_key(connection, prefix)) or b""
@@ -180,7 +209,7 @@ class TargetRecovery(Component):
         """Import one computer's newest backup from a target, and return its catalog heads.
 
         The heads are imported only after all the data that they refer to. A backup from a former network is skipped,
-        because the owner has brought its data into this network.
+        because the owner has brought its claims and its catalog into this network (`take_former_blocks`).
         """
         if states.newest is None or states.newest.state.network != self._config.network:
             return []

@@ -262,6 +262,7 @@ class TargetUpdater(Component):
         )
         upkeep |= not 0 <= now - record.upkeep < UPKEEP_SECONDS
         found = await connection.states()
+        await self._recovery.take_former_blocks(connection, found, again=check)
         await self._check_network(found)
         may_be_explained = record.is_damaged and bool(await self._locations.parts_with_gaps(connection.id))
         await self._locations.follow_states(connection, found)
