@@ -6,6 +6,7 @@ import pytest
 
 from capsa.testing.swarm.campaign import run_seeds
 from capsa.testing.swarm.reports import format_result
+from capsa.testing.swarm.targets.plans import draw_with_targets
 from capsa.testing.swarm.workloads import WORKLOADS, YEARS
 from capsa.testing.swarm.years.plans import Feature
 from capsa.testing.swarm.years.sentences import named_targets
@@ -77,5 +78,6 @@ def test_a_seed_is_the_same_each_time(seed):
     ],
 )
 def test_a_seed_that_has_found_a_fault(seed):
-    [result] = run_seeds([seed], jobs=1, workload=YEARS)
+    """The faults were found without changes of networks."""
+    result = WORKLOADS[YEARS].run(draw_with_targets(seed))
     assert not result.invariant, format_result(result)

@@ -56,6 +56,7 @@ class Invariant(StrEnum):
     NO_FALSE_ALARM = "when everything is restorable and replicated as wanted, all commands say so"
     TARGETS_KEPT = "adding a target displaces no other target"
     RECOVERY_SALVAGES = "damage on a target costs a recovery only the damaged blocks"
+    MOVES_WHOLLY = "a change of networks takes place wholly or not at all, and keeps all files and snapshots"
     NODES_AGREE = "computers of one owner that reach each other report the same"
     SILENCE_TOLD = "a computer names those that it cannot reach"
     CONFLICTS_TOLD = "exactly the versions that no later writer has seen are in conflict"

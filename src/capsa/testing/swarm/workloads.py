@@ -23,7 +23,7 @@ from capsa.testing.swarm.simulation import run_files
 from capsa.testing.swarm.snapshots.plans import ActionKind as SnapshotsActionKind
 from capsa.testing.swarm.snapshots.plans import SnapshotsPlan, draw_snapshots
 from capsa.testing.swarm.snapshots.simulation import run_snapshots
-from capsa.testing.swarm.targets.plans import draw_with_targets, is_about_targets
+from capsa.testing.swarm.targets.plans import draw_with_targets, is_about_targets, with_moves
 from capsa.testing.swarm.targets.simulation import run_with_targets
 from capsa.testing.swarm.years.plans import MUST_HAPPEN, YearsPlan, describe_years, draw_years
 from capsa.testing.swarm.years.simulation import run_years
@@ -57,7 +57,7 @@ def _describe_snapshots(plan: SnapshotsPlan) -> Iterator[str]:
 
 
 def _draw_years(seed: int) -> YearsPlan:
-    return draw_with_targets(seed) if is_about_targets(seed) else draw_years(seed)
+    return with_moves(draw_with_targets(seed)) if is_about_targets(seed) else draw_years(seed)
 
 
 def _run_years(plan: YearsPlan) -> RunResult:

@@ -25,6 +25,7 @@ from capsa.core.files.caps import Cap
 from capsa.core.files.pages import Shape
 from capsa.core.ids import Buffer, NetworkId
 from capsa.core.keys import DeviceKey, Ed25519Key, OwnerKeys
+from capsa.core.members.former import NetworkIdentity
 from capsa.core.members.statements import certify, found, invite, join, network_id
 from capsa.core.messages import Message
 from capsa.core.signatures import encode_signed
@@ -88,6 +89,17 @@ class Member:
     @property
     def name(self) -> str:
         return self.config.name
+
+    def in_network(self, identity: NetworkIdentity) -> Member:
+        """Return this computer as a member of another network."""
+        config = replace(
+            self.config,
+            network=identity.network,
+            secret=identity.secret,
+            credentials=identity.statements,
+            bootstrap=identity.addresses,
+        )
+        return replace(self, config=config)
 
     async def serve(self, host: Host) -> None:
         """Run this member's node on a simulated host."""
@@ -230,6 +242,15 @@ class Grid:
         certificate = certify(owner.signing, device, self._network, created=int(START))
         return self._member(name, owner, device, (encode_signed(certificate),), (f"sim://{via}:{PEER_PORT}",))
 
+    def founder_elsewhere(self, name: str, *, copies: int) -> Member:
+        """Create a new owner's computer that is alone in another network. Call `add` to register it."""
+        owner, device = self._new_keys()
+        founding = found(owner.signing, nonce=self._entropy.take(16), created=int(START), name=name, copies=copies)
+        certificate = certify(owner.signing, device, network_id(founding), created=int(START))
+        signed = (encode_signed(founding), encode_signed(certificate))
+        identity = NetworkIdentity(network_id(founding), self._entropy.take(32), signed, ())
+        return self._member(name, owner, device, (), ()).in_network(identity)
+
     def add(self, member: Member) -> None:
         """Register a member's computer, so that it can be started and can run commands."""
         self.members[member.name] = member
@@ -351,7 +372,7 @@ class Grid:
             try:
                 facts = await link.ask(Greet(), Greeted)
                 owner = Owner(
-                    member.keys, self._network, member.device.node, facts.copies, facts.raised_by, facts.lowered
+                    member.keys, member.config.network, member.device.node, facts.copies, facts.raised_by, facts.lowered
                 )
                 files = FileWriter(
                     link,

@@ -3,7 +3,7 @@
 The owner has one or two disks, a bucket or a remote. Disks are rotated, shared by two computers, cloned, filled and
 damaged. A remote shows changes late, briefly denies having files, and keeps truncated uploads. On any target, a file
 may stay unreadable, and listings may leave out files. Computers are lost, and new computers recover from a target, with
-or without replacing the lost computer.
+or without replacing the lost computer. In most runs, the owner also joins a friend's network or goes on alone.
 
 Begin with `plans`. `simulation` executes a plan, using `owner` for commands and `faults` for faults of the `media`. The
 checks rely only on the output of commands, and on trial recoveries from copies of the media (`recoveries`):
@@ -18,6 +18,8 @@ checks rely only on the output of commands, and on trial recoveries from copies 
   not displace the original.
 - `owner`: a snapshot that is not reported as damaged can be restored while its targets are present, and no update
   mistakes a remote's delay for a loss.
+- `moves`: a change of networks takes place wholly or not at all, whenever the power fails or the disk is full. It keeps
+  all files and snapshots, and a new computer then gets them from the friend if the status has said so.
 - `final_checks`: the space of removed files is freed without a daemon.
 
 This package uses the computers, the folders and the plans of `capsa.testing.swarm.years`.

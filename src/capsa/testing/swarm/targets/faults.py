@@ -47,6 +47,8 @@ class FaultInjector:
         self._recoveries = recoveries
         self._owner = owner
         self._strays = set[str]()
+        self.blocks_of_friends: dict[str, set[bytes]] = {}
+        """The blocks of each friend's own files."""
         self.has_harmed = False
         """Whether a medium has lost data: by damage, by being emptied, or by being replaced with an older clone."""
 
@@ -324,13 +326,27 @@ class FaultInjector:
 
     async def lose(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Lose a computer, but not its disks."""
-        self._shelf.pull_all(how.home)
-        await self._lose(how.home)
+        await self.lose_computer(how.home)
         return True
 
+    async def lose_computer(self, home: str) -> None:
+        """Unplug a computer's disks, and lose it."""
+        self._shelf.pull_all(home)
+        await self._lose(home)
+
+    def unrevoked(self) -> list[str]:
+        """Return the lost computers, also of friends, that were in use and that the owner has not revoked."""
+        cluster = self._cluster
+        return sorted(cluster.lost - cluster.revoked - cluster.recovering - self._recoveries.computers)
+
+    @property
+    def has_only_one_computer(self) -> bool:
+        """Whether the owner has never had a second computer."""
+        return len(set(self._cluster.computers) - self._recoveries.computers) == 1
+
     async def lose_friend(self, how: Command, medium: Medium, rng: random.Random) -> bool:
-        """Lose the computer of the only friend, and revoke that friend."""
-        if not (friends := self._cluster.friends):
+        """Lose the computer of the only friend, and revoke that friend. A founder cannot be revoked."""
+        if not (friends := self._cluster.friends) or self._cluster.has_moved:
             return False
         await self._lose(friends[0])
         await self.revoke(how.home, friends[0])
@@ -346,7 +362,7 @@ class FaultInjector:
     async def _lose(self, home: str) -> None:
         self._cluster.lost.add(home)
         await self._cluster.cut_power(home)
-        if self._cluster.plan.friends:
+        if self._cluster.is_among_friends:
             await asyncio.sleep(_NOTICED_SECONDS)
 
 

@@ -30,6 +30,7 @@ from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.api.targets.disks import acknowledge_bad_sectors
 from capsa.api.targets.listing import ask_targets
+from capsa.api.targets.tasks import remove_target
 from capsa.client.catalog.versions import version_id
 from capsa.core.backup.settings import DAY
 from capsa.core.bucket.objects import OBJECTS, short_id
@@ -37,9 +38,10 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.drill import Outcome
 from capsa.core.health.diagnosis.findings import Finding
 from capsa.core.health.files import Safety
+from capsa.core.store.compaction import WORTH_SHARE
 from capsa.errors import CapsaError, NotFoundError
 from capsa.testing.swarm.targets.faults import FaultInjector
-from capsa.testing.swarm.targets.media import MediaSet, says_full
+from capsa.testing.swarm.targets.media import MediaSet, Medium, says_full
 from capsa.testing.swarm.targets.owner import BIN_DAYS, Owner, is_all_verified
 from capsa.testing.swarm.targets.plans import ends_with_clearance
 from capsa.testing.swarm.targets.recoveries import Recoveries, can_read, file_of
@@ -56,7 +58,10 @@ _ROUNDS_MAX: Final = 3
 The advice of one command may only appear after that of another.
 """
 _CLEARANCE_RUNS_MAX: Final = 6
+_RECORD_SIZE_MAX: Final = 8000
+"""The size below which a record is no content of a file, but a claim part or a page."""
 _UNVERIFIED: Final = "fails to verify"
+_FROM_ANOTHER_NETWORK: Final = "a backup that you made in another network"
 
 
 class FinalChecks:
@@ -107,7 +112,7 @@ class FinalChecks:
                 violated(Invariant.BACKUP_HEALS if lack else Invariant.NO_FALSE_ALARM, f"{lack}{home} {alarm}")
             await self._give_up_losses(home)
         cluster.coverage.note(RareEvent.NO_FALSE_ALARM)
-        if ends_with_clearance(cluster.plan):
+        if ends_with_clearance(cluster.plan) or (cluster.has_moved and self._faults.has_only_one_computer):
             await self._check_space_returns(home)
 
     def _may_have_cause(self, alarm: str) -> bool:
@@ -129,8 +134,9 @@ class FinalChecks:
         cluster, owner, how = self._cluster, self._owner, Command(home)
         for medium in self._shelf:
             await owner.add(how, medium, self._rng)
-        if cluster.plan.friends:
-            for lost in sorted(cluster.lost - cluster.revoked - cluster.recovering - self._recoveries.computers):
+        # A computer that has run a daemon before a move is awaited like a member's.
+        if cluster.is_among_friends or cluster.has_moved:
+            for lost in self._faults.unrevoked():
                 await self._faults.revoke(home, lost)
             await asyncio.sleep(GOSSIP_SECONDS)
         if self._faults.has_harmed:
@@ -179,6 +185,8 @@ class FinalChecks:
     async def _remove_cause_elsewhere(self, home: str, alarm: str) -> bool:
         """Sync or revoke the other computers that have caused a justified alarm; return whether there were any."""
         cluster = self._cluster
+        if _FROM_ANOTHER_NETWORK in alarm and not self._faults.has_only_one_computer:
+            return await self._replace_refused_targets(home)
         if alarm.startswith(_UNVERIFIED):
             return await self._finish_full_updates(home)
         # A computer whose recovery failed may have joined the network before it was abandoned.
@@ -188,6 +196,19 @@ class FinalChecks:
         for abandoned in awaited:
             await self._faults.revoke(home, abandoned)
         return bool(awaited)
+
+    async def _replace_refused_targets(self, home: str) -> bool:
+        """Stop using the targets with a lost computer's backup that a move may have left behind, as advised."""
+        cluster, how = self._cluster, Command(home)
+        outcome = await cluster.command(how, sync_targets)
+        refused = [one for one in outcome if _FROM_ANOTHER_NETWORK in one.failure] if isinstance(outcome, list) else []
+        for update in refused:
+            await cluster.command(how, partial(remove_target, name=update.id, force=True))
+            for medium in self._shelf.with_target(update.id):
+                self._shelf.pull(medium)
+                del self._shelf.media[medium.name]
+            self._faults.has_harmed = True
+        return bool(refused)
 
     async def _finish_full_updates(self, home: str) -> bool:
         """Run `target sync` at the other computers whose last update did not fit; return whether there are any.
@@ -209,7 +230,7 @@ class FinalChecks:
         """Repair; then remove the versions and forget the snapshots that cannot be read, if no target has them."""
         cluster, how = self._cluster, Command(home)
         await self._drop_emptied_targets(home)
-        for other in (one for one in cluster.in_use if cluster.plan.friends and one != home):
+        for other in (one for one in cluster.in_use if cluster.is_among_friends and one != home):
             # In a network with members, each computer repairs only its own store on a target.
             await self._repair_at(other)
         await self._repair_at(home)
@@ -284,7 +305,7 @@ class FinalChecks:
         """Back up the folder; describe what the backup complains of, if anything."""
         if (done := await self._owner.run_backup(Command(home), acknowledge=True)) is None or done.exit_code:
             return f"ends a backup with status {done and done.exit_code}"
-        if self._cluster.plan.friends:
+        if self._cluster.is_among_friends:
             await asyncio.sleep(QUICK.replicate)
         return next((f"cannot update {one.name}: {one.failure}" for one in done.targets if one.state != "current"), "")
 
@@ -363,6 +384,9 @@ class FinalChecks:
         content = set[bytes]()
         for medium in self._shelf:
             content |= await self._recoveries.content_blocks(medium)
+        # The blocks that the computer has held for the members of former networks must go, too.
+        for friend in cluster.revoked.difference(cluster.computers) if cluster.has_moved else ():
+            content |= self._faults.blocks_of_friends.get(friend, set())
         shutil.rmtree(folder.path)
         folder.path.mkdir()
         await self._owner.run_backup(how, acknowledge=True)
@@ -371,15 +395,31 @@ class FinalChecks:
 
         async def back_up(connection: CommandContext) -> dict[str, Set[bytes]]:
             await backup(connection, folder.path, folder.stored_path, options)
-            return {home: cluster.data_of(home).blocks}
+            if cluster.is_among_friends:
+                await asyncio.sleep(QUICK.bin + QUICK.collect)
+            return {one: cluster.data_of(one).blocks for one in (home, *cluster.friends)}
 
         for _ in range(_CLEARANCE_RUNS_MAX):
             cluster.sleep(2 * BIN_DAYS * DAY)
             blocks = await cluster.command(how, back_up)
             if blocks is None or isinstance(blocks, CapsaError):
                 violated(Invariant.SPACE_RETURNS, f"{home} cannot back up: {blocks!r}")
-            blocks |= {one.name: cluster.disk_records.in_objects(one.objects) for one in self._shelf if not one.damage}
+            blocks |= {one.name: self._find_due(one, content) for one in self._shelf if not one.damage}
             if not (full := [name for name, some in blocks.items() if not content.isdisjoint(some)]):
                 cluster.coverage.note(RareEvent.EMPTIED)
                 return
         violated(Invariant.SPACE_RETURNS, f"after {_CLEARANCE_RUNS_MAX} backups, {full[0]} still has removed files")
+
+    def _find_due(self, medium: Medium, removed: Set[bytes]) -> set[bytes]:
+        """Return the blocks on a medium, except in the segments that a move has filled mostly with its records.
+
+        A segment is compacted only if that frees at least half of it.
+        """
+        disk_records, due = self._cluster.disk_records, set[bytes]()
+        for name, data in medium.objects.items():
+            found = disk_records.in_objects({name: data})
+            sizes = [len(disk_records.payloads[one]) for one in found]
+            is_of_records = sum(size for size in sizes if size < _RECORD_SIZE_MAX) > WORTH_SHARE * sum(sizes)
+            if not (self._cluster.has_moved and is_of_records):
+                due |= found
+        return due & removed

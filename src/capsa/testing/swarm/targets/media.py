@@ -11,7 +11,8 @@ from enum import StrEnum
 from typing import Final
 
 from capsa.core.bucket.writers import WRITERS
-from capsa.core.targets.layout import FOLDER, RESERVE, STATES, is_target_id
+from capsa.core.ids import NetworkId
+from capsa.core.targets.layout import DESCRIPTOR, FOLDER, RESERVE, STATES, is_target_id
 from capsa.stores.bucket.base import BucketError, ObjectInfo, UnreadableError
 from capsa.testing.swarm.targets.plans import BUCKET, REMOTE
 from capsa.testing.swarm.years.cluster import Cluster
@@ -117,6 +118,10 @@ class Medium:
     def as_known_to(self, home: str) -> Medium:
         """Return a copy of this medium with only the damage that a computer has encountered."""
         return self.copy([one for one in self.damage if home in one.met_by])
+
+    def is_in_network(self, network: NetworkId) -> bool:
+        """Whether this medium has a target whose descriptor names a network."""
+        return network.hex().encode() in self.objects.get(DESCRIPTOR, b"")
 
     def hides_damage_from(self, home: str) -> bool:
         """Whether this medium has damage that a computer has not encountered yet."""

@@ -39,7 +39,7 @@ from capsa.core.targets.layout import DESCRIPTOR
 from capsa.errors import CapsaError
 from capsa.testing.swarm.targets.media import MediaSet, Medium, says_full
 from capsa.testing.swarm.targets.plans import REMOTE
-from capsa.testing.swarm.targets.recoveries import recover_from
+from capsa.testing.swarm.targets.recoveries import enter_network_of, recover_from
 from capsa.testing.swarm.targets.statements import Observation, Statements
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.cluster import GOSSIP_SECONDS, Cluster, Command, slot_of
@@ -108,7 +108,7 @@ class Owner:
         """Run `target sync`; return whether a target is up to date."""
         if (outcome := await self._statements.run(how, partial(sync_targets, check=check))) is None:
             return False
-        await self._check_updates(*outcome, "target sync")
+        await self.check_updates(*outcome, "target sync")
         return any(one.state == "current" for one in outcome[0])
 
     async def empty_bin(self, how: Command, medium: Medium, rng: random.Random) -> bool:
@@ -118,7 +118,7 @@ class Owner:
             violated(Invariant.SPACE_RETURNS, f"{how.home} cannot empty the bin of {medium.name}: {done.message}")
         return not (done is None or isinstance(done, CapsaError))
 
-    async def _check_updates(self, updates: Sequence[TargetUpdate], observation: Observation, command: str) -> None:
+    async def check_updates(self, updates: Sequence[TargetUpdate], observation: Observation, command: str) -> None:
         """Check the targets that a command has called up to date."""
         cluster = self._cluster
         self._statements.lasting_faults.note_updates(observation.home, updates)
@@ -169,12 +169,12 @@ class Owner:
         if done.exit_code in _STORED and done.snapshot is not None:
             files = {(path, blake3(data).digest()) for path, data in folder.read().items()}
             self._statements.backed_up[done.snapshot.id] = files
-        await self._check_updates(done.targets, observation, "backup")
-        has_members = len(cluster.members) > 1 and bool(cluster.plan.friends)
+        await self.check_updates(done.targets, observation, "backup")
+        has_members = len(cluster.members) > 1 and cluster.is_among_friends
         if not done.exit_code and not has_members and not any(one.state == "current" for one in done.targets):
             await self._check_is_on_a_target(done, observation)
         if done.exit_code in _STORED and done.snapshot is not None and any(one.damage for one in self._shelf):
-            await self._restore_snapshots(observation, [done.snapshot], only_if_due=True)
+            await self.restore_snapshots(observation, [done.snapshot], only_if_due=True)
         return done
 
     async def _check_is_on_a_target(self, done: BackupSummary, observation: Observation) -> None:
@@ -210,7 +210,7 @@ class Owner:
         self._cluster.log(
             f"  verify{' --deep' * deep}: {'all copies exist' if is_all_verified(report) else report.lost}"
         )
-        await self._check_updates(report.targets, observation, "verify")
+        await self.check_updates(report.targets, observation, "verify")
         return report
 
     async def drill(self, how: Command, medium: Medium, rng: random.Random) -> bool:
@@ -232,9 +232,9 @@ class Owner:
         """Restore every snapshot that is not reported as damaged."""
         if (outcome := await self._statements.run(how, list_snapshots)) is None:
             return False
-        return await self._restore_snapshots(outcome[1], [one for one in outcome[0] if not one.damaged])
+        return await self.restore_snapshots(outcome[1], [one for one in outcome[0] if not one.damaged])
 
-    async def _restore_snapshots(
+    async def restore_snapshots(
         self, observation: Observation, snapshots: Sequence[Snapshot], *, only_if_due: bool = False
     ) -> bool:
         """Restore snapshots into an empty folder. That must succeed while the computer knows the state of all media."""
@@ -268,7 +268,9 @@ class Owner:
         cluster = self._cluster
         if (home := cluster.at(slot)) is None:
             cluster.recovering.add(home := cluster.add_computer(slot))
-            if cluster.plan.friends:
+            if cluster.has_moved and await enter_network_of(cluster, home, self._shelf.plug(medium, home)):
+                return await self._recover_in_former_network(home, medium)
+            if cluster.is_among_friends:
                 cluster.start(home)
             else:
                 cluster.do_without_daemon(home)
@@ -285,6 +287,27 @@ class Owner:
             cluster.lost.add(home)
             await cluster.cut_power(home)
         return isinstance(done, RecoveredHome)
+
+    async def _recover_in_former_network(self, home: str, medium: Medium) -> bool:
+        """Recover from a target that a move has left behind, and check that this computer changes no converted target.
+
+        The owner then gives that data directory up. It has worked on a copy, so that it leaves no backup behind.
+        """
+        cluster, how = self._cluster, Command(home)
+        cluster.do_without_daemon(home)
+        cluster.set_offline(home, offline=True)
+        self._shelf.pull_all(home)
+        cluster.grid.places(home).buckets.clear()
+        await cluster.command(how, partial(recover_from, cluster, home, self._shelf.plug(medium.copy(), home)))
+        for converted in (one.copy() for one in self._shelf.media.values() if one.is_in_network(cluster.card.network)):
+            before = dict(converted.objects)
+            added = await self.add_target(home, self._shelf.plug(converted, home), converted.name)
+            await cluster.command(how, sync_targets)
+            if converted.objects != before:
+                violated(Invariant.TARGETS_KEPT, f"{home} has changed {converted.name} of a later network: {added!r}")
+            cluster.coverage.note(RareEvent.FORMER_COMPUTER_REFUSED)
+        cluster.lost.add(home)
+        return False
 
     async def replace(self, how: Command, medium: Medium, rng: random.Random) -> bool:
         """Declare a computer the replacement of its lost predecessor; return whether that succeeded."""

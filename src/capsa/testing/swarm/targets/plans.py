@@ -76,6 +76,32 @@ _OPTIONAL: Final = frozenset(
 )
 """The kinds of actions that are sometimes omitted from an episode."""
 
+_MOVE_CYCLE: Final = 37
+_WITHOUT_MOVES: Final = frozenset({2, 9, 16, 18, 21, 22, 23, 25, 29, 31})
+"""The values of `seed % _MOVE_CYCLE` whose owner stays in one network."""
+_FAULTY_MOVE_SHARE: Final = 0.6
+_MOVE_STEPS_MAX: Final = 200
+"""About as many changes and syncs of the disk as the commit of a change of networks and the next start make."""
+_BEFORE_MOVES: Final = (
+    (),
+    (),
+    (ActionKind.PULL,),
+    (ActionKind.PULL, ActionKind.BACKUP, ActionKind.FORGET),
+    (ActionKind.SWAP, ActionKind.BACKUP, ActionKind.FORGET),
+    (ActionKind.SWAP, ActionKind.BACKUP, ActionKind.UNPLUG),
+    (ActionKind.SWAP, ActionKind.BACKUP, ActionKind.LOSE, ActionKind.RECOVER, ActionKind.REPLACE, ActionKind.RESTORE),
+)
+_AFTER_MOVES: Final = (
+    (),
+    (ActionKind.RESTORE_ALL,),
+    (ActionKind.SWAP, ActionKind.BACKUP, ActionKind.RESTORE_ALL),
+    (ActionKind.BACKUP, ActionKind.FORGET, ActionKind.ADD, ActionKind.EMPTY_BIN, ActionKind.RESTORE_ALL),
+    (ActionKind.BACKUP, ActionKind.FORGET, *(ActionKind.DAYS, ActionKind.SYNC) * 2),
+    (ActionKind.RESTORE_ELSEWHERE, ActionKind.REPLACE, ActionKind.RESTORE),
+    (ActionKind.BACKUP, ActionKind.RESTORE_ELSEWHERE, ActionKind.REPLACE, ActionKind.RESTORE, ActionKind.ADD),
+    (ActionKind.LOSE, ActionKind.RECOVER, ActionKind.REPLACE, ActionKind.RESTORE),
+)
+
 _Step = tuple[ActionKind, str, str]
 """A step of a simulation plan: the kind of action, which of the owner's computers acts, and the target's name."""
 
@@ -138,6 +164,28 @@ def _with_wear(plan: YearsPlan) -> YearsPlan:
             kinds = (ActionKind.WEAR, rng.choice(_READS))[: rng.choice((1, 2))]
             actions += [_action(rng, kind, action.place, action.medium) for kind in kinds]
     return replace(plan, actions=tuple(actions))
+
+
+def with_moves(plan: YearsPlan) -> YearsPlan:
+    """Add changes of networks to most plans. A separate random stream keeps the other actions unchanged."""
+    if plan.seed % _MOVE_CYCLE in _WITHOUT_MOVES:
+        return plan
+    rng, actions = seeded_rng(plan.seed, "moves"), list(plan.actions)
+    slot = rng.choice(plan.slots)
+    # The episodes are inserted from the end, so that none lands within another.
+    for at in sorted((rng.randint(2, len(actions)) for _ in range(rng.choice((1, 1, 2, 2)))), reverse=True):
+        actions[at:at] = _move_episode(rng, plan, slot)
+    return replace(plan, actions=tuple(actions))
+
+
+def _move_episode(rng: random.Random, plan: YearsPlan, slot: str) -> list[Action]:
+    """Return a change of networks, with what the owner does just before and after it."""
+    one, other = rng.sample(plan.media, 2) if len(plan.media) > 1 else plan.media * 2
+    before = [_action(rng, kind, slot, one) for kind in rng.choice(_BEFORE_MOVES)]
+    steps = rng.randint(1, _MOVE_STEPS_MAX) if rng.random() < _FAULTY_MOVE_SHARE else 0
+    move = Action(0.0, ActionKind.MOVE, slot, rng.randrange(2**32), steps, routine=True, medium=one)
+    medium = rng.choice((one, other))
+    return [*before, move, *(_action(rng, kind, slot, medium) for kind in rng.choice(_AFTER_MOVES))]
 
 
 def ends_with_clearance(plan: YearsPlan) -> bool:

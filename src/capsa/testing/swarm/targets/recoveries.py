@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import io
-from collections.abc import AsyncIterator, Hashable
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Hashable, Iterator
+from contextlib import asynccontextmanager, contextmanager
 from functools import partial
 from typing import Final, TypeAlias
 from unittest import mock
@@ -13,19 +13,22 @@ from blake3 import blake3
 from msgspec import Struct
 
 from capsa.api.home.connection import CommandContext
-from capsa.api.home.create import recovering
+from capsa.api.home.create import RecoverySource, recovering
 from capsa.api.recovery import find_source
 from capsa.api.results import RecoveredHome
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.api.snapshots.point_in_time import catalog_at
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.caps import Cap
+from capsa.core.members.cards import ContactCard
 from capsa.errors import CapsaError
+from capsa.runtime import Entropy
 from capsa.suppression import log_suppressed
 from capsa.testing.swarm.targets.media import MediaSet, Medium
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.cluster import Cluster, Command
 from capsa.testing.swarm.years.plans import RareEvent
+from capsa.testing.world.sources import SeededEntropy
 
 _TRIAL_SLOT: Final = "trial"
 _CONTENT_SIZE_MIN: Final = 15_000
@@ -69,25 +72,56 @@ async def can_read(connection: CommandContext, version: VersionEntry) -> bool:
 
 async def recover_from(cluster: Cluster, home: str, place: str, connection: CommandContext) -> RecoveredHome:
     """Do as `recover --from PLACE`, in a data directory that the simulation has laid out already."""
+    with _reading_sources(cluster, home, connection.entropy):
+        source, card = await find_source(place, {}, cluster.grid.seeds[cluster.keys.owner], None)
+        return await _recover(cluster, home, connection, card, source)
 
+
+async def recover_from_members(cluster: Cluster, home: str, connection: CommandContext) -> RecoveredHome:
+    """Do as `recover CARD`, in a data directory that the simulation has laid out already."""
+    return await _recover(cluster, home, connection, cluster.card, None)
+
+
+async def _recover(
+    cluster: Cluster, home: str, connection: CommandContext, card: ContactCard, source: RecoverySource | None
+) -> RecoveredHome:
     @asynccontextmanager
     async def connect_home(*arguments: object, **options: object) -> AsyncIterator[CommandContext]:
         yield connection
 
+    entropy = cluster.grid.seeds[cluster.keys.owner]
+    with mock.patch("capsa.api.home.create.connect_home", connect_home):
+        async with recovering(connection.home.root, entropy, card, name=home, passphrase=None, source=source) as made:
+            return made[1]
+
+
+@contextmanager
+def _reading_sources(cluster: Cluster, home: str, entropy: Entropy) -> Iterator[None]:
+    """Let `recover --from` read the media of a simulated computer."""
     simulated = {
         "SystemPlaces": lambda: cluster.grid.places(home),
-        "SystemClock": lambda: connection.clock,
-        "SystemEntropy": lambda: connection.entropy,
+        "SystemClock": lambda: cluster.host(home).clock,
+        "SystemEntropy": lambda: entropy,
     }
     with (
         mock.patch.multiple("capsa.api.targets.recovery", **simulated),  # type: ignore[call-overload]
         mock.patch.multiple("capsa.api.targets.other_stores", **simulated),  # type: ignore[call-overload]
-        mock.patch("capsa.api.home.create.connect_home", connect_home),
     ):
-        entropy = cluster.grid.seeds[cluster.keys.owner]
-        source, card = await find_source(place, {}, entropy, None)
-        async with recovering(connection.home.root, entropy, card, name=home, passphrase=None, source=source) as made:
-            return made[1]
+        yield
+
+
+async def enter_network_of(cluster: Cluster, home: str, place: str) -> bool:
+    """Put a new computer into the network of the target at a place; return whether the owner has left that network."""
+    if not cluster.has_moved:
+        return False
+    with _reading_sources(cluster, home, SeededEntropy(cluster.plan.seed, f"first look of {home}")):
+        try:
+            _, card = await find_source(place, {}, cluster.grid.seeds[cluster.keys.owner], None)
+        except CapsaError as error:
+            log_suppressed(error, reason="The recovery itself reports the error.")
+            return False
+    cluster.certify_in(home, card)
+    return card.network != cluster.card.network
 
 
 class Recoveries:
@@ -102,7 +136,7 @@ class Recoveries:
 
     async def of(self, copy: Medium) -> Recovery:
         """Return the result of a trial recovery from a medium. Results are cached by the medium's content."""
-        if (fingerprint := copy.fingerprint) not in self._known:
+        if (fingerprint := (copy.fingerprint, self._cluster.card.network)) not in self._known:
             self._known[fingerprint] = await self._try(copy)
         return self._known[fingerprint]
 
@@ -120,11 +154,16 @@ class Recoveries:
         self.computers.add(home)
         cluster.lost.add(home)
         cluster.do_without_daemon(home)
-        if cluster.plan.friends:
+        if cluster.plan.friends or cluster.has_moved:
             cluster.set_offline(home, offline=True)
-        outcome = await cluster.command(Command(home), partial(self._read_all, home, self._shelf.plug(copy, home)))
+        is_former = await enter_network_of(cluster, home, place := self._shelf.plug(copy, home))
+        outcome = await cluster.command(Command(home), partial(self._read_all, home, place))
         if isinstance(outcome, Recovery):
             cluster.coverage.note(RareEvent.TARGET_RECOVERED)
+            if cluster.has_moved:
+                cluster.coverage.note(
+                    RareEvent.MOVED_RECOVERED_FROM_DRAWER if is_former else RareEvent.MOVED_RECOVERED_FROM_TARGET
+                )
             return outcome
         return Recovery(outcome.message if outcome else "the command did not end")
 

@@ -18,13 +18,14 @@ from capsa.testing.swarm.results import RunResult
 from capsa.testing.swarm.targets.faults import FaultInjector
 from capsa.testing.swarm.targets.final_checks import FinalChecks
 from capsa.testing.swarm.targets.media import MediaSet, Medium
+from capsa.testing.swarm.targets.moves import Moves
 from capsa.testing.swarm.targets.owner import Owner
 from capsa.testing.swarm.targets.plans import REMOTE
 from capsa.testing.swarm.targets.recoveries import Recoveries
 from capsa.testing.swarm.targets.statements import Statements
 from capsa.testing.swarm.years.cluster import Cluster, Command
-from capsa.testing.swarm.years.plans import Action, ActionKind, YearsPlan
-from capsa.testing.swarm.years.simulation import run_years
+from capsa.testing.swarm.years.plans import Action, ActionKind, Feature, YearsPlan
+from capsa.testing.swarm.years.simulation import SimulationFactory, run_years
 from capsa.testing.world.world import World
 
 R = TypeVar("R")
@@ -64,6 +65,7 @@ class TargetsSimulation:
         self._statements = statements = Statements(cluster, shelf, recoveries)
         self._owner = owner = Owner(cluster, shelf, statements)
         faults = FaultInjector(cluster, shelf, recoveries, owner)
+        moves = Moves(cluster, statements, owner, faults)
         self._final_checks = FinalChecks(cluster, shelf, recoveries, statements, owner, faults)
         self._actions: dict[ActionKind, Callable[[Command, Medium, random.Random], Awaitable[bool]]] = {
             ActionKind.SWAP: owner.swap,
@@ -95,6 +97,8 @@ class TargetsSimulation:
             ActionKind.USE_CLONE: faults.use_clone,
             ActionKind.LOSE: faults.lose,
             ActionKind.VANISH: faults.lose_friend,
+            ActionKind.MOVE: moves.move,
+            ActionKind.RESTORE_ELSEWHERE: moves.restore_elsewhere,
         }
         world.network.tap = look_for_plaintext
 
@@ -127,12 +131,16 @@ class TargetsSimulation:
             await self._statements.status(home, locked=rng.random() < 0.3)
 
 
-def run_with_targets(plan: YearsPlan) -> RunResult:
+def run_with_targets(plan: YearsPlan, make_simulation: SimulationFactory = TargetsSimulation) -> RunResult:
     """Simulate a plan with backup targets, and return the result."""
     # A command asks for its task's progress four times a second, which makes the waits for a remote expensive.
     patience = mock.patch("capsa.node.control.targets._ANSWER_SECONDS", 5.0) if REMOTE in plan.media else nullcontext()
+    # Without a local copy, a restore may take a damaged block from the friend that a move has brought. If that block
+    # was read ahead from a target, it would count as damage that the computer has met, although nothing has checked it.
+    has_other_source = plan.has(ActionKind.MOVE, ActionKind.DAMAGE) and Feature.NO_LOCAL_COPY in plan.features
     with (
         patience,
+        mock.patch("capsa.stores.bucket.ranges._WINDOWS_AHEAD", 0) if has_other_source else nullcontext(),
         # The addresses of targets would otherwise be looked up on the real machine, in real threads.
         mock.patch.multiple(
             "capsa.api.targets.addresses", in_own_thread=_at_once, mount_of=lambda location: location, disk_of=str
@@ -142,7 +150,7 @@ def run_with_targets(plan: YearsPlan) -> RunResult:
         mock.patch.multiple("capsa.api.targets.disks", in_own_thread=_at_once, is_on_fat=lambda folder: False),
         mock.patch.multiple("capsa.api.targets.other_stores", in_own_thread=_at_once, _has_home=lambda *place: False),
     ):
-        return run_years(plan, TargetsSimulation)
+        return run_years(plan, make_simulation)
 
 
 async def _at_once(job: Callable[[], R]) -> R:

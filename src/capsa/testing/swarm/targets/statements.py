@@ -129,7 +129,7 @@ class Statements:
         else:
             for name in complete:
                 await self.check_everything(observation, name, said)
-        cluster.coverage.note(RareEvent.GREEN if cluster.plan.friends else RareEvent.WITHOUT_MEMBERS)
+        cluster.coverage.note(RareEvent.GREEN if cluster.is_among_friends else RareEvent.WITHOUT_MEMBERS)
 
     def _check_members(self, health: Health, observation: Observation) -> None:
         """Check that the disks of the members that a status names have its files."""
@@ -156,7 +156,7 @@ class Statements:
         """
         cluster, target = self._cluster, observation.targets[name]
         lacks, inherited = tuple(target.lacks or ()), () if target.may_lack_inherited else cluster.revoked
-        excused = cluster.computers if cluster.plan.friends or only_own else ()
+        excused = cluster.computers if cluster.is_among_friends or only_own else ()
         others = [cluster.node(one) for one in excused if one not in {observation.home, *inherited}]
         files = [one for one in observation.files if one.dot.device not in others]
         own = (one for one in observation.snapshots if one.device not in map(format_id, others))

@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Final, TypeVar
+from unittest import mock
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -18,8 +19,13 @@ from msgspec.structs import replace
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.folder import DataDirectory
 from capsa.core.ids import BlockId, NodeId
+from capsa.core.members.cards import ContactCard, make_card
+from capsa.core.members.former import NetworkIdentity
 from capsa.core.members.roster import Roster
+from capsa.core.members.statements import certify
+from capsa.core.signatures import decode_signed, encode_signed
 from capsa.errors import CapsaError
+from capsa.node.settings import NodeConfig
 from capsa.testing.swarm.coverage import Coverage
 from capsa.testing.swarm.disk_records import DiskRecords
 from capsa.testing.swarm.members.watched import NodeRegistry
@@ -31,7 +37,7 @@ from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.homes import connect, create_data_directory
 from capsa.testing.world.machines import Machines
 from capsa.testing.world.members import TIMING, Grid, Member, SimulatedClient
-from capsa.testing.world.sources import seeded_rng
+from capsa.testing.world.sources import START, seeded_rng
 from capsa.testing.world.world import Host, World
 
 T = TypeVar("T")
@@ -84,7 +90,7 @@ class Cluster(Machines):
         self.timing = replace(QUICK, bin=_THEFT_BIN_SECONDS) if plan.has(ActionKind.STEAL) else QUICK
         self.scratch = scratch
         self.coverage = coverage
-        self.keys = self.grid.members[first].keys
+        self.keys, config = self.grid.members[first].keys, self.grid.members[first].config
         self.lost = set[str]()
         """Computers that are gone with their disks, for good or until they are found."""
         self.revoked = set[str]()
@@ -92,6 +98,10 @@ class Cluster(Machines):
         self.recovering = set[str]()
         """New computers on which `recover` has not succeeded."""
         self.offline = set[str]()
+        self.is_among_friends = bool(plan.friends)
+        """Whether the owner's network has, or had, other members. Otherwise, the owner's computers have no daemon."""
+        self.card = make_card(decode_signed(config.credentials[0]), config.secret, ())
+        """The contact card of the owner's present network, without addresses."""
         self.is_concurrent = False
         """Whether the run is in the phase in which actions overlap."""
         self.copies = {plan.copies}
@@ -119,7 +129,8 @@ class Cluster(Machines):
         self._slept = 0.0
         self._busy = Counter[str]()
         self._idle_since: dict[str, float] = {}
-        self._without_daemon = set[str]()
+        self._without_daemon: dict[str, NodeConfig] = {}
+        """The settings that each computer without a daemon would have with one."""
         for member in [*self.grid.members.values()]:
             self._add(member)
         if not plan.friends:
@@ -192,12 +203,44 @@ class Cluster(Machines):
     def add_computer(self, slot: str) -> str:
         """Give the owner a new computer; return its name."""
         self._numbers[slot] += 1
-        return self._add(self.grid.new_device(f"{slot}{self._numbers[slot]}", of=self.homes[0], via=self.homes[0]))
+        name = self._add(self.grid.new_device(f"{slot}{self._numbers[slot]}", of=self.homes[0], via=self.homes[0]))
+        if self.has_moved:
+            self.certify_in(name, self.card)
+        return name
+
+    def certify_in(self, home: str, card: ContactCard) -> None:
+        """Put a new computer that has not run yet into the network of a card, as `recover` does."""
+        member = self.grid.members[home]
+        certificate = certify(self.keys.signing, member.device, card.network, created=int(START), name=home)
+        signed = (encode_signed(card.founding_statement), encode_signed(certificate))
+        self.grid.add(member.in_network(NetworkIdentity(card.network, card.secret, signed, member.config.bootstrap)))
+
+    def add_founder(self, *, copies: int) -> str:
+        """Have the next friend found another network; return the name."""
+        return self._add(self.grid.founder_elsewhere(self._next_friend(), copies=copies))
+
+    @property
+    def has_moved(self) -> bool:
+        """Whether the owner has left the network in which the run began."""
+        return self.card.network != self.grid.network
+
+    def change_network(self, home: str, identity: NetworkIdentity) -> None:
+        """Give a stopped computer the identity that its change of networks has committed. New computers follow it."""
+        self.grid.members[home] = self.grid.members[home].in_network(identity)
+        self.card = make_card(decode_signed(identity.statements[0]), identity.secret, ())
+        folder = self.folder_of(home)
+        # The real function reads a `state.db` in the real folder.
+        with mock.patch("capsa.api.home.folder._read_committed_identity", return_value=identity):
+            folder.begin_network_change()
+            folder.finish_network_change()
+        self._folders[home] = DataDirectory.open(folder.root)
 
     def add_friend(self) -> str:
         """Have the owner invite the next friend; return the name."""
-        name = next(name for name in FRIENDS if name not in self.homes)
-        return self._add(self.grid.newcomer(name, self.grid.invite(), via=self.homes[0]))
+        return self._add(self.grid.newcomer(self._next_friend(), self.grid.invite(), via=self.homes[0]))
+
+    def _next_friend(self) -> str:
+        return next(name for name in FRIENDS if name not in self.homes)
 
     def _add(self, member: Member) -> str:
         name = member.name
@@ -234,8 +277,19 @@ class Cluster(Machines):
 
     def do_without_daemon(self, home: str) -> None:
         """Have a computer's node run only during its commands, as for a user who never runs `capsa up`."""
-        self._without_daemon.add(home)
+        self._without_daemon[home] = self.grid.members[home].config
         self.grid.change(home, serving=False, listen=(), bootstrap=(), capacity=0)
+
+    def use_daemon(self, home: str) -> None:
+        """Undo `do_without_daemon`. The caller starts the node."""
+        config = self._without_daemon.pop(home)
+        self.grid.change(home, serving=True, listen=config.listen, capacity=config.capacity)
+
+    async def stop(self, home: str) -> None:
+        """Let a computer's node shut down, if it runs."""
+        self.data_of(home)
+        self.changed[home], self._started[home] = now(), math.inf
+        await self.host(home).stop()
 
     def start(self, home: str) -> None:
         self.changed[home] = self._started[home] = now()

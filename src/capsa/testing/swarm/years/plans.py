@@ -103,6 +103,7 @@ class ActionKind(StrEnum):
     DENY = "a remote denies having some files for a moment"
     FAIL_READS = "every read of a file on a target fails"
     HIDE = "the listings of a target leave out some files"
+    MOVE = "join a friend if alone, or else go on alone"
 
     OFF = "switched off for a while"
     OFFLINE = "without network for a while"
@@ -156,6 +157,16 @@ class RareEvent(StrEnum):
     TARGET_FULL = "an update found its target full"
     TARGET_SHARED = "two computers updated one target"
     NO_FALSE_ALARM = "all commands agreed that the targets have everything"
+    JOINED = "an owner joined a friend with existing backups"
+    WENT_ALONE = "an owner went on alone"
+    MOVE_REFUSED = "a change of networks was refused"
+    MOVE_WITHOUT_SPACE = "a change of networks failed on a full disk"
+    CRASHED_UNMOVED = "a crash within a change of networks left the old network"
+    CRASHED_MOVED = "a crash within a change of networks left the new network"
+    MOVED_RECOVERED_FROM_FRIEND = "after a move, a computer recovered from a friend"
+    MOVED_RECOVERED_FROM_TARGET = "after a move, a computer recovered from a converted target"
+    MOVED_RECOVERED_FROM_DRAWER = "after a move, a computer recovered from a target of the former network"
+    FORMER_COMPUTER_REFUSED = "a computer in a former network was refused by a converted target"
 
 
 class Feature(StrEnum):
@@ -251,7 +262,10 @@ class Action(Struct, frozen=True):
     seed: int
     """The random seed for the action's details."""
     steps: int = 0
-    """The number of messages to or from its node at which the command is killed; 0 to let it finish."""
+    """The number of messages to or from its node at which the command is killed; 0 to let it finish.
+
+    For a move, it is the number of the disk operation at which a fault strikes.
+    """
     fatal: bool = False
     """Whether the whole computer is lost at the moment at which the command is killed."""
     routine: bool = False

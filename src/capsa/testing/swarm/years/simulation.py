@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import nullcontext
 from functools import partial
 from pathlib import Path
-from typing import Final, Protocol
+from typing import Final, Protocol, TypeAlias
 from unittest import mock
 
 from msgspec.structs import replace
@@ -207,10 +207,10 @@ class Simulation(Protocol):
         ...
 
 
-def run_years(
-    plan: YearsPlan,
-    make_simulation: Callable[[World, YearsPlan, Path, Coverage, Counter[str]], Simulation] = YearsSimulation,
-) -> RunResult:
+SimulationFactory: TypeAlias = Callable[[World, YearsPlan, Path, Coverage, Counter[str]], Simulation]
+
+
+def run_years(plan: YearsPlan, make_simulation: SimulationFactory = YearsSimulation) -> RunResult:
     """Simulate the planned years of backups, restores and faults, and report any violated invariant in the result."""
     event_log = list[str]()
     # These patches shorten the intervals that are not among a node's settings.
