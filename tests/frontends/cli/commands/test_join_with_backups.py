@@ -10,6 +10,7 @@ import pytest
 
 import capsa
 from capsa.errors import CapsaError
+from capsa.frontends.cli.exits import Exit
 from tests.frontends.cli.commands.people import people
 from tests.frontends.cli.commands.target_owner import days, files_of, objects_of
 from tests.frontends.cli.terminals import AtTerminal
@@ -216,7 +217,7 @@ def test_terminal_asks_before_joining_and_offers_copies(people, ben):
     with AtTerminal(ann.home, "join", str(invite)) as terminal:
         terminal.expect("Join with your backups? [y/N]")
         terminal.type("")
-        assert terminal.end() == 7
+        assert terminal.end() == Exit.REFUSED
     assert ann.network != ben.network
 
     with AtTerminal(ann.home, "join", str(invite)) as terminal:
@@ -237,7 +238,7 @@ def test_spent_invite_or_absent_inviter_changes_nothing(ann, ben, people):
     assert "--yes" in ann.refused("join", stdin=unused)
     assert "used before" in ann.refused("join", "--yes", stdin=spent)
     ben.stop()
-    ann.refused("join", "--yes", stdin=unused, code=6)
+    ann.refused("join", "--yes", stdin=unused, code=Exit.UNREACHABLE)
 
     assert json.loads((ann.home / "home.json").read_text())["format"] == 1
     assert files_of(ann.usb) == disk
@@ -288,3 +289,30 @@ def test_data_directory_that_was_put_back_from_an_image_brings_the_later_backups
     ann.lose_computer()
     ann.recover_from(ben)
     ann.check_backups()
+
+
+@pytest.mark.safety
+def test_image_from_before_the_join_does_not_hide_the_later_backups_on_the_disk(ann, ben):
+    image = shutil.copytree(ann.home, ann.folder / "image")
+    ann.join(ben)
+    ann.back_up()
+    ann.lose_computer()
+    image.rename(ann.home)
+
+    assert "another network" in ann("backup", ann.docs, code=Exit.FEWER_COPIES).stderr
+
+    ann.check_backups_on(ann.usb)
+
+
+def test_friend_gets_no_file_that_was_freed_before_the_join(ann, ben):
+    (ann.docs / "large").write_bytes(random.Random(1).randbytes(5_000_000))
+    ann("backup", ann.docs)
+    (ann.docs / "large").unlink()
+    ann("backup", ann.docs)
+    ann("free", "deleted", ann.docs, "--yes")
+
+    ann.join(ben)
+
+    ann.up().wait_for_copies()
+    ben.wait_for_copies()
+    assert 0 < ben("status").last["bytes"] < 2_000_000
