@@ -109,7 +109,7 @@ async def find_source(
     if card.network != target.card.network:
         raise RefusedError(
             "The card and the target belong to different networks.",
-            "Leave out the card. If you changed networks after this target's last update, the members have newer "
-            "backups: recover with the card alone, and add the target afterwards.",
+            "Leave out the card. If you changed networks after this target's last update, the members may have newer "
+            "backups: to get those, recover with the card alone.",
         )
     return target, card

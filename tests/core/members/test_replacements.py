@@ -4,7 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.core.members.statements import certify, digest, replace_device
+from capsa.core.ids import NetworkId
+from capsa.core.members.roster import Roster
+from capsa.core.members.statements import (
+    FormerDevice,
+    FormerNetwork,
+    certify,
+    digest,
+    name_former_network,
+    replace_device,
+)
+from capsa.core.signatures import encode_signed
 from tests.core.cast import NOW, Cast
 
 
@@ -84,3 +94,22 @@ def test_who_has_the_key_of_a_stolen_computer_and_is_no_member_neither_replaces_
         cast.statements.append(certify(key, cast.device("a"), network, created=created, name="mine"))
     roster = cast.roster()
     assert (roster.successor_of(cast.node("a")), roster.device_name(cast.node("a"))) == (cast.node("b"), "ann")
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "successor"),
+    [("lost", "b", "b"), ("lost", "ben", "lost"), ("a", "b", "a")],
+    ids=["a former computer", "by another member's computer", "a computer that is in use"],
+)
+def test_replacement_in_a_former_network_counts_only_among_the_owners_former_computers(old, new, successor):
+    cast, network = household(""), NetworkId(bytes(32))
+    certificates = {name: certify(cast.key("ann"), cast.device(name), network, created=NOW) for name in (old, "b")}
+    devices = tuple(
+        FormerDevice(encode_signed(certificate), name, 1, cast.node(new) if name == old else b"")
+        for name, certificate in certificates.items()
+    )
+    former = name_former_network(cast.key("ann"), cast.network, FormerNetwork(network, NOW, devices))
+
+    roster = Roster.evaluate(cast.network, [*cast.statements, former])
+
+    assert (roster.direct_successor_of(cast.node(old)) or cast.node(old)) == cast.node(successor)

@@ -13,14 +13,12 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from capsa.api.desktop.joining import PROCESS_LOCK, read_record, write_record
-from capsa.api.home.connection import connect_home, connect_running_node
+from capsa.api.home.connection import connect_home
 from capsa.api.home.create import read_invite
-from capsa.api.keystore.unlock import ask_unlocked_seconds, only_unlocked, unlock_with
-from capsa.api.network_change.change import change_network, merge_catalogs
+from capsa.api.keystore.unlock import only_unlocked, unlock_with
+from capsa.api.network_change.change import change_network, prepare_change
 from capsa.api.network_change.joining import admission_by
-from capsa.api.runtime import SystemClock
 from capsa.api.snapshots.notes import named_lock
-from capsa.core.control.commands import KeepKeys, KeysKept
 from capsa.core.members.cards import Invite
 from capsa.errors import CapsaError, from_os_error
 from capsa.suppression import suppress_and_log
@@ -39,23 +37,9 @@ async def _run(root: Path, invite_text: str) -> None:
 
 
 async def _join(root: Path, invite: Invite) -> None:
-    unlocker = unlock_with(only_unlocked)
-    async with connect_home(root, unlock=unlocker) as connection:
-        keys, secret = connection.keys, await unlocker.reveal(connection.home, connection.link)
-        unlocked_until = SystemClock().now() + await ask_unlocked_seconds(connection.link)
-        await merge_catalogs(connection)
-    try:
-        await change_network(root, keys, admission_by(invite, keys))
-    finally:
-        with suppress_and_log(CapsaError, reason="The web UI asks for the passphrase again."):
-            await _unlock_again(root, secret, unlocked_until)
-
-
-async def _unlock_again(root: Path, secret: bytes, until: float) -> None:
-    """Have the restarted node keep the keys for the rest of their unlocked time, so that scheduled backups go on."""
-    if (seconds := int(until - SystemClock().now())) > 0:
-        async with connect_running_node(root) as connection:
-            await connection.link.ask(KeepKeys(secret, seconds), KeysKept)
+    async with connect_home(root, unlock=unlock_with(only_unlocked)) as connection:
+        change = await prepare_change(connection)
+    await change_network(change, admission_by(invite, change.keys))
 
 
 def _record_failure(root: Path, error: CapsaError) -> None:

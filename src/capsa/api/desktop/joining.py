@@ -22,7 +22,7 @@ from capsa.api.home.create import read_invite
 from capsa.api.home.folder import DataDirectory, read_note
 from capsa.api.home.running_node import attempts, has_node
 from capsa.api.members.choices import CopyPolicy
-from capsa.api.network_change.change import settle_in
+from capsa.api.network_change.change import finish_change
 from capsa.api.network_change.joining import check_can_join, find_feasible_copies
 from capsa.api.snapshots.notes import is_lock_held, named_lock
 from capsa.api.targets.outcomes import TargetUpdate
@@ -118,10 +118,10 @@ async def read_join_status(connection: CommandContext) -> JoinStatus:
 
 
 async def finish_joining(connection: CommandContext) -> list[TargetUpdate]:
-    """Do what `settle_in` does, and forget the attempt. Raises `RefusedError` unless this computer has just joined."""
+    """Call `finish_change`, and forget the attempt. Raises `RefusedError` unless this computer has just joined."""
     if (await read_join_status(connection)).state != "joined":
         raise RefusedError("This computer has not just joined a network.", "Reload this page.")
-    updates = await settle_in(connection)
+    updates = await finish_change(connection)
     await forget_attempt(connection.home.root)
     return updates
 

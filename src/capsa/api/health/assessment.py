@@ -214,7 +214,7 @@ async def _assess(connection: CommandContext, patience: float | None) -> Assessm
         facts = structs.replace(
             facts,
             irrevocable=frozenset(line.owner for line in silent if not may_revoke(roster, home.owner, line.owner)),
-            is_deserted=is_deserted(roster, home.node, silent, now),
+            is_deserted=status.bucket is None and is_deserted(roster, home.node, silent, now),
         )
     if status.blocks and judge_files(facts).safety is Safety.EMPTY:
         facts = structs.replace(facts, guests=await _find_hosted_owners(connection))

@@ -2,5 +2,5 @@
 
 Both end in `change`, which stops the node and runs the `conversion`. `obstacles` has the refusals.
 
-May use, of the packages beside it: `copies`, `home`, `members`, `snapshots`, `targets`.
+May use, of the packages beside it: `copies`, `home`, `keystore`, `members`, `snapshots`, `targets`.
 """

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, TypeAlias
 
-from capsa.api.home.connection import CommandContext
+from capsa.api.home.connection import CommandContext, connect_running_node
 from capsa.api.home.folder import DataDirectory
 from capsa.api.home.node_factory import make_temporary_node
 from capsa.api.home.running_node import END_SECONDS, attempts, has_node, request_restart, wait_for_node
-from capsa.api.network_change.conversion import Conversion, Destination
+from capsa.api.keystore.unlock import ask_unlocked_seconds, only_unlocked, unlock_with
+from capsa.api.network_change.conversion import Conversion, Destination, LocalData
 from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.api.snapshots.notes import is_lock_held, named_lock
 from capsa.api.targets.outcomes import TargetUpdate
@@ -20,9 +22,10 @@ from capsa.client.copies.replication import ask_summary
 from capsa.client.needs.count import count_files
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.catalog import MembersSynced, SyncWithMembers
+from capsa.core.control.commands import KeepKeys, KeysKept
 from capsa.core.keys import OwnerKeys
 from capsa.core.members.roster import Roster
-from capsa.errors import CapsaError, HomeInUseError, from_os_error
+from capsa.errors import CapsaError, ChangedError, HomeInUseError, LockedError, from_os_error
 from capsa.node.context import NodeContext
 from capsa.suppression import suppress_and_log
 
@@ -33,31 +36,63 @@ FindDestination: TypeAlias = Callable[[DataDirectory, Roster], Awaitable[Destina
 """A function that joins or founds the new network, given the data directory and the roster of its present network."""
 
 
-async def merge_catalogs(connection: CommandContext) -> None:
-    """Copy the catalogs of the owner's revoked computers into this computer's, the only one that comes along."""
+@dataclass(frozen=True, slots=True, repr=False)
+class PreparedChange:
+    """What a change of networks needs from the time before the node stops."""
+
+    root: Path
+    keys: OwnerKeys
+    unlocked_secret: bytes
+    """The owner's master secret if the node keeps it unlocked, as it is to do again after its restart; else empty."""
+    unlocked_until: float
+
+
+async def prepare_change(connection: CommandContext, progress: Progress = ignore_progress) -> PreparedChange:
+    """Do what needs the present network. Close the connection before calling `change_network`.
+
+    The targets are updated, because they may show backups of other computers. Then the catalogs of the owner's revoked
+    computers are copied into this computer's, the only one that comes along.
+    """
+    await update_targets(connection, progress=progress)
     with suppress_and_log(CapsaError, reason="The change of networks is refused if a catalog remains unmerged."):
         await connection.files().recorder.merge_inactive()
+    home, link, secret = connection.home, connection.link, b""
+    if seconds := await ask_unlocked_seconds(link):
+        with suppress(LockedError):
+            secret = await unlock_with(only_unlocked).reveal(home, link)
+    return PreparedChange(home.root, connection.keys, secret, connection.clock.now() + seconds)
 
 
-async def change_network(root: Path, keys: OwnerKeys, find_destination: FindDestination) -> None:
+async def change_network(
+    change: PreparedChange, find_destination: FindDestination, *, checked: LocalData | None = None
+) -> None:
     """Move a data directory to another network. A running node is stopped meanwhile, and then runs again.
 
-    Call `merge_catalogs` before, and `settle_in` afterwards. No connection of the caller may be open.
+    Raises `RefusedError` if data would stay behind, the errors of `find_destination`, and `ChangedError` if the owner's
+    data is no longer as it was `checked`. The data directory has not changed then. Call `finish_change` afterwards.
     """
-    async with _node_paused(root) as home:
-        await change_network_of_locked(home, keys, find_destination)
+    try:
+        async with _node_paused(change.root) as home:
+            await _convert(home, change.keys, find_destination, checked)
+    finally:
+        with suppress_and_log(CapsaError, reason="The health status says that the keys are locked."):
+            await _unlock_again(change)
 
 
-async def change_network_of_locked(home: DataDirectory, keys: OwnerKeys, find_destination: FindDestination) -> None:
-    """Move a data directory whose lock this process holds, and whose node is not running, to another network.
-
-    Raises `RefusedError` if data would stay behind, and the errors of `find_destination`. Nothing has changed then.
-    """
+async def _convert(
+    home: DataDirectory, keys: OwnerKeys, find_destination: FindDestination, checked: LocalData | None
+) -> None:
     with closing(ThreadWorkers()) as workers:
         node = make_temporary_node(home, workers, read_only=False)
         async with node.open_storage() as storage:
             conversion = Conversion(NodeContext(node.config, storage, workers, SystemClock(), SystemEntropy()), keys)
-            destination = await find_destination(home, await conversion.check())
+            roster = await conversion.check()
+            if checked is not None and checked != await conversion.read_local_data():
+                raise ChangedError(
+                    "Your backups have changed since they were checked, so this computer stays in the network.",
+                    "Wait until no backup is running, and try again.",
+                )
+            destination = await find_destination(home, roster)
             try:
                 home.begin_network_change()
             except OSError as error:
@@ -66,7 +101,14 @@ async def change_network_of_locked(home: DataDirectory, keys: OwnerKeys, find_de
     home.finish_network_change()
 
 
-async def settle_in(connection: CommandContext, progress: Progress = ignore_progress) -> list[TargetUpdate]:
+async def _unlock_again(change: PreparedChange) -> None:
+    """Have the restarted node keep the keys for the rest of their unlocked time, so that scheduled backups go on."""
+    if change.unlocked_secret and (seconds := int(change.unlocked_until - SystemClock().now())) > 0:
+        async with connect_running_node(change.root) as connection:
+            await connection.link.ask(KeepKeys(change.unlocked_secret, seconds), KeysKept)
+
+
+async def finish_change(connection: CommandContext, progress: Progress = ignore_progress) -> list[TargetUpdate]:
     """After a change of networks, tell the members about this computer, and update the targets that are connected."""
     await connection.link.ask(SyncWithMembers(), MembersSynced)
     updates = await update_targets(connection, progress=progress)

@@ -7,9 +7,9 @@ transaction in `state.db` commits the change. So a crash leaves either the old n
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, Self
 
 from msgspec.structs import replace
 
@@ -26,6 +26,7 @@ from capsa.core.members.roster import Roster
 from capsa.core.signatures import decode_signed, encode_signed, sign_again
 from capsa.errors import IntegrityError, NotFoundError
 from capsa.node.context import Component, NodeContext
+from capsa.node.copies.inheritance_search import values_of_local_search
 from capsa.node.copies.last_count import read_acknowledged_catalogs
 from capsa.node.members.membership import Members
 from capsa.node.members.own_chain import sequence_key, values_of_new_chain
@@ -48,6 +49,22 @@ class Destination:
     """The node records that were learnt from a member."""
 
 
+@dataclass(frozen=True, slots=True)
+class LocalData:
+    """Identifies the owner's catalog, and how much of the owner's data this computer stores.
+
+    A check that no file depends on other members holds only until a backup is made, or a local copy is dropped.
+    """
+
+    lamport: int
+    """The Lamport time of the newest catalog head, which every commit raises."""
+    size: int
+
+    @classmethod
+    def of(cls, heads: Iterable[Head], size: int) -> Self:
+        return cls(max((head.lamport for head in heads), default=0), size)
+
+
 class Conversion(Component):
     """Changes the network of a node that is not running. Call `check`, and then `commit`."""
 
@@ -68,15 +85,26 @@ class Conversion(Component):
         own = (signed for signed in saved if decode_signed(signed).signer == self._config.owner)
         self._heads = [Head.parse(signed, self._config.network) for signed in own]
         check_node(await self._gather_facts(), self._members.roster)
+        for digest in await self._on_disk(self._state.copies.known_parts):
+            if await self._storage.readable_part(digest) is None:
+                raise lost_claims_error()
         return self._members.roster
+
+    async def read_local_data(self) -> LocalData:
+        return LocalData.of(self._heads, await self._segments.size_of(self._config.owner))
+
+    def _find_unmerged(self) -> list[Head]:
+        """Return the newest heads of the owner's other devices whose entries this computer's catalog may lack."""
+        chain = self._members.chain.own
+        own = {chain.device, *chain.ended}
+        others = [head for head in newest(self._heads).values() if head.device not in own and head.entries]
+        merged = self._members.merged_among(others)
+        return [head for head in others if head not in merged]
 
     async def _gather_facts(self) -> NodeFacts:
         members, chain = self._members, self._members.chain.own
         # A merged fork is no obstacle, even if its old history cannot be closed because the members are gone.
-        own = {chain.device, *chain.ended}
         forked = {device for owner, device in members.open_forks() if owner == self._config.owner}
-        others = [head for head in newest(self._heads).values() if head.device not in own and head.entries]
-        merged = members.merged_among(others)
         acknowledged = await self._on_disk(read_acknowledged_catalogs, self._state)
         listings = {record.name: record.listing for record in self._registry.records.values() if record.listing}
         return NodeFacts(
@@ -84,7 +112,7 @@ class Conversion(Component):
             node=self._config.node,
             is_in_bucket=self._storage.bucket is not None,
             has_open_fork=bool(chain.others or chain.left or forked.difference(chain.ended)),
-            unmerged=tuple(head.device for head in others if head not in merged and head.digest not in acknowledged),
+            unmerged=tuple(head.device for head in self._find_unmerged() if head.digest not in acknowledged),
             sequences=await self._last_sequences(),
             on_targets={name: listing.heads for name, listing in listings.items()},
         )
@@ -106,7 +134,9 @@ class Conversion(Component):
         arriving = Roster.evaluate(
             identity.network, map(decode_signed, (*identity.statements, *destination.statements))
         )
-        carried = carry_statements(key, roster, arriving, sequences, now)
+        # A catalog whose loss the owner has accepted does not come along, so a target that has it must not be updated.
+        lost = {head.device: 0 for head in self._find_unmerged()}
+        carried = carry_statements(key, roster, arriving, sequences | lost, now)
         # No `copies` statement can say that 0 was once the default. Such claims would then never get a copy.
         raises_copies = not roster.copy_rule(key.public).lowest and bool(arriving.founding.copies)
         async with flat_task_group() as group:
@@ -127,7 +157,10 @@ class Conversion(Component):
             head=head,
             parts=parts,
             withheld=[self._sign_release_again(signed, identity) for signed in withheld],
-            values=values_of_new_chain(OwnChain(self._config.node, tip=head, since=since), offered),
+            values={
+                **values_of_new_chain(OwnChain(self._config.node, tip=head, since=since), offered),
+                **values_of_local_search(self._config.node, roster.revoked_devices(self._config.owner)),
+            },
             sign_head_again=lambda signed: self._sign_old_head_again(signed, identity),
         )
         await self._on_disk(change_network, self._state, state, await self._find_values_for_members())

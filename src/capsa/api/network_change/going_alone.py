@@ -13,17 +13,20 @@ from msgspec.structs import replace
 from capsa.api.copies.departure import sign_own_revocation
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.folder import DataDirectory
+from capsa.api.home.node_status import ask_status
 from capsa.api.members.guest import ask_as_guest, direct_addresses
 from capsa.api.members.loss import predict_loss, rescue
 from capsa.api.members.network import ask_balance, make_contact_card
 from capsa.api.network_change.change import FindDestination
-from capsa.api.network_change.conversion import Destination
-from capsa.api.network_change.obstacles import check_only_computer
+from capsa.api.network_change.conversion import Destination, LocalData
+from capsa.api.network_change.obstacles import check_only_computer, check_store
 from capsa.api.results import Loss, OwnerBalance
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.targets.listing import ask_targets
 from capsa.api.targets.tasks import update_targets
+from capsa.client.catalog.current import ask_heads
 from capsa.client.scan.jobs import Progress, ignore_progress
+from capsa.core.catalog.heads import Head
 from capsa.core.control.targets import TargetLine
 from capsa.core.ids import NodeId
 from capsa.core.keys import DeviceKey, OwnerKeys
@@ -49,6 +52,8 @@ class OwnData(Struct, frozen=True):
     """What only other members have, or may have; None if that could not be found out."""
     unchecked: Sequence[TargetLine]
     """The targets that have data which this computer lacks, but that could not be checked."""
+    checked: LocalData
+    """The data for which this result holds."""
 
     @property
     def is_safe(self) -> bool:
@@ -77,9 +82,10 @@ class Farewell:
 
 
 async def check_can_go_alone(connection: CommandContext) -> None:
-    """Raise `RefusedError` if the owner has another computer in the network, or if there is nobody to leave."""
+    """Raise `RefusedError` if this computer cannot change networks, or if there is nobody to leave."""
     home, roster = connection.home, await connection.roster()
     check_only_computer(roster, home.owner, home.node)
+    check_store(is_in_bucket=(await ask_status(connection.link)).bucket is not None)
     if roster.members == {home.owner} and roster.owner_of(home.node) is not None:
         raise RefusedError("You are the only member of your network already, so nothing was done.")
 
@@ -93,11 +99,17 @@ async def secure_own_data(connection: CommandContext, progress: Progress = ignor
     updated, lines = {update.id for update in updates if update.state == "current"}, await ask_targets(connection)
     unchecked = [line for line in lines if line.only_there and line.id not in updated]
     others = {node for node in (await connection.roster()).nodes if node != connection.home.node}
-    loss = await _predict(connection, others, updated)
+    checked, loss = await _ask_local_data(connection), await _predict(connection, others, updated)
     if loss is not None and not loss.safe:
         await rescue(connection.link, others, progress)
-        loss = await _predict(connection, others, updated)
-    return OwnData(loss, unchecked)
+        checked, loss = await _ask_local_data(connection), await _predict(connection, others, updated)
+    return OwnData(loss, unchecked, checked)
+
+
+async def _ask_local_data(connection: CommandContext) -> LocalData:
+    signed_heads = await ask_heads(connection.link, may_be_stale=True)
+    heads = (Head.parse(signed, connection.home.network) for signed in signed_heads)
+    return LocalData.of(heads, (await ask_balance(connection)).here or 0)
 
 
 async def _predict(connection: CommandContext, others: set[NodeId], targets: set[str]) -> Loss | None:

@@ -16,10 +16,12 @@ from capsa.api.network_change.change import FindDestination
 from capsa.api.network_change.conversion import Destination
 from capsa.api.network_change.obstacles import check_is_newcomer, check_may_join
 from capsa.core.gossip.sync import Gossip
+from capsa.core.ids import NodeId
 from capsa.core.keys import DeviceKey, OwnerKeys
 from capsa.core.members import statements
 from capsa.core.members.cards import Invite
-from capsa.core.members.former import NetworkIdentity
+from capsa.core.members.former import NetworkIdentity, former_computers
+from capsa.core.members.revocation import time_after
 from capsa.core.members.roster import Roster
 from capsa.core.messages import Admit, Admitted, Message, Sync
 from capsa.core.signatures import encode_signed
@@ -89,9 +91,25 @@ async def seek_admission(
         )
     member = GuestIdentity(device, card, gossip.roster.proof(device.node))
     await _learn_members(gossip, lambda offer: ask(member, addresses, offer, _ANSWER_SECONDS))
-    check_is_newcomer(gossip.roster, keys.owner, device.node)
+    try:
+        check_is_newcomer(gossip.roster, keys.owner, device.node)
+    except RefusedError:
+        if (revocation := _withdraw_admission(gossip.roster, keys, device.node, created)) is not None:
+            await ask(member, addresses, Sync(statements=(revocation,)), _ANSWER_SECONDS)
+        raise
     identity = NetworkIdentity(network, card.secret, (founding, *signed_request), addresses_of(card))
     return Destination(identity, [encode_signed(statement) for statement in gossip.statements()], gossip.records())
+
+
+def _withdraw_admission(roster: Roster, keys: OwnerKeys, node: NodeId, now: int) -> bytes | None:
+    """Sign the revocation of a computer that was admitted in vain, so that the members do not wait for it.
+
+    Returns None if this data directory is a copy of one that was in the network before, and may still be in use.
+    """
+    if len(roster.ledger.certificates[node]) > 1 or node in former_computers(roster.ledger, keys.owner):
+        return None
+    created = time_after(roster, keys.owner, now)
+    return encode_signed(statements.revoke(keys.signing, roster.network, subject=node, created=created, keeps=()))
 
 
 async def _learn_members(gossip: Gossip[Roster], ask: Callable[[Sync], Awaitable[Message | None]]) -> None:

@@ -52,6 +52,11 @@ def check_only_computer(roster: Roster, owner: OwnerId, node: NodeId) -> None:
         )
 
 
+def check_store(*, is_in_bucket: bool) -> None:
+    if is_in_bucket:
+        raise RefusedError("A node that stores its blocks in a bucket cannot change networks.", _INVITE_INSTEAD)
+
+
 def check_may_join(roster: Roster, owner: OwnerId, node: NodeId, network: NetworkId) -> None:
     """Raise `RefusedError` unless this computer is alone in its network, and has never been in `network`."""
     if network == roster.network:
@@ -62,7 +67,10 @@ def check_may_join(roster: Roster, owner: OwnerId, node: NodeId, network: Networ
     if any(former.network == network for former in roster.former_networks(owner)):
         raise RefusedError(
             "You have left this network, and cannot bring your backups into it again.",
-            advise("Invite its members instead. Each of them runs `capsa leave --alone`, and then joins you."),
+            advise(
+                "Invite its members instead. Each of them runs `capsa leave --alone`, and then joins you.",
+                web="Invite its members instead. Each of them leaves that network first, and then joins you.",
+            ),
         )
     if others := roster.members - {owner}:
         names = join(sorted(map(roster.name_of, others)))
@@ -94,8 +102,7 @@ def check_is_newcomer(arriving: Roster, owner: OwnerId, node: NodeId) -> None:
 def check_node(facts: NodeFacts, roster: Roster) -> None:
     """Raise `RefusedError` if the node has data, or knows of data, that would not come along into another network."""
     check_only_computer(roster, facts.owner, facts.node)
-    if facts.is_in_bucket:
-        raise RefusedError("A node that stores its blocks in a bucket cannot change networks.", _INVITE_INSTEAD)
+    check_store(is_in_bucket=facts.is_in_bucket)
     if facts.has_open_fork:
         raise RefusedError(
             "Two copies of this data directory have changed your catalog, and their changes are not merged yet.",

@@ -21,9 +21,11 @@ def find_successors(ledger: Ledger, members: Container[bytes]) -> dict[NodeId, N
     """
     successors: dict[NodeId, NodeId] = {}
     for member in sorted(owner for owner in ledger.former_networks if owner in members):
-        for computer in former_computers(ledger, member).values():
-            if computer.successor and last_successor(successors, computer.successor) != computer.node:
-                successors.setdefault(computer.node, computer.successor)
+        computers = former_computers(ledger, member)
+        for old, computer in computers.items():
+            is_valid = computer.successor in computers and old not in ledger.certificates
+            if computer.successor and is_valid and last_successor(successors, computer.successor) != old:
+                successors.setdefault(old, computer.successor)
     for statement in sorted(ledger.replacements, key=lambda each: each.body.created):
         owner, old, new = statement.signer, NodeId(statement.body.old), NodeId(statement.body.new)
         if owner not in members or ledger.device_scope(owner, old) is None:

@@ -6,7 +6,7 @@ import asyncio
 import logging
 import math
 from collections import Counter
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Set
 from typing import Final
 
 from msgspec import Struct
@@ -15,6 +15,7 @@ from capsa.core.claims import ClaimPart
 from capsa.core.control.commands import Done
 from capsa.core.control.copies import ListStranded, StopCountingCopies, Stranded
 from capsa.core.copies.holder_status import HolderStatus
+from capsa.core.encoding import encode
 from capsa.core.ids import NodeId
 from capsa.errors import CapsaError
 from capsa.net.rpc import Answer
@@ -50,6 +51,15 @@ class _Beginning(Struct, frozen=True, array_like=True):
     """The Unix time at which the last search for revoked computers' data began, to limit waiting for offline nodes."""
 
     time: int = 0
+
+
+def values_of_local_search(node: NodeId, revoked: Set[NodeId]) -> dict[str, bytes]:
+    """Return the `state.db` values with which only this node is searched for the data of these revoked computers.
+
+    After a change of networks, no member can have data of the owner's earlier computers.
+    """
+    causes = frozenset[bytes](revoked - {node})
+    return {_PROGRESS: encode(SearchProgress(causes, frozenset([node])))} if causes else {}
 
 
 class InheritanceSearch(Component):

@@ -24,7 +24,7 @@ from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.control.targets import Condition, DeviceMark
 from capsa.core.copies.locations import ClaimSpan
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, Buffer, ClaimId, NodeId
-from capsa.core.members.former import was_brought_along
+from capsa.core.members.former import last_sequences, was_brought_along
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
 from capsa.core.signatures import encode_signed
 from capsa.core.targets.deletion import reserve_size
@@ -202,22 +202,44 @@ class TargetUpdater(Component):
 
         A new state would hide that backup, because its records cannot be imported into this network.
         """
-        former = self._members.roster.former_networks(self._config.owner)
         for _, state in found.newest:
-            if state.network == self._config.network:
-                continue
-            heads = state.parse_heads()
-            marks = [(head.device, head.sequence) for head in heads]
-            if not was_brought_along(former, state.network, marks) or await self._members.chain.any_unknown(heads):
+            if state.network != self._config.network and not await self._has_data_of(state):
                 raise RefusedError(
                     "The target has a backup that you made in another network, and that this computer may lack.",
                     advise(
-                        "To read it, run `capsa recover --home DIR --from DISK` with a new DIR. To back up this "
-                        "computer to that disk, remove the target, make a new folder on the disk, and add that folder.",
+                        "If the computer that made it is still in use, update the target there first. To read that "
+                        "backup, run `capsa recover --home DIR --from DISK` with a new DIR. To back up this computer "
+                        "to that disk, remove the target, make a new folder on the disk, and add that folder.",
                         web="To back up this computer to that disk, remove it under Backups, make a new folder on the "
                         "disk, and add that folder.",
                     ),
                 )
+
+    async def _has_data_of(self, state: TargetState) -> bool:
+        """Whether this computer's updates include all that a state from a former network has."""
+        former = self._members.roster.former_networks(self._config.owner)
+        heads = [head for head in state.parse_heads() if head.digest not in state.acknowledged]
+        marks = [(head.device, head.sequence) for head in heads]
+        if not was_brought_along(former, state.network, marks) or await self._members.chain.any_unknown(heads):
+            return False
+        has_moved_itself = self._config.node in last_sequences(one for one in former if one.network == state.network)
+        return has_moved_itself or await self._has_taken_over(last_sequences(former))
+
+    async def _has_taken_over(self, former_sequences: Mapping[bytes, int]) -> bool:
+        """Whether this computer has the whole catalog, and all claims, of the one that has changed networks.
+
+        That computer may have been lost before the members had its data, or may still look after its data itself.
+        """
+        members, kept = self._members, await self._last_count.recall()
+        if kept.count is None or kept.count.lost_catalogs or kept.count.unclaimed:
+            return False
+        moved = (former_sequences.keys() & members.roster.ledger.certificates.keys()) - {self._config.node}
+        known = {head.device: head for head, _ in members.own_newest()}
+        return all(
+            device in known and device in self._copied_homes() and known[device].digest in kept.checked
+            for device in map(NodeId, moved)
+            if former_sequences[device]
+        )
 
     def _recorded_state(self, connection: TargetConnection) -> StateName | None:
         return parse_state_name(self._registry.get(connection.id).state)

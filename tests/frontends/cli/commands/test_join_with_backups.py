@@ -14,6 +14,7 @@ from capsa.frontends.cli.exits import Exit
 from tests.frontends.cli.commands.people import people
 from tests.frontends.cli.commands.target_owner import days, files_of, objects_of
 from tests.frontends.cli.terminals import AtTerminal
+from tests.releases.capsas import until
 
 __all__ = ["days", "people"]
 pytestmark = pytest.mark.full
@@ -223,9 +224,9 @@ def test_terminal_asks_before_joining_and_offers_copies(people, ben):
     with AtTerminal(ann.home, "join", str(invite)) as terminal:
         terminal.expect("Join with your backups? [y/N]")
         terminal.type("y")
+        terminal.expect("new recovery kit")
         terminal.expect("[Y/n]")
         terminal.type("")
-        terminal.expect("new recovery kit")
         assert terminal.end() == 0
     assert (ann.network, ann("copies").last["copies"]) == (ben.network, 1)
 
@@ -304,7 +305,7 @@ def test_image_from_before_the_join_does_not_hide_the_later_backups_on_the_disk(
     ann.check_backups_on(ann.usb)
 
 
-def test_friend_gets_no_file_that_was_freed_before_the_join(ann, ben):
+def test_friends_get_no_file_that_was_freed_before_the_join(ann, ben, people):
     (ann.docs / "large").write_bytes(random.Random(1).randbytes(5_000_000))
     ann("backup", ann.docs)
     (ann.docs / "large").unlink()
@@ -314,5 +315,54 @@ def test_friend_gets_no_file_that_was_freed_before_the_join(ann, ben):
     ann.join(ben)
 
     ann.up().wait_for_copies()
-    ben.wait_for_copies()
-    assert 0 < ben("status").last["bytes"] < 2_000_000
+    cleo = people("Cleo").join_as_new_member(ben).up()
+    until(lambda: ann("copies").last["reachable"] == 2, "Cleo to be known")
+    ann("copies", "2")
+    ann.wait_for_copies()
+    for friend in (ben, cleo):
+        friend.wait_for_copies()
+        assert 0 < friend("status").last["bytes"] < 2_000_000
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize("replaces", ["Ann", ""], ids=["a replacement without the data", "a second computer"])
+def test_computer_that_lacks_the_backups_on_the_disk_from_the_drawer_does_not_hide_them(ann, people, replaces):
+    ben = people("Ben").init("--copies", "1").up("--capacity", "0" if replaces else "1GB")
+    before, plug_in = list(ann.backups), ann.unplug(ann.usb)
+    ann.back_up()
+    ann.join(ben)
+    if not replaces:
+        ann.up().wait_for_copies()
+    ann.lose_computer()
+    ann.recover("-", "--replaces", replaces, stdin=ben("card").last["card"], code=None)
+    plug_in()
+
+    assert "another network" in ann("target", "add", ann.usb, code=Exit.FAILED).stderr
+
+    ann.lose_computer()
+    ann.recover("--from", ann.usb)
+    ann.check_backups(before)
+
+
+def test_data_of_a_replaced_computer_gets_its_copies_while_a_member_is_offline(ann, ben, people):
+    people("Cleo").join_as_new_member(ben).up().stop()
+    ann.lose_computer()
+    ann.recover("--from", ann.usb, "--replaces", "Ann")
+
+    [update] = ann.join(ben).last["targets"]
+
+    assert not update["may_lack_inherited"]
+    ann.up().wait_for_copies()
+
+
+def test_computer_that_is_refused_after_its_admission_does_not_stay_a_member(ann, ben):
+    plug_in = ann.unplug(ann.usb)
+    moved = ann.join(ben).last["node"]
+    ann.lose_computer()
+    plug_in()
+    ann.recover("--from", ann.usb, "--replaces", "Ann")
+
+    assert "a member of that network already" in ann.refused("join", "--yes", stdin=ben.invite())
+
+    [member] = [member for member in ben("members").last["members"] if member["name"] == "Ann"]
+    assert [device["node"] for device in member["devices"] if device["state"] != "revoked"] == [moved]

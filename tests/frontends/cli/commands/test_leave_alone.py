@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 import shutil
 
 import pytest
 
 from capsa.frontends.cli.exits import Exit
+from capsa.frontends.cli.network_change import going_alone
 from tests.frontends.cli.commands.people import people
 from tests.frontends.cli.commands.target_owner import days
 from tests.frontends.cli.terminals import AtTerminal
-from tests.releases.capsas import until
+from tests.releases.capsas import TODAY_IN_PROCESSES, until
 
 __all__ = ["days", "people"]
 pytestmark = pytest.mark.full
@@ -149,11 +151,13 @@ def test_last_copies_of_a_friend_need_consent_and_stay_recoverable_for_the_perio
 def test_copies_of_the_others_are_handed_over(ann, ben, people):
     let_hold(ben, ann)
     cleo = people("Cleo").join_as_new_member(ann).up()
-    ben.up()
+    ben.up()("target", "remove", "usb", "--force")
+    ben.back_up("--local-copy", "no")
 
     left = ben("leave", "--alone", "--yes").last
 
     assert (left["held"], left["told"]) == ([], 1)
+    ben.check_backups()
     ann.lose_computer()
     ann.recover_from(cleo)
     ann.check_backups()
@@ -200,11 +204,14 @@ def test_store_that_has_lost_its_segments_is_refused_until_they_are_fetched_from
     check_goes_on_alone(ben)
 
 
-def test_keys_that_the_restart_has_locked_again_are_mentioned(ann, people):
+def test_keys_stay_unlocked_although_the_node_restarts(ann, people):
     ben = people("Ben", passphrase="a long passphrase").join_as_new_member(ann).up()
     ben("unlock")
+    ben.passphrase = ""
 
-    assert "capsa unlock" in ben("leave", "--alone", "--yes").stderr
+    ben("leave", "--alone", "--yes")
+
+    ben.back_up("--to", ben.usb, code=Exit.DONE)
 
 
 @pytest.mark.safety
@@ -219,3 +226,27 @@ def test_data_directory_that_was_put_back_from_an_image_goes_on_alone_without_th
     ben("leave", "--alone", "--yes")
 
     check_goes_on_alone(ben)
+
+
+@pytest.mark.safety
+def test_backup_without_a_local_copy_between_the_check_and_the_change_is_fetched_too(ann, people, monkeypatch):
+    ben = people("Ben").join_as_new_member(ann).up()
+    until(lambda: ben("copies").last["reachable"], "Ann to be known")
+    ben.back_up("--local-copy", "no")
+    ben.wait_for_copies()
+    real, is_backup_due = going_alone.change_network, [True]
+
+    async def change_after_a_backup(*arguments, **named):
+        if is_backup_due:
+            is_backup_due.clear()
+            ben.capsa = TODAY_IN_PROCESSES
+            await asyncio.to_thread(ben.back_up, code=Exit.DONE)
+        await real(*arguments, **named)
+
+    monkeypatch.setattr(going_alone, "change_network", change_after_a_backup)
+
+    ben("leave", "--alone", "--yes")
+
+    ann.stop()
+    assert len(ben.backups) == 2
+    ben.check_backups()

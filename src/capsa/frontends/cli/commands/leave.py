@@ -3,7 +3,7 @@
 The exit status is 7 if no other node answers, or if no other node accepts the remaining copies.
 
 With `--alone`, you [go on without the other members](membership.md#changing-networks), even if none of them answers.
-First the targets are updated, what only the members have is fetched, and their copies move to other computers. If any
+First their copies move to other computers, the targets are updated, and what only the members have is fetched. If any
 of that is impossible, the command names the affected data and asks again. A script then needs `--now` besides `--yes`,
 or the exit status is 7.
 
@@ -15,8 +15,9 @@ JSON: a line each time the state changes, with these fields:
 - `told`: The number of nodes that know that the computer has left.
 - `loss`: With `--now`, the loss in the form of [`what-if`](#what-if); otherwise null.
 
-With `--alone`, there is one line, with `left`, `told`, the `loss` of your own data, `held[]` (the `owner`, `name` and
-`size` of other members' data that has not moved), the new `network`, and the updates of the `targets[]`.
+With `--alone`, there is one line, with `left`, `told` (1 if any node was told, else 0), the `loss` of your own data,
+`held[]` (the `owner`, `name` and `size` of other members' data that has not moved), the new `network`, and the updates
+of the `targets[]`.
 """
 
 from __future__ import annotations

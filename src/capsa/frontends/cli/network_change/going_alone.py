@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 from argparse import Namespace
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
 from typing import Final
 
 from capsa.advice import advise
 from capsa.api.copies.departure import hand_over, undo_leaving
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_status
+from capsa.api.network_change.change import PreparedChange, change_network
 from capsa.api.network_change.going_alone import (
+    Farewell,
     OwnData,
     check_can_go_alone,
     find_held_for_others,
@@ -20,18 +23,32 @@ from capsa.api.network_change.going_alone import (
 )
 from capsa.api.results import OwnerBalance
 from capsa.core.text.quantities import count_of, join, show_size
-from capsa.errors import CapsaError, RefusedError
+from capsa.errors import CapsaError, ChangedError, RefusedError
 from capsa.frontends.cli.drawing.progress import Progress
 from capsa.frontends.cli.keys.prompts import confirm
 from capsa.frontends.cli.losses import loss_as_json, paragraphs, warnings_of
-from capsa.frontends.cli.network_change.move import NO_WAY_BACK, WHAT_STAYS, Move
+from capsa.frontends.cli.network_change.move import NEW_KIT, WHAT_ENDS, WHAT_STAYS, finish, prepare, reconnect
 from capsa.frontends.cli.output import Screen, safe_line, show_name
 from capsa.frontends.cli.start import connect_command
 from capsa.suppression import suppress_and_log
 
+_CHECKS_MAX: Final = 4
 _QUESTION: Final = "Leave the network, and go on alone?"
 _STAYS: Final = "This computer stays in the network."
 _NO_TARGET: Final = advise("Your files are now on this computer only. Add a disk with `capsa target add DISK`.")
+
+
+@dataclass(frozen=True, slots=True)
+class _Plan:
+    """A departure to which the user has agreed."""
+
+    change: PreparedChange
+    own: OwnData
+    held: Sequence[OwnerBalance]
+    """The members whose copies have not moved to other computers."""
+    affected: Sequence[str]
+    """The sentences that name what may be lost."""
+    farewell: Farewell | None
 
 
 async def go_alone(options: Namespace, screen: Screen) -> None:
@@ -39,32 +56,47 @@ async def go_alone(options: Namespace, screen: Screen) -> None:
     async with connect_command(options, keys=True, members=True) as connection:
         await check_can_go_alone(connection)
         if not options.yes:
-            await _ask(connection, [WHAT_STAYS, f"The members keep no copies of your new backups. {NO_WAY_BACK}"])
-        move = await Move.prepare(connection, options, screen)
-        with Progress(screen, "fetch") as progress:
-            own = await secure_own_data(connection, progress)
+            await _ask(connection, [WHAT_STAYS, f"The members keep no copies of your new backups. {WHAT_ENDS}"])
+        plan = await _make_plan(connection, options, screen, accepted=())
+    keys = plan.change.keys
+    # A backup that runs meanwhile outdates the check of the owner's data, which is then made again.
+    for checks_left in reversed(range(_CHECKS_MAX)):
         try:
-            held = await _hand_over(connection, screen, is_skipped=options.now)
-            affected = [*_tell_own_data(own), *_tell_held(held, (await ask_status(connection.link)).bin_days)]
-            await _ask_consent(connection, affected, options, screen)
-        except BaseException:
-            await _stay(connection)
-            raise
-        await _stay(connection)
-        farewell = await prepare_farewell(connection)
-    await move.carry_out(founding_by(move.keys))
-    screen.say("You have left the network, and go on alone.")
-    is_told = farewell is not None and await farewell.send()
-    async with move.reconnect() as connection:
-        fields = await move.finish(connection)
-    kept = [{"owner": member.owner, "name": member.name, "size": member.kept_for} for member in held]
-    screen.document(
-        {"left": True, "told": int(is_told), "loss": own.loss and loss_as_json(own.loss), "held": kept, **fields}
-    )
-    if farewell is not None and not is_told:
+            await change_network(plan.change, founding_by(keys), checked=plan.own.checked)
+            break
+        except ChangedError:
+            if not checks_left:
+                raise
+        async with reconnect(options, keys) as connection:
+            plan = await _make_plan(connection, options, screen, accepted=plan.affected)
+    screen.say(f"You have left the network, and go on alone. {NEW_KIT.text}")
+    is_told = plan.farewell is not None and await plan.farewell.send()
+    async with reconnect(options, keys) as connection:
+        fields = await finish(connection, screen)
+    held = [{"owner": member.owner, "name": member.name, "size": member.kept_for} for member in plan.held]
+    loss = plan.own.loss and loss_as_json(plan.own.loss)
+    screen.document({"left": True, "told": int(is_told), "loss": loss, "held": held, **fields})
+    if plan.farewell is not None and not is_told:
         screen.note("No member was told. To them, this computer seems to be switched off.")
     if not fields["targets"]:
         screen.warn(_NO_TARGET.text)
+
+
+async def _make_plan(
+    connection: CommandContext, options: Namespace, screen: Screen, *, accepted: Collection[str]
+) -> _Plan:
+    """Secure all data as far as possible, and get the user's consent to the rest, unless it was `accepted` before."""
+    change = await prepare(connection, screen)
+    try:
+        held = await _hand_over(connection, screen, is_skipped=options.now)
+        # The owner's data is checked last, because the hand-over can take hours.
+        with Progress(screen, "fetch") as progress:
+            own = await secure_own_data(connection, progress)
+        affected = [*_describe_own_data(own), *_describe_held(held, (await ask_status(connection.link)).bin_days)]
+        await _ask_consent(connection, [one for one in affected if one not in accepted], options, screen)
+    finally:
+        await _accept_copies_again(connection)
+    return _Plan(change, own, held, affected, await prepare_farewell(connection))
 
 
 async def _hand_over(connection: CommandContext, screen: Screen, *, is_skipped: bool) -> list[OwnerBalance]:
@@ -81,13 +113,13 @@ async def _hand_over(connection: CommandContext, screen: Screen, *, is_skipped: 
     return []
 
 
-async def _stay(connection: CommandContext) -> None:
+async def _accept_copies_again(connection: CommandContext) -> None:
     """Accept copies again, so that the node goes on as before if the change of networks does not take place."""
     with suppress_and_log(CapsaError, reason="A computer that has left already cannot undo that."):
         await undo_leaving(connection)
 
 
-def _tell_own_data(own: OwnData) -> list[str]:
+def _describe_own_data(own: OwnData) -> list[str]:
     """Name the owner's data that only other members have, or may have."""
     if own.is_safe:
         return []
@@ -99,7 +131,7 @@ def _tell_own_data(own: OwnData) -> list[str]:
     return sentences
 
 
-def _tell_held(held: Sequence[OwnerBalance], bin_days: int) -> list[str]:
+def _describe_held(held: Sequence[OwnerBalance], bin_days: int) -> list[str]:
     """Name the other members' data that has not moved to other computers."""
     if not held:
         return []

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from argparse import Namespace
 from pathlib import Path
+from typing import Final
 
 from capsa.advice import advise
 from capsa.api.home.connection import CommandContext
 from capsa.api.members.choices import ask_copy_policy, set_copies
+from capsa.api.network_change.change import change_network
 from capsa.api.network_change.joining import admission_by, check_can_join, find_feasible_copies
 from capsa.core.ids import format_id
 from capsa.core.members.cards import Invite
@@ -15,9 +17,12 @@ from capsa.core.text.quantities import count_of
 from capsa.errors import RefusedError
 from capsa.frontends.cli.keys.prompts import ask_whether, can_prompt, confirm
 from capsa.frontends.cli.losses import paragraphs
-from capsa.frontends.cli.network_change.move import NO_WAY_BACK, WHAT_STAYS, Move
+from capsa.frontends.cli.network_change.move import NEW_KIT, WHAT_ENDS, WHAT_STAYS, finish, prepare, reconnect
 from capsa.frontends.cli.output import Screen, safe_line
 from capsa.frontends.cli.start import connect_command
+
+_NODE_SENDS: Final = advise("The node now sends your backups to the members. `capsa wait` waits for that.")
+_START_NODE: Final = advise("Start the node with `capsa up`, so that it sends your backups to the members.")
 
 
 def check_can_ask(root: Path, options: Namespace) -> None:
@@ -32,25 +37,25 @@ async def join_with_backups(invite: Invite, name: str, options: Namespace, scree
         await check_can_join(connection, invite)
         if not options.yes:
             await _ask_consent(connection, invite)
-        move = await Move.prepare(connection, options, screen)
-    await move.carry_out(admission_by(invite, move.keys, name))
+        change = await prepare(connection, screen)
+    await change_network(change, admission_by(invite, change.keys, name))
     screen.say(safe_line(f"You are a member of {_network_of(invite)}, and have kept all your backups."))
-    async with move.reconnect() as connection:
+    screen.say(NEW_KIT.text)
+    async with reconnect(options, change.keys) as connection:
         copies = await _offer_copies(connection, screen, is_agreed=options.yes)
-        fields = await move.finish(connection)
+        fields = await finish(connection, screen)
         home, is_serving = connection.home, connection.facts.serving
     screen.document(
         {"owner": format_id(home.owner), "node": format_id(home.node), "admitted": True, "copies": copies, **fields}
     )
-    start = "The node sends" if is_serving else "Start the node with `capsa up`. It sends"
-    screen.say(advise(start + " your backups to the members, and `capsa wait` waits for that.").text)
+    screen.say((_NODE_SENDS if is_serving else _START_NODE).text)
 
 
 async def _ask_consent(connection: CommandContext, invite: Invite) -> None:
     sentences = [
         f"This computer has a data directory already. {WHAT_STAYS} The members of {_network_of(invite)} then store "
         "encrypted copies of your backups, and this computer stores theirs.",
-        NO_WAY_BACK,
+        WHAT_ENDS,
         *["The node restarts, which interrupts a running backup."] * connection.facts.serving,
         "Join with your backups?",
     ]
@@ -71,8 +76,9 @@ async def _offer_copies(connection: CommandContext, screen: Screen, *, is_agreed
         return (await ask_copy_policy(connection)).copies
     computers = count_of(policy.suggested, "other computer")
     question = (
-        f"Your files are to be on {count_of(policy.copies, 'other computer')}, and "
-        f"{count_of(policy.holders, 'offers', 'offer')} space. Keep them on {computers} instead? [Y/n]"
+        f"You have asked for copies on {count_of(policy.copies, 'other computer')}. In this network, "
+        f"{count_of(policy.holders, 'other computer offers', 'other computers offer')} space. "
+        f"Keep copies on {computers} instead? [Y/n]"
     )
     if is_agreed or await ask_whether(f"{paragraphs([question])} ", connection.workers, instead="", default=True):
         await set_copies(connection, policy.suggested)

@@ -54,7 +54,7 @@ function askForConsent({ invite, founder }) {
     h("ul", {},
       h("li", {}, "You keep your 24 words, files, snapshots, schedules and targets."),
       h("li", {}, `The members of ${network} then store encrypted copies of your backups, and this computer stores theirs.`),
-      h("li", {}, "Older versions of capsa cannot open this data directory or its targets afterwards."),
+      h("li", {}, "Folders are no longer published, and older versions of capsa cannot open this data directory or its targets."),
       h("li", {}, "The node restarts, which interrupts a running backup.")));
 }
 
