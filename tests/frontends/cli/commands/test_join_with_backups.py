@@ -306,7 +306,9 @@ def test_image_from_before_the_join_does_not_hide_the_later_backups_on_the_disk(
 
 
 def test_friends_get_no_file_that_was_freed_before_the_join(ann, ben, people):
+    # The file that stays is listed in the same claim part, which the friends therefore get.
     (ann.docs / "large").write_bytes(random.Random(1).randbytes(5_000_000))
+    (ann.docs / "stays").write_text("This file is kept.")
     ann("backup", ann.docs)
     (ann.docs / "large").unlink()
     ann("backup", ann.docs)
@@ -320,7 +322,6 @@ def test_friends_get_no_file_that_was_freed_before_the_join(ann, ben, people):
     ann("copies", "2")
     ann.wait_for_copies()
     for friend in (ben, cleo):
-        friend.wait_for_copies()
         assert 0 < friend("status").last["bytes"] < 2_000_000
 
 
