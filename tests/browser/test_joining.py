@@ -47,7 +47,7 @@ def test_owner_with_a_passphrase_is_refused_with_a_spent_invite_and_joins_with_a
         page.screenshot(path=tmp_path / "0-alone.png")
         press(page, "Join a friend")
         give(ann.invite())
-        see("the network in which this computer is already", "1-invite")
+        see("You have joined this network already", "1-invite")
         give(spent)
         see("You keep your 24 words", "2-consent")
         site.call("POST", "/lock")
@@ -59,7 +59,7 @@ def test_owner_with_a_passphrase_is_refused_with_a_spent_invite_and_joins_with_a
             press(page, "Unlock")
         see("The node stops", "4-joining")
         page.unroute("**/local/join")
-        see("it was used before", "5-refused")
+        see("was used before", "5-refused")
         check_accessible(page)
         page.emulate_media(color_scheme="light")
         assert ann.network == network

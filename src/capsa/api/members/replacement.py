@@ -22,9 +22,10 @@ from capsa.client.members import publish
 from capsa.core.control.catalog import MembersSynced, SyncWithMembers
 from capsa.core.health.lost_catalogs import warn_of_lost_catalogs
 from capsa.core.ids import NodeId, format_id, parse_id
+from capsa.core.members.former import former_computers
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import replace_device
-from capsa.core.text.times import show_day
+from capsa.core.text.times import moment, show_day
 from capsa.errors import CapsaError, NotFoundError, RefusedError, UnreachableError, UsageError
 from capsa.suppression import suppress_and_log
 
@@ -111,12 +112,16 @@ async def replace_computer(connection: CommandContext, name: str) -> Replacement
             "No member answers, so nothing was replaced.",
             "Try again when one is online."
             + at_terminal(
-                "If you recovered from a disk or a bucket, you can already restore your folders: "
-                "`capsa resume --restore`"
+                "If they are gone for good, first run `capsa revoke {old}` and `capsa leave --alone`. If you recovered "
+                "from a disk or a bucket, you can already restore your folders: `capsa resume --restore`",
+                old=_short(old),
             ),
         )
-    # The lost computer does not answer, so no last copies can be fetched from it before it is revoked.
-    revocation = await revoke(connection, format_id(old), now=True)
+    if old in roster.ledger.certificates:
+        # The lost computer does not answer, so no last copies can be fetched from it before it is revoked.
+        revocation = await revoke(connection, format_id(old), now=True)
+    else:
+        revocation = _revocation_in_former_network(lost, format_id(home.owner))
     roster = await _newest_roster(connection)
     if roster.successor_of(old) == old:
         now = int(connection.clock.now())
@@ -127,7 +132,7 @@ async def replace_computer(connection: CommandContext, name: str) -> Replacement
     with suppress_and_log(CapsaError, reason="Dropping local copies only saves disk space."):
         await drop_large_local_copies(connection, roster.predecessors(home.node))
     notes = await restore_alert_urls(connection, old)
-    if not heard.others:
+    if not heard.others and old in roster.ledger.certificates:
         notes += (NO_MEMBER_KNOWN,)
     # If the computer had been revoked before, the recovery has already warned of its lost catalog.
     if revocation.changed:
@@ -146,7 +151,30 @@ async def _own_devices(connection: CommandContext) -> tuple[Roster, dict[NodeId,
     own = (
         one for member in await ask_members(connection, revoked=True) if member.owner == me for one in member.devices
     )
-    return roster, {NodeId(parse_id(one.node)): one for one in own}
+    former = {
+        node: MemberDevice(format_id(node), computer.name, moment(computer.added), None, "revoked")
+        for node, computer in former_computers(roster.ledger, connection.home.owner).items()
+    }
+    return roster, former | {NodeId(parse_id(one.node)): one for one in own}
+
+
+def _revocation_in_former_network(lost: MemberDevice, owner: str) -> Revocation:
+    """Describe the revocation of a computer that has never been in this network, so that nothing is left to do."""
+    return Revocation(
+        subject=lost.node,
+        name=lost.name,
+        owner=owner,
+        device=True,
+        leaving=(),
+        devices=(),
+        staying=0,
+        stored=0,
+        kept_for=0,
+        kept_by=0,
+        inviters=(),
+        final=True,
+        changed=False,
+    )
 
 
 async def _newest_roster(connection: CommandContext) -> Roster:

@@ -50,17 +50,21 @@ class PreparedChange:
 async def prepare_change(connection: CommandContext, progress: Progress = ignore_progress) -> PreparedChange:
     """Do what needs the present network. Close the connection before calling `change_network`.
 
-    The targets are updated, because they may show backups of other computers. Then the catalogs of the owner's revoked
-    computers are copied into this computer's, the only one that comes along.
+    The targets are updated first, because they may show backups of other computers.
     """
     await update_targets(connection, progress=progress)
-    with suppress_and_log(CapsaError, reason="The change of networks is refused if a catalog remains unmerged."):
-        await connection.files().recorder.merge_inactive()
+    await merge_catalogs(connection)
     home, link, secret = connection.home, connection.link, b""
     if seconds := await ask_unlocked_seconds(link):
         with suppress(LockedError):
             secret = await unlock_with(only_unlocked).reveal(home, link)
     return PreparedChange(home.root, connection.keys, secret, connection.clock.now() + seconds)
+
+
+async def merge_catalogs(connection: CommandContext) -> None:
+    """Copy the catalogs of the owner's revoked computers into this computer's, the only one that comes along."""
+    with suppress_and_log(CapsaError, reason="The change of networks is refused if a catalog remains unmerged."):
+        await connection.files().recorder.merge_inactive()
 
 
 async def change_network(

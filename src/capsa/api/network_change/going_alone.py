@@ -28,7 +28,7 @@ from capsa.client.catalog.current import ask_heads
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.catalog.heads import Head
 from capsa.core.control.targets import TargetLine
-from capsa.core.ids import NodeId
+from capsa.core.ids import NodeId, format_id
 from capsa.core.keys import DeviceKey, OwnerKeys
 from capsa.core.members import statements
 from capsa.core.members.former import NetworkIdentity
@@ -96,13 +96,13 @@ async def secure_own_data(connection: CommandContext, progress: Progress = ignor
     Only a target that could be updated now counts, because a disk in a drawer may have failed.
     """
     updates = await update_targets(connection, progress=progress)
-    updated, lines = {update.id for update in updates if update.state == "current"}, await ask_targets(connection)
-    unchecked = [line for line in lines if line.only_there and line.id not in updated]
+    updated = {update.id for update in updates if update.state == "current"}
     others = {node for node in (await connection.roster()).nodes if node != connection.home.node}
     checked, loss = await _ask_local_data(connection), await _predict(connection, others, updated)
     if loss is not None and not loss.safe:
         await rescue(connection.link, others, progress)
         checked, loss = await _ask_local_data(connection), await _predict(connection, others, updated)
+    unchecked = [line for line in await ask_targets(connection) if line.only_there and line.id not in updated]
     return OwnData(loss, unchecked, checked)
 
 
@@ -123,6 +123,12 @@ async def _predict(connection: CommandContext, others: set[NodeId], targets: set
 async def find_held_for_others(connection: CommandContext) -> list[OwnerBalance]:
     """Return the other members for whom this computer stores data."""
     return [member for member in (await ask_balance(connection)).owners if member.kept_for]
+
+
+async def can_hand_over(connection: CommandContext, held: Sequence[OwnerBalance]) -> bool:
+    """Whether another computer could take any of these members' copies. A computer cannot take its own data."""
+    others = [owner for node, owner in (await connection.roster()).nodes.items() if node != connection.home.node]
+    return any([format_id(owner) for owner in others] != [member.owner] for member in held)
 
 
 async def prepare_farewell(connection: CommandContext) -> Farewell | None:

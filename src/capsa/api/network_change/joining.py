@@ -86,8 +86,9 @@ async def seek_admission(
     if gossip.roster.owner_of(device.node) != keys.owner:
         # A member ends the connection without giving a reason.
         raise RefusedError(
-            f"No member has accepted the invite: it was used before, or has been revoked. {_NOTHING_CHANGED}",
-            "Ask for a new one.",
+            f"No member has accepted the invite. {_NOTHING_CHANGED}",
+            "Try again, in case the inviter's node was restarting. If that fails too, the invite was used before or "
+            "has been revoked, so ask for a new one.",
         )
     member = GuestIdentity(device, card, gossip.roster.proof(device.node))
     await _learn_members(gossip, lambda offer: ask(member, addresses, offer, _ANSWER_SECONDS))

@@ -61,8 +61,12 @@ def check_may_join(roster: Roster, owner: OwnerId, node: NodeId, network: Networ
     """Raise `RefusedError` unless this computer is alone in its network, and has never been in `network`."""
     if network == roster.network:
         raise RefusedError(
-            "This invite is for the network in which this computer is already.",
-            advise("If the members refuse this computer, give the invite to `capsa join --again`.", web=""),
+            "You have joined this network already.",
+            advise(
+                "If you have just joined, make a new recovery kit with `capsa kit`, and see `capsa status`. If the "
+                "members refuse this computer, give the invite to `capsa join --again`.",
+                web="",
+            ),
         )
     if any(former.network == network for former in roster.former_networks(owner)):
         raise RefusedError(

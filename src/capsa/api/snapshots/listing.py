@@ -44,7 +44,7 @@ class Snapshot(Struct, frozen=True):
     lacking: int = 0
     """The number of files and folders with too few copies.
 
-    For another computer's snapshot, it is the number at creation.
+    For the snapshot of another computer that is still in use, it is the number at creation.
     """
     id: str = ""
     """The snapshot's identifier. It changes if files are removed from any snapshot of the folder."""
@@ -190,14 +190,18 @@ async def _apply_grades(
     """Update snapshot descriptions with the results of a replication check, such as damage and missing copies.
 
     A snapshot's record counts only copies at members, so the grading corrects that where targets take their place.
+    It also corrects the records of revoked computers, whose snapshots may have got their copies later.
     """
     copies, sole_targets = grading.copies(), grading.find_sole_targets()
     lines = await ask_targets(connection) if sole_targets else ()
+    inherited = set(map(format_id, (await connection.roster()).revoked_devices(connection.home.owner)))
 
     def apply(snapshot: Snapshot) -> Snapshot:
         if coverage.replace_members:
             has_enough = coverage.has_enough or copies[snapshot.id] == COMPLETE
             snapshot = replace(snapshot, lacking=0 if has_enough else max(1, snapshot.lacking))
+        elif snapshot.device in inherited and copies[snapshot.id] == COMPLETE:
+            snapshot = replace(snapshot, lacking=0)
         if copies[snapshot.id] == DAMAGED:
             return replace(snapshot, damaged=True)
         having = sole_targets.get(snapshot.id, ())

@@ -4,11 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from msgspec.structs import replace
+
 from capsa.core.ids import NodeId, OwnerId
 from capsa.core.keys import SigningKey
 from capsa.core.members.choices import in_order
 from capsa.core.members.roster import Roster
-from capsa.core.members.statements import FormerDevice, FormerNetwork, choose_copies, name_former_network
+from capsa.core.members.statements import (
+    FormerDevice,
+    FormerNetwork,
+    choose_copies,
+    name_former_network,
+    read_certificate,
+)
 from capsa.core.signatures import Signed, encode_signed
 
 
@@ -20,7 +28,8 @@ def carry_statements(
     `sequences` has the highest number of each device's catalog heads in the network that the owner leaves.
     """
     owner_id = OwnerId(owner.public)
-    networks = [*leaving.former_networks(owner_id), _describe(owner_id, leaving, sequences, now)]
+    earlier = (_with_successors(former, leaving) for former in leaving.former_networks(owner_id))
+    networks = [*earlier, _describe(owner_id, leaving, sequences, now)]
     numbers = _numbers_of_copies(owner_id, leaving, arriving.founding.copies)
     return [
         *(name_former_network(owner, arriving.network, former) for former in networks),
@@ -29,6 +38,15 @@ def carry_statements(
             for created, copies in enumerate(numbers, max(0, now - len(numbers)))
         ),
     ]
+
+
+def _with_successors(former: FormerNetwork, roster: Roster) -> FormerNetwork:
+    """Add the replacements of a former network's computers that were made only after the owner had left it."""
+    devices = (
+        replace(device, successor=roster.direct_successor_of(NodeId(read_certificate(device).device)) or b"")
+        for device in former.devices
+    )
+    return replace(former, devices=tuple(devices))
 
 
 def _describe(owner: OwnerId, roster: Roster, sequences: Mapping[NodeId, int], now: int) -> FormerNetwork:

@@ -28,12 +28,20 @@ def find_successors(ledger: Ledger, members: Container[bytes]) -> dict[NodeId, N
                 successors.setdefault(old, computer.successor)
     for statement in sorted(ledger.replacements, key=lambda each: each.body.created):
         owner, old, new = statement.signer, NodeId(statement.body.old), NodeId(statement.body.new)
-        if owner not in members or ledger.device_scope(owner, old) is None:
-            continue
-        are_own = all(any(each.signer == owner for each in ledger.certificates.get(one, ())) for one in (old, new))
-        if are_own and last_successor(successors, new) != old:
+        is_valid = owner in members and _is_own_and_revoked(ledger, owner, old) and _is_certified(ledger, owner, new)
+        if is_valid and last_successor(successors, new) != old:
             successors.setdefault(old, new)
     return successors
+
+
+def _is_certified(ledger: Ledger, owner: bytes, node: NodeId) -> bool:
+    return any(certificate.signer == owner for certificate in ledger.certificates.get(node, ()))
+
+
+def _is_own_and_revoked(ledger: Ledger, owner: bytes, node: NodeId) -> bool:
+    if node not in ledger.certificates:
+        return node in former_computers(ledger, owner)
+    return _is_certified(ledger, owner, node) and ledger.device_scope(owner, node) is not None
 
 
 def last_successor(successors: Mapping[NodeId, NodeId], node: NodeId) -> NodeId:

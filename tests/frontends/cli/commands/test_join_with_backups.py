@@ -99,6 +99,7 @@ def test_computer_recovered_from_the_friend_updates_the_disk_from_the_drawer(ann
     ann.up().wait_for_copies()
     ann.lose_computer()
     ann.recover_from(ben, "--replaces", "Ann")
+    assert all(snapshot["complete"] for snapshot in ann("snapshots").documents)
     plug_in()
 
     ann("target", "add", ann.usb)

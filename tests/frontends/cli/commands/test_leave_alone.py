@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import shutil
 
 import pytest
@@ -249,4 +250,36 @@ def test_backup_without_a_local_copy_between_the_check_and_the_change_is_fetched
 
     ann.stop()
     assert len(ben.backups) == 2
+    ben.check_backups()
+
+
+def test_somebody_who_loses_the_computer_after_the_founder_is_gone_resumes_the_backups_alone(ann, ben, people):
+    ben.back_up("--daily", "03:00")
+    ann.stop()
+    ben.lose_computer()
+    ben.recover("--from", ben.usb, "--name", "new laptop", code=None)
+    advice = ben.refused("recover", "--replaces", "Ben", code=Exit.UNREACHABLE)
+    [lost] = re.findall(r"capsa revoke (\w+)' and 'capsa leave --alone", advice)
+    ben("revoke", lost, "--yes")
+    ben("leave", "--alone", "--yes")
+
+    ben("recover", "--replaces", "Ben")
+
+    ben("resume", "docs")
+    assert len(ben("backup", "--list").documents) == 1
+    ben.back_up(code=Exit.DONE)
+    ben.check_is_green()
+    ben.join(people("Cleo").init("--copies", "1").up())
+    ben.back_up()
+    ben.check_backups_on(ben.usb)
+
+
+def test_data_of_an_absent_disk_is_fetched_from_the_friend(ann, people):
+    ben = people("Ben").join_as_new_member(ann)
+    ben.back_up("--to", ben.usb, "--local-copy", "no")
+    ben.unplug(ben.usb)
+
+    assert "returns to your former network" in ben("leave", "--alone", "--yes").stderr
+
+    ann.stop()
     ben.check_backups()

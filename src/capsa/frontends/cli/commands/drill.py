@@ -106,7 +106,7 @@ _CONCLUSIONS: Final = {
 }
 _KITS: Final = {
     "unreachable": "No member answers at the addresses on your kit. If they are on, print a new one: 'capsa kit'.",
-    "outdated": "The network's secret has changed since your kit was made. Print a new one: 'capsa kit'.",
+    "outdated": "Your network or its secret has changed since your kit was made. Print a new one: 'capsa kit'.",
 }
 
 

@@ -60,7 +60,7 @@ EXPLANATION: Final = (
     "With an invite, you get your own encryption keys, so no other member can read your files. If no member is "
     "reachable now, run 'capsa up', and the node completes the join automatically.\n\n"
     "If you make backups already, and are the only member of your network, you join with them: your 24 words, "
-    "snapshots, schedules and targets stay as they are.\n\n"
+    "snapshots, schedules and targets stay as they are. In that case, a member must be reachable now.\n\n"
     "With --kit, this computer gets the keys of the kit's owner, and shares all files with that owner's other "
     "computers. This adds a host to a storage cluster."
 )

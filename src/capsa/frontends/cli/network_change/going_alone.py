@@ -5,6 +5,7 @@ from __future__ import annotations
 from argparse import Namespace
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Final
 
 from capsa.advice import advise
@@ -15,6 +16,7 @@ from capsa.api.network_change.change import PreparedChange, change_network
 from capsa.api.network_change.going_alone import (
     Farewell,
     OwnData,
+    can_hand_over,
     check_can_go_alone,
     find_held_for_others,
     founding_by,
@@ -92,7 +94,8 @@ async def _make_plan(
         # The owner's data is checked last, because the hand-over can take hours.
         with Progress(screen, "fetch") as progress:
             own = await secure_own_data(connection, progress)
-        affected = [*_describe_own_data(own), *_describe_held(held, (await ask_status(connection.link)).bin_days)]
+        bin_days = (await ask_status(connection.link)).bin_days
+        affected = [*_describe_own_data(own), *_describe_held(held, bin_days, connection.home.root)]
         await _ask_consent(connection, [one for one in affected if one not in accepted], options, screen)
     finally:
         await _accept_copies_again(connection)
@@ -101,7 +104,8 @@ async def _make_plan(
 
 async def _hand_over(connection: CommandContext, screen: Screen, *, is_skipped: bool) -> list[OwnerBalance]:
     """Move the other members' copies to other computers; return the members for whom that was not possible."""
-    if not (held := await find_held_for_others(connection)) or is_skipped:
+    held = await find_held_for_others(connection)
+    if is_skipped or not await can_hand_over(connection, held):
         return held
     screen.note("Moving the other members' copies to other computers. This can take hours.")
     try:
@@ -131,14 +135,15 @@ def _describe_own_data(own: OwnData) -> list[str]:
     return sentences
 
 
-def _describe_held(held: Sequence[OwnerBalance], bin_days: int) -> list[str]:
+def _describe_held(held: Sequence[OwnerBalance], bin_days: int, root: Path) -> list[str]:
     """Name the other members' data that has not moved to other computers."""
     if not held:
         return []
     shares = join([f"{show_size(member.kept_for)} for {show_name(member.name, member.owner)}" for member in held])
     return [
         f"This computer holds {shares}, perhaps the last copies. They are deleted after {count_of(bin_days, 'day')}. "
-        "Until then, their owners can get them with 'capsa recover --kit KIT --from' and this data directory."
+        f"Tell their owners, who can get them until then from the folder {root}, while your node is stopped, with "
+        "'capsa recover --kit KIT --from FOLDER'."
     ]
 
 

@@ -53,7 +53,7 @@ async def join_with_backups(invite: Invite, name: str, options: Namespace, scree
 
 async def _ask_consent(connection: CommandContext, invite: Invite) -> None:
     sentences = [
-        f"This computer has a data directory already. {WHAT_STAYS} The members of {_network_of(invite)} then store "
+        f"You use capsa on this computer already. {WHAT_STAYS} The members of {_network_of(invite)} then store "
         "encrypted copies of your backups, and this computer stores theirs.",
         WHAT_ENDS,
         *["The node restarts, which interrupts a running backup."] * connection.facts.serving,
@@ -65,7 +65,7 @@ async def _ask_consent(connection: CommandContext, invite: Invite) -> None:
         unasked=_unasked_error(connection.home.root),
         declined=RefusedError(
             "Nothing has changed, and the invite is still unused.",
-            "To join as a new member without these backups, choose another folder with --home.",
+            "Answer y to join. To join as a new member without these backups, choose another folder with --home.",
         ),
     )
 

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Final
 
 from capsa.api.home.connection import CommandContext
-from capsa.api.network_change.change import settle_in
+from capsa.api.network_change.change import finish_change
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.client.scan.jobs import Job, PutOptions
 from capsa.core.backup.settings import DAY
@@ -150,7 +150,7 @@ class Moves:
     async def _settle_in(self, home: str, rng: random.Random, *, is_joiner: bool) -> None:
         """Update the targets after a move, unless the command is killed first."""
         how = Command(home, rng.choice((0, 0, 0, rng.randint(1, 30))))
-        if outcome := await self._statements.run(how, settle_in_as_joiner if is_joiner else settle_in):
+        if outcome := await self._statements.run(how, settle_in_as_joiner if is_joiner else finish_change):
             await self._owner.check_updates(*outcome, "the move")
 
     async def restore_elsewhere(self, how: Command, medium: Medium, rng: random.Random) -> bool:

@@ -20,7 +20,7 @@ from capsa.api.copies.departure import hand_over, undo_leaving
 from capsa.api.home.connection import CommandContext
 from capsa.api.members.choices import set_copies
 from capsa.api.members.network import make_invite
-from capsa.api.network_change.change import merge_catalogs, settle_in
+from capsa.api.network_change.change import finish_change, merge_catalogs
 from capsa.api.network_change.conversion import Conversion, Destination
 from capsa.api.network_change.going_alone import (
     Farewell,
@@ -250,7 +250,7 @@ async def settle_in_as_joiner(connection: CommandContext) -> list[TargetUpdate]:
     """Do what `join --yes` does in the new network."""
     if policy := await find_feasible_copies(connection):
         await set_copies(connection, policy.suggested)
-    return await settle_in(connection)
+    return await finish_change(connection)
 
 
 async def _do_nothing(host: Host, context: NodeContext) -> None:
