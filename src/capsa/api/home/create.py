@@ -471,10 +471,11 @@ async def _count_once(connection: CommandContext, *, with_search: bool) -> Missi
 def _warnings(recovered: Recovered, roster: Roster, owner: OwnerId, *, has_source: bool) -> tuple[Hint, ...]:
     """Say why files may be missing after a recovery."""
     has_few = recovered.answered < ANSWERS_WANTED and bool(recovered.others or not has_source)
-    warnings = [_warn_of_few_answers(recovered.answered, recovered.others)] if has_few else []
+    warnings: list[Hint] = [_warn_of_few_answers(recovered.answered, recovered.others)] if has_few else []
     # The owner's other computers count as one member, so the network has no member besides the owner.
     if recovered.computers and recovered.others == 1:
         warnings = [*_warn_of_silent_computers(recovered, roster, owner)]
+    warnings += _warn_of_departure(roster, owner)
     for devices, sentence, advice in (
         (recovered.fallen_back, _FALLEN_BACK, Advice()),
         (recovered.unreadable, _UNREADABLE, _ADD_TARGET),
@@ -482,6 +483,21 @@ def _warnings(recovered: Recovered, roster: Roster, owner: OwnerId, *, has_sourc
     ):
         warnings += [sentence.format(roster.device_name(device) or format_id(device)) + advice for device in devices]
     return (*warnings, *(join_advice(one.message, one.advice) for one in check_lost_catalogs(recovered.lost_catalogs)))
+
+
+def _warn_of_departure(roster: Roster, owner: OwnerId) -> list[Hint]:
+    """Warn if the owner's last computer has left the network, because it may have gone on making backups elsewhere."""
+    computers = [node for node, its_owner in roster.nodes.items() if its_owner == owner]
+    revoked = roster.revoked_devices(owner) & roster.ledger.certificates.keys()
+    if len(computers) != 1 or not revoked or roster.predecessors(computers[0]):
+        return []
+    return [
+        "Your last computer has left this network, or was revoked. If it went on alone, your disk has newer backups."
+        + advise(
+            "To get those, run `capsa recover --home DIR --from DISK` with a new DIR.",
+            web="To get those, recover from that disk.",
+        )
+    ]
 
 
 def _warn_of_silent_computers(recovered: Recovered, roster: Roster, owner: OwnerId) -> list[str]:

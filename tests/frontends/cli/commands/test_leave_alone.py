@@ -268,7 +268,7 @@ def test_somebody_who_loses_the_computer_after_the_founder_is_gone_resumes_the_b
     ben("resume", "docs")
     assert len(ben("backup", "--list").documents) == 1
     ben.back_up(code=Exit.DONE)
-    ben.check_is_green()
+    ben.up().check_is_green()
     ben.join(people("Cleo").init("--copies", "1").up())
     ben.back_up()
     ben.check_backups_on(ben.usb)
@@ -283,3 +283,10 @@ def test_data_of_an_absent_disk_is_fetched_from_the_friend(ann, people):
 
     ann.stop()
     ben.check_backups()
+
+
+def test_recovery_from_the_former_friend_says_that_the_disk_may_be_newer(ann, ben):
+    ben("leave", "--alone", "--yes")
+    ben.lose_computer()
+
+    assert "your disk has newer backups" in " ".join(ben.recover_from(ann).last["warnings"])

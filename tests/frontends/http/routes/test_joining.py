@@ -100,7 +100,8 @@ def test_spent_invite_is_explained_and_leaves_the_node_running_with_its_keys_unl
 
     refused = browser.join(spent)
 
-    assert (refused["state"], refused["hint"], ann.network) == ("failed", "Ask for a new one.", network)
+    assert (refused["state"], ann.network) == ("failed", network)
+    assert "ask for a new one" in refused["hint"]
     assert "No member has accepted the invite" in refused["problem"]
     assert browser("POST", f"{JOIN}/finish").status == 409
     assert browser("GET", "/keys").json["unlocked"]
