@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections.abc import Callable, Mapping, Set
+from collections.abc import Callable, Mapping, Sequence, Set
 from functools import partial
 from typing import Final
 
@@ -49,6 +49,10 @@ class PendingReleases(Component):
         """The event loop time since which releases have been waiting for catalog pages to be replicated."""
         self.may_withhold = True
         """False if no release is held back, which spares a commit the query. Set it after saving such a release."""
+        self._withheld: dict[bytes, Sequence[bytes]] = {}
+        """A cache of the claims of each withheld release, by its digest. Only the disk thread uses it."""
+        self._withheld_claims = frozenset[ClaimId]()
+        """All claims in `_withheld`."""
         self._to_review = set[NodeId]()
         """The nodes that still have to be asked to check for missed releases of this owner's claims."""
         self._reviewing = set[OwnerId]()
@@ -168,16 +172,24 @@ class PendingReleases(Component):
     async def answer(self, message: GetReleases) -> Releases:
         """Return the stored releases of the claims that another node asks for, and name those that are withheld."""
         owner, claims = OwnerId(message.owner), [ClaimId(claim) for claim in message.claims]
-        withheld = set[ClaimId]()
+        withheld = frozenset[ClaimId]()
         # The withheld releases are read first, so that one which is sent meanwhile is found in the store.
         if self.may_withhold and owner == self._config.owner:
             withheld = await self._on_disk(self._read_withheld_claims)
         releases = await self._storage.segments.releases(owner, claims, RELEASES_MAX)
         return Releases(tuple(releases), tuple(claim for claim in claims if claim in withheld))
 
-    def _read_withheld_claims(self) -> set[ClaimId]:
-        notes = (ReleaseNote.parse(signed, self._config.network) for signed in self._claims.all_withheld())
-        return {ClaimId(claim) for note in notes for claim in note.claims}
+    def _read_withheld_claims(self) -> frozenset[ClaimId]:
+        """Return the claims of all withheld releases, loading and verifying only those that are new since last time."""
+        digests = set(self._claims.withheld_digests())
+        if digests != self._withheld.keys():
+            known = {digest: claims for digest, claims in self._withheld.items() if digest in digests}
+            for signed in self._claims.find_withheld(sorted(digests - known.keys())):
+                note = ReleaseNote.parse(signed, self._config.network)
+                known[note.digest] = note.claims
+            self._withheld = known
+            self._withheld_claims = frozenset(ClaimId(claim) for claims in known.values() for claim in claims)
+        return self._withheld_claims
 
     async def learn_own(self, claims: Set[ClaimId]) -> set[ClaimId]:
         """Fetch and store any releases of this owner's given claims from all reachable nodes; return those released."""

@@ -374,6 +374,15 @@ class ClaimRecords:
         """Return all releases that wait until the newest catalog is replicated."""
         return self.database.blobs("SELECT signed FROM withheld")
 
+    def withheld_digests(self) -> list[bytes]:
+        """Return the digests of all releases that wait until the newest catalog is replicated."""
+        return self.database.blobs("SELECT digest FROM withheld")
+
+    def find_withheld(self, digests: Sequence[bytes]) -> list[bytes]:
+        """Return the withheld releases that have the given digests."""
+        rows = self.database.among("SELECT signed FROM withheld WHERE digest IN carray(?1)", digests)
+        return [signed for (signed,) in rows if isinstance(signed, bytes)]
+
     def owed_releases(self) -> set[bytes]:
         """Return the ids of the nodes that have yet to confirm a release, the notice that they may delete blocks."""
         return set(self.database.blobs("SELECT DISTINCT node FROM releases"))
