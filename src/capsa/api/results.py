@@ -661,7 +661,7 @@ class RecoveredHome(Struct, frozen=True):
     backups: Backups = Backups()
     """The backed-up folders of your computers."""
     complete: bool = True
-    """Whether all listed files can be restored. This is checked only in a recovery from a `source`."""
+    """Whether all catalogs can be read in full and, in a recovery from a `source`, all listed files can be restored."""
     missing: tuple[str, ...] = ()
     """The paths of up to 1,000 files that cannot be restored from the source."""
     damaged_snapshots: tuple[str, ...] = ()

@@ -73,7 +73,7 @@ _MEMBERSHIP_AFTER_REFUSAL_SECONDS: Final = 2.0
 _NAMED_MAX: Final = 10
 _COUNT_SECONDS: Final = 20.0
 _POLL_SECONDS: Final = 0.05
-_FALLEN_BACK: Final = "The newest catalog from {} is not available, so the last complete catalog is used."
+_FALLEN_BACK: Final = "The newest catalog from {} is not available, so an earlier catalog is used."
 _UNREADABLE: Final = "The catalog from {} is not available now; try again when more nodes are online."
 _ADD_TARGET: Final = advise(
     "If that computer backed up to a disk or a bucket, add it with `capsa target add FOLDER`.",
@@ -381,7 +381,8 @@ async def recovering(
                 search = await _count_once(connection, with_search=source is not None) if passphrase else None
             missing = Missing(is_catalog_whole=True)
             if source is not None:
-                missing = await _find_missing(connection, recovered, search)
+                missing = await _find_missing(connection, search)
+            missing.is_catalog_whole &= recovered.is_whole
             access_keys = await _find_inherited_keys(connection)
             advice = tuple(map(Advice.of, (*warnings, *_name_missing(missing), *_name_inherited(access_keys))))
             found = RecoveredHome(
@@ -402,7 +403,7 @@ async def recovering(
         raise
 
 
-async def _find_missing(connection: CommandContext, recovered: Recovered, search: MissingSearch | None) -> Missing:
+async def _find_missing(connection: CommandContext, search: MissingSearch | None) -> Missing:
     """Return what cannot be restored: the result of an earlier search if that has finished, else of a new search."""
     missing = Missing()
     if search is not None and search.is_finished:
@@ -410,7 +411,6 @@ async def _find_missing(connection: CommandContext, recovered: Recovered, search
     else:
         with unless_unreadable():
             missing = await find_missing(connection.link, await connection.contents())
-    missing.is_catalog_whole &= not (recovered.unreadable or recovered.fallen_back)
     return missing
 
 

@@ -46,6 +46,11 @@ class Recovered(Struct, frozen=True):
     silent: tuple[str, ...] = ()
     """The names of the owner's other computers that did not answer."""
 
+    @property
+    def is_whole(self) -> bool:
+        """Whether each newest catalog that was found can be read in full, unless its loss was acknowledged."""
+        return not (self.unreadable or self.fallen_back or self.lost_catalogs)
+
 
 async def recover(link: ControlClient, owner: Owner, pages: CatalogPageCache | None = None) -> Recovered:
     """Collect the owner's catalog heads from all reachable members, and read the newest available catalogs.
@@ -63,8 +68,9 @@ async def recover(link: ControlClient, owner: Owner, pages: CatalogPageCache | N
     heads = [Head.parse(line.newest, owner.network) for line in lines]
     lost = [head for head in heads if head.device == owner.device and not await _can_read(link, owner, head, pages)]
     contents = await CurrentContents(link, owner, [head.signed for head in heads if head not in lost], pages).read()
-    fallen_back = [device for device in contents.gaps if contents.partial[device]]
-    unreadable = [*(head.device for head in lost), *(device for device in contents.gaps if device not in fallen_back)]
+    gaps = contents.open_gaps()
+    fallen_back = [device for device in gaps if contents.partial[device]]
+    unreadable = [*(head.device for head in lost), *(device for device in gaps if device not in fallen_back)]
     records = [BlockId(entry.root) async for view in contents.scan_all(INTERNAL_PREFIX) for entry in view.snapshots]
     # Fetch the snapshot records now, so that snapshots can be listed while the other nodes are offline.
     for some in batched(records, LIST_MAX):

@@ -1,9 +1,9 @@
 """`capsa recover`: set up a new computer for an existing owner, from the recovery words and a card or a target.
 
-With `--from`, the exit status is 5 if a file or snapshot cannot be restored. With `--replaces`, it is 7 if that
-computer still answers, or if another computer has already replaced it. The recovered data directory is kept in both
-cases. In an existing data directory, `--replaces` needs neither the recovery words nor a card. See also
-[Recovery](recovery.md).
+The exit status is 5 if a catalog cannot be read in full or, with `--from`, if a file or snapshot cannot be restored.
+With `--replaces`, it is 7 if that computer still answers, or if another computer has already replaced it. The recovered
+data directory is kept in all these cases. In an existing data directory, `--replaces` needs neither the recovery words
+nor a card. See also [Recovery](recovery.md).
 
 The command offers to restore the folders only if stdin and stdout are terminals, and none of `--json`, `--quiet`,
 `--yes` and `--replaces ''` is given. If you agree, and the recovery itself has succeeded, the exit status is that of
