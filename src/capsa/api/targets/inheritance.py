@@ -31,6 +31,10 @@ async def count_inherited(connection: CommandContext) -> bool:
     with suppress(TimeoutError):
         async with asyncio.timeout(_SEARCH_SECONDS):
             await wait_for_inheritance(link)
+    with suppress_and_log(CapsaError, reason="The next commit tries the salvage again."):
+        # The pages of an earlier catalog from a target may have been released, so its entries are copied at once.
+        if any((await connection.contents()).remains.values()):
+            await connection.files().recorder.salvage()
     with suppress_and_log(CapsaError, reason="The node uses its last count of the files."):
         # This comes before the summary, because reading the catalog can fetch lost pages from a target.
         await disregard_unnamed(link, await connection.contents())

@@ -270,16 +270,17 @@ class CurrentContents(CatalogView):
         apart = takewhile(lambda one: one.digest not in reply.merged, earlier)
         trees = [(one, root) for one in apart if (root := self.root_of(one)) is not None]
         missing = missing | await self._gather([root for _, root in trees])
-        whole = bool(reply.merged)
+        whole = next((one for one in earlier if one.digest in reply.merged), None)
         for one, root in trees:
             if (left := await self._prune(root, missing)) is not None:
                 self.roots[NodeId(one.digest)] = left
                 remains[one] = left
             if left == root:
-                whole = True
+                whole = one
                 break
-        self.partial[head.device] = whole
-        complete_missing = head.complete is not None and not whole
+        self.partial[head.device] = whole is not None
+        # A catalog from a target may be older than the last one that was fully replicated.
+        complete_missing = head.complete is not None and (whole is None or whole.sequence < head.complete.sequence)
         lost = reply.acknowledged or reply.given_up or all(missing.values())
         gap = Gap(head.device, reply.name, reply.revoked)
         if not lost:

@@ -65,7 +65,9 @@ def _is_due(head: Head, before: CurrentContents, taken: HeadLockTaken) -> bool:
     """
     if head.device in before.awaited:
         return bool(_whole_trees(head, before)) and MergeProgress(head.digest, NOT_MERGEABLE) not in taken.folds
-    return MergeProgress.giving_up(head) not in taken.folds
+    # A target can bring a complete earlier catalog after the newest one was given up.
+    untried = (one for one in _whole_trees(head, before) if MergeProgress(one.digest, NOT_MERGEABLE) not in taken.folds)
+    return any(untried) or MergeProgress.giving_up(head) not in taken.folds
 
 
 def _outcome(head: Head, before: CurrentContents, *, has_all: bool) -> list[MergeProgress]:
@@ -77,7 +79,10 @@ def _outcome(head: Head, before: CurrentContents, *, has_all: bool) -> list[Merg
     if head.device in before.awaited:
         [whole] = _whole_trees(head, before)
         return [MergeProgress(whole.digest, whole.entries) if has_all else MergeProgress(head.digest, NOT_MERGEABLE)]
-    earlier = [MergeProgress(one.digest, one.entries) for one in before.remains[head.device] if one != head and has_all]
+    if has_all:
+        earlier = [MergeProgress(one.digest, one.entries) for one in before.remains[head.device] if one != head]
+    else:
+        earlier = [MergeProgress(one.digest, NOT_MERGEABLE) for one in _whole_trees(head, before)]
     return [MergeProgress.giving_up(head), *earlier[:1]]
 
 

@@ -336,9 +336,11 @@ class CatalogHandlers(Component):
         record, earlier = self._members.record(device), self._members.earlier_heads(device)
         newest_heads = [head for head, _ in self._members.own_newest()]
         name = (record.name if record else "") or self._members.roster.device_name(device)
-        while sum(len(head.signed) for head in earlier) > _HEADS_SIZE_MAX:
-            # The last head must stay in the reply, because it is the fallback whose pages have all their copies.
-            del earlier[-2]
+        # The most reliable fallbacks stay in the reply: the last head, the fully replicated one, and those of targets.
+        reliable = {head.complete for head in newest_heads} | {head.ref for head in self._members.backed_up.of(device)}
+        dispensable = [head for head in earlier[:-1] if head.ref not in reliable]
+        while dispensable and sum(len(head.signed) for head in earlier) > _HEADS_SIZE_MAX:
+            earlier.remove(dispensable.pop())
         return h.DeviceReport(
             "" if name == CHAIN_NAME else name,
             own=device in (self._config.node, chain.device, *chain.ended),

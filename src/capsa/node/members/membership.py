@@ -17,7 +17,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.core.catalog.chains import leaves
-from capsa.core.catalog.folds import MergedCatalogs, MergeProgress
+from capsa.core.catalog.folds import NOT_MERGEABLE, MergedCatalogs, MergeProgress
 from capsa.core.catalog.heads import Chain, Head, SequenceFloors, forked, keep, newest
 from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.copies.placement import Candidate, NodeRankings
@@ -37,6 +37,7 @@ from capsa.core.signatures import KIND_FOUNDING, decode_signed, encode_signed
 from capsa.errors import DiskError, HomeError, IntegrityError, NoSpaceError
 from capsa.node.context import Component, NodeContext
 from capsa.node.floods import FloodGuard
+from capsa.node.members.backed_up_heads import BackedUpHeads
 from capsa.node.members.offers import OFFER, OfferedHeads
 from capsa.node.members.own_chain import CatalogChainStore
 from capsa.node.periodic import Ticks
@@ -113,6 +114,7 @@ class Members(Component):
         """The last result of `own_heads`, after the state from which it was computed."""
         self.chain = CatalogChainStore(context)
         self.offers = OfferedHeads(context)
+        self.backed_up = BackedUpHeads(context)
         self.floods = FloodGuard(config.owner, self.name_of)
         self._warned: set[InviteConflict | Chain] = set()
         self._saving = asyncio.Lock()
@@ -122,6 +124,7 @@ class Members(Component):
         statements, records, heads = await self._on_disk(self._state.known)
         self._floors = SequenceFloors(await self._on_disk(self._state.floors))
         await self.offers.open()
+        await self.backed_up.open()
         if leads := await self._load_value(_LEADS, _StoredLeads, size_max=_LEADS_SIZE_MAX):
             self._leads = leads.addresses
         if stored := await self._load_value(_FOLDS, _StoredFolds, size_max=_FOLDS_SIZE_MAX):
@@ -252,8 +255,13 @@ class Members(Component):
         return sorted(unmerged(read.values()), key=lambda head: (head.device, head.sequence, head.digest))
 
     def earlier_heads(self, device: NodeId) -> list[Head]:
-        """Return a device's older catalog heads, newest first, back to the last one that was fully replicated."""
-        return keep(head for head in self.gossip.heads() if head.chain == (self._config.owner, device))[1:]
+        """Return the heads on which readers fall back if a device's newest catalog lacks pages, newest first.
+
+        These are its heads back to the last one that was fully replicated, and the older ones that targets had.
+        """
+        kept = keep(head for head in self.gossip.heads() if head.chain == (self._config.owner, device))
+        older = (head for head in self.backed_up.of(device) if kept and head.sequence < kept[0].sequence)
+        return sorted({*kept[1:], *older}, key=lambda head: (head.sequence, head.digest), reverse=True)
 
     def merged_among(self, heads: Iterable[Head]) -> list[Head]:
         """Return those of other devices' heads whose catalog entries are all contained in this node's catalog."""
@@ -267,7 +275,9 @@ class Members(Component):
 
     def folds(self) -> tuple[MergeProgress, ...]:
         """Return how much of each of the owner's other catalogs has been merged into this node's catalog."""
-        return self._folds.of(self.own_heads())
+        earlier = self._folds.of(head for device in set(self.revoked()) for head in self.earlier_heads(device))
+        unmergeable = sorted((one for one in earlier if one.entries == NOT_MERGEABLE), key=lambda one: one.head)
+        return (*self._folds.of(self.own_heads()), *unmergeable)
 
     def revoked(self) -> list[NodeId]:
         """Return the owner's revoked devices whose catalogs are not yet fully merged into this node's."""
@@ -459,7 +469,7 @@ class Members(Component):
             chain, values = self.chain.values_after(head, folds.has, map(digest_of, self.offers.confirmed))
             if self.offers.confirmed:
                 values = {**values, OFFER: b""}
-            folds = folds.only({each.digest for each in (*self.gossip.heads(), *chain.branches)})
+            folds = folds.only({each.digest for each in (*self.gossip.heads(), *chain.branches, *self.backed_up.heads)})
             if folds.taken != self._folds.taken:
                 stored = _StoredFolds(
                     tuple(MergeProgress(digest, folds.taken[digest]) for digest in sorted(folds.taken))

@@ -20,6 +20,7 @@ from capsa.core.backup.settings import DAY
 from capsa.core.batches import batched
 from capsa.core.bucket.objects import OBJECTS
 from capsa.core.bucket.writers import WRITERS
+from capsa.core.catalog.heads import newest
 from capsa.core.claims import ClaimPart, ReleaseNote, parse_stored_part
 from capsa.core.control.targets import HeldBack, Task
 from capsa.core.ids import BlockId, ClaimId
@@ -248,7 +249,9 @@ class TargetCollector(Component):
             claims = await store.open_claims(owner, after, LIST_MAX)
             released = await self._storage.segments.released(owner, claims) - await self._updater.still_listed()
         found = [one for one in (states.newest, await states.last_complete()) if one] if released else []
-        catalogs = tuple(dict.fromkeys(state.heads for _, state in found))
+        # A state may have more earlier heads than fit into the reply.
+        heads = (newest(state.parse_heads()).values() for _, state in found)
+        catalogs = tuple(dict.fromkeys(tuple(head.signed for head in some) for some in heads))
         return HeldBack(catalogs, tuple(sorted(released)), claims[-1] if claims else b"")
 
     async def make_room(

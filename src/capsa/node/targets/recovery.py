@@ -15,7 +15,7 @@ from capsa.core.batches import batched
 from capsa.core.catalog.heads import Head
 from capsa.core.claims import ClaimPart, ReleaseNote, is_page_claim
 from capsa.core.control.targets import DeviceMark
-from capsa.core.ids import ID_SIZE, BlockId, Buffer, ClaimId, OwnerId, block_id
+from capsa.core.ids import ID_SIZE, BlockId, Buffer, ClaimId, NodeId, OwnerId, block_id
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX, Sync
 from capsa.core.targets.state import TargetState
 from capsa.errors import IntegrityError, NotFoundError
@@ -64,6 +64,13 @@ def blocks_only_of(part: ClaimPart, claims: Container[bytes], released: Containe
 def marks_of(heads: Sequence[Head]) -> tuple[DeviceMark, ...]:
     """Return the device id and sequence number of each catalog head, which identify a version of the catalog."""
     return tuple(DeviceMark(head.device, head.sequence) for head in heads[:LIST_MAX])
+
+
+async def heads_with_root_in(store: BlockStore, heads: Sequence[Head]) -> list[Head]:
+    """Return those of the catalog heads whose root pages a store has. Only the owner's keys could find the others."""
+    roots = [head.root_id for head in heads if head.root_id is not None]
+    present = set(roots).difference(await store.missing(roots))
+    return [head for head in heads if head.root_id in present]
 
 
 async def read_blocks(store: StoreWithReleases, blocks: Sequence[BlockId]) -> dict[BlockId, Buffer]:
@@ -221,7 +228,7 @@ class TargetRecovery(Component):
         else:
             choose = partial(self._find_lost_or_unreadable, unreadable_in_original)
             await self.take_claims(store, state.parts, progress, target=None, omitted=omitted, choose=choose)
-        await self._take_old_heads(states)
+        await self._take_old_heads(store, states)
         progress.skipped.update(map(str, states.rejected))
         await self.learn(state)
         await self.follow_releases(store, states)
@@ -279,9 +286,12 @@ class TargetRecovery(Component):
             self._gossiper.await_new_members()
         await self._secrets.keep(state.secrets)
 
-    async def _take_old_heads(self, states: States) -> None:
-        """Import past catalog versions and their times from a target's manifests (`states`), for `bin restore --at`."""
-        network = self._config.network
+    async def _take_old_heads(self, store: TargetStore, states: States) -> None:
+        """Import past catalog versions and their times from a target's manifests (`states`), for `bin restore --at`.
+
+        Each device's last heads whose root pages are in `store` are also remembered for readers to fall back on.
+        """
+        network, readable = self._config.network, dict[NodeId, list[Head]]()
 
         def add(times: Mapping[Head, int]) -> None:
             for head, time in times.items():
@@ -293,6 +303,9 @@ class TargetRecovery(Component):
             known = [head for head in heads if head.sequence <= self._members.floor(head.device)]
             times = {head: max(name.time, head.created) if head in known else name.time for head in heads}
             await self._on_disk(self._state.database.write, partial(add, times))
+            present = await heads_with_root_in(store, heads)
+            readable |= {head.device: [one for one in present if one.device == head.device] for head in present}
+        await self._members.backed_up.add(head for heads in readable.values() for head in heads)
 
     async def take_claims(
         self,

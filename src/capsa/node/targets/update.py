@@ -42,7 +42,7 @@ from capsa.node.targets.observations import TargetObservations
 from capsa.node.targets.parity_upkeep import ParityUpkeep
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.recovered import RecoveredComputers
-from capsa.node.targets.recovery import TargetRecovery, blocks_only_of, live_blocks, marks_of
+from capsa.node.targets.recovery import TargetRecovery, blocks_only_of, heads_with_root_in, live_blocks, marks_of
 from capsa.node.targets.registry import TargetRegistry
 from capsa.node.targets.unreadable import UnreadableObjects
 from capsa.runtime import in_parallel
@@ -345,7 +345,7 @@ class TargetUpdater(Component):
             if newest is None and store.requests.may_lag:
                 # Check the target's id again, because another computer may have created a target here at the same time.
                 await connection.locate()
-            state = self._state_with(heads, copy, unasked if unproven else ())
+            state = self._state_with(await self._with_fallbacks(store, heads), copy, unasked if unproven else ())
             state = replace(state, acknowledged=(await self._last_count.recall()).acknowledged)
             following = states.next_name(now, self._recorded_state(connection))
             # A gap before the next number means that a later state is damaged or gone, so a new one must follow it.
@@ -582,6 +582,19 @@ class TargetUpdater(Component):
                     "Run `capsa doctor`. To recover from the target, use `capsa recover --home DIR --from DISK`.",
                 ),
             )
+
+    async def _with_fallbacks(self, store: TargetStore, heads: Sequence[Head]) -> list[Head]:
+        """Add the earlier heads of other computers on which this computer falls back, if the target has their roots.
+
+        The newest catalog of a lost computer may lack pages, which the node cannot tell without the keys. A state with
+        only that head would hide the earlier catalogs from a recovery. A merged catalog needs no head of its own.
+        """
+        own, earlier = self._members.chain.own, list[Head]()
+        for device in {head.device for head in heads} - {self._config.node, own.device, *own.ended}:
+            earlier += self._members.earlier_heads(device)
+        unmerged = set(earlier).difference(self._members.merged_among(earlier))
+        fallbacks = await heads_with_root_in(store, list(unmerged))
+        return sorted({*heads, *fallbacks}, key=lambda head: (head.device, head.sequence, head.digest))
 
     async def _copy_all(
         self, connection: TargetConnection, store: TargetStore, copy: _CopiedParts, progress: Progress

@@ -8,11 +8,12 @@ from msgspec.structs import replace
 from capsa.core.targets.layout import DESCRIPTOR, Descriptor
 from capsa.frontends.cli.exits import Exit
 from tests.frontends.cli.commands.backing import read, write
+from tests.frontends.cli.commands.people import people
 from tests.frontends.cli.commands.target_owner import ann
 from tests.stores.targets.parity_files import remove_parity
 from tests.stores.targets.read_errors import make_unreadable
 
-__all__ = ["ann"]
+__all__ = ["ann", "people"]
 pytestmark = pytest.mark.full
 
 
@@ -40,3 +41,20 @@ def test_the_copy_of_an_unreadable_descriptor_is_used_and_its_name_is_made_print
     make_unreadable(monkeypatch, ann.usb / DESCRIPTOR)
     assert ann.recover(ann.usb).last["warnings"][0].startswith("usb_[2J_ was last updated")
     assert ann.restored() == read(ann.docs)
+
+
+def test_a_disk_that_lacks_the_newest_catalog_gives_its_backup_and_the_recovery_is_incomplete(people):
+    ben = people("Ben").init("--copies", "1").up("--capacity", "0")
+    ann = people("Ann").join_as_new_member(ben)
+    on_disk = ann.back_up("--to", ann.usb, code=None)
+    plug_in = ann.unplug(ann.usb)
+    ann.back_up(code=None)
+    ann.lose_computer()
+    card = ben("card").last["card"]
+    assert not ann.recover("-", "--replaces", "Ann", stdin=card, code=Exit.INTEGRITY).last["complete"]
+    plug_in()
+    ann("target", "add", ann.usb)
+    ben.stop()
+    ann.lose_computer()
+    assert not ann.recover("--from", ann.usb, code=Exit.INTEGRITY).last["complete"]
+    ann.check_backups([on_disk])
