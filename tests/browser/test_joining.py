@@ -67,7 +67,7 @@ def test_owner_with_a_passphrase_is_refused_with_a_spent_invite_and_joins_with_a
 
         give(ben.invite())
         press(page, "Join with my backups")
-        see("Keep them on 1 other computer instead?", "6-copies")
+        see("Keep copies on 1 other computer instead?", "6-copies")
         expect(page.locator(".homes")).to_contain_text("Ben")
         page.reload()
         press(page, "Keep them on 1 other computer")

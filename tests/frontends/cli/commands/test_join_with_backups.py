@@ -2,19 +2,25 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import random
 import shutil
+from contextlib import closing
+from functools import partial
 
 import pytest
 
 import capsa
+from capsa.api.home.folder import DataDirectory
+from capsa.api.home.node_factory import make_temporary_node
+from capsa.api.runtime import ThreadWorkers
+from capsa.core.claims import ReleaseNote
 from capsa.errors import CapsaError
 from capsa.frontends.cli.exits import Exit
 from tests.frontends.cli.commands.people import people
 from tests.frontends.cli.commands.target_owner import days, files_of, objects_of
 from tests.frontends.cli.terminals import AtTerminal
-from tests.releases.capsas import until
 
 __all__ = ["days", "people"]
 pytestmark = pytest.mark.full
@@ -306,24 +312,30 @@ def test_image_from_before_the_join_does_not_hide_the_later_backups_on_the_disk(
     ann.check_backups_on(ann.usb)
 
 
-def test_friends_get_no_file_that_was_freed_before_the_join(ann, ben, people):
-    # The file that stays is listed in the same claim part, which the friends therefore get.
+def test_file_that_was_freed_before_the_join_stays_released_in_the_new_network(ann, ben):
     (ann.docs / "large").write_bytes(random.Random(1).randbytes(5_000_000))
-    (ann.docs / "stays").write_text("This file is kept.")
     ann("backup", ann.docs)
     (ann.docs / "large").unlink()
     ann("backup", ann.docs)
     ann("free", "deleted", ann.docs, "--yes")
+    released = asyncio.run(read_released_claims(ann.home))
 
     ann.join(ben)
 
+    assert asyncio.run(read_released_claims(ann.home)) >= released > set()
     ann.up().wait_for_copies()
-    cleo = people("Cleo").join_as_new_member(ben).up()
-    until(lambda: ann("copies").last["reachable"] == 2, "Cleo to be known")
-    ann("copies", "2")
-    ann.wait_for_copies()
-    for friend in (ben, cleo):
-        assert 0 < friend("status").last["bytes"] < 2_000_000
+    assert 0 < ben("status").last["bytes"] < 2_000_000
+
+
+async def read_released_claims(root):
+    """Return the claims for which a stopped node could show a release to the members of its present network."""
+    home = DataDirectory.open(root)
+    with home.locked(), closing(ThreadWorkers()) as workers:
+        async with make_temporary_node(home, workers, read_only=False).open_storage() as storage:
+            list_released = partial(storage.segments.released_claims, home.owner, b"", 1000)
+            claims = [*await list_released(has_part=True), *await list_released(has_part=False)]
+            releases = await storage.segments.releases(home.owner, claims, 1000)
+    return {claim for signed in releases for claim in ReleaseNote.parse(signed, home.network).claims}
 
 
 @pytest.mark.safety

@@ -254,7 +254,7 @@ def test_backup_without_a_local_copy_between_the_check_and_the_change_is_fetched
 
 
 def test_somebody_who_loses_the_computer_after_the_founder_is_gone_resumes_the_backups_alone(ann, ben, people):
-    ben.back_up("--daily", "03:00")
+    ben.back_up("--daily", "03:00", "--keep-last", "10")
     ann.stop()
     ben.lose_computer()
     ben.recover("--from", ben.usb, "--name", "new laptop", code=None)

@@ -91,7 +91,9 @@ def test_backups_from_before_the_join_restore_from_the_friend_and_from_the_disk(
 
 
 def test_spent_invite_is_explained_and_leaves_the_node_running_with_its_keys_unlocked(ann, ben, people):
-    browser, network, disk, spent = start_node(ann), ann.network, files_of(ann.usb), ben.invite()
+    browser, network, spent = start_node(ann), ann.network, ben.invite()
+    ann("target", "sync")
+    disk = files_of(ann.usb)
     people("Cleo")("join", stdin=spent)
     browser("PUT", "/settings/passphrase", {"new": PASSPHRASE})
     browser("POST", "/lock")

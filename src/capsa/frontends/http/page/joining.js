@@ -135,7 +135,8 @@ function offerCopies(title, { copies, holders, suggested }) {
     dialog.close();
   });
   const dialog = openDialog(title,
-    h("p", {}, `Your files are to be on ${count(copies, "other computer")}, and ${count(holders, "offers", "offer")} space. Keep them on ${computers} instead?`),
+    h("p", {}, `You have asked for copies on ${count(copies, "other computer")}. In this network, ${count(holders, "other computer offers", "other computers offer")} space.`),
+    h("p", {}, `Keep copies on ${computers} instead?`),
     h("p", { class: "note" }, "You can change this number later under Settings."),
     h("footer", {},
       button(`Leave it at ${copies}`, () => dialog.close()),
