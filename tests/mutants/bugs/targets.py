@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import random
 from typing import Final
 
 from capsa.testing.swarm.targets.plans import REMOTE, ends_with_clearance
 from capsa.testing.swarm.violations import Invariant
 from capsa.testing.swarm.workloads import YEARS as WORKLOAD
+from capsa.testing.swarm.years.network_change import Fault
 from capsa.testing.swarm.years.plans import ActionKind, Feature, YearsPlan
 from tests.mutants.bugs.years import in_order
 from tests.mutants.mutant import Edit, Mutant, mutant
@@ -41,6 +43,12 @@ def _damage_is_repaired(plan: YearsPlan) -> bool:
 
 def _a_disk_misses_a_backup(plan: YearsPlan) -> bool:
     return bool(plan.media) and in_order(plan, ActionKind.BACKUP, ActionKind.PULL, ActionKind.BACKUP)
+
+
+def _a_move_crashes_in_its_commit(plan: YearsPlan) -> bool:
+    moves = (action for action in plan.actions if action.kind is ActionKind.MOVE)
+    faults = (Fault.draw(random.Random(action.seed), action.steps) for action in moves)
+    return _is_alone(plan) and any(one and one.waits_for_commit and not one.kind.is_lack_of_space for one in faults)
 
 
 TARGETS: Final[tuple[Mutant, ...]] = (
@@ -211,6 +219,20 @@ TARGETS: Final[tuple[Mutant, ...]] = (
         {Invariant.NO_FALSE_ALARM, Invariant.BACKUP_HEALS},
         Edit("stores/bucket/listing.py", ".may_lag and listed.size < name.size:", ".may_lag and False:"),
         needs=lambda plan: _is_alone(plan) and REMOTE in plan.media and plan.has(ActionKind.UNPLUG),
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a change of networks is committed in several transactions",
+        {Invariant.MOVES_WHOLLY},
+        Edit("node/state/network_change.py", "    database.write(change)\n", "    change()\n"),
+        needs=_a_move_crashes_in_its_commit,
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a change of networks does not say which catalogs came along",
+        {Invariant.BACKUP_HEALS, Invariant.NO_FALSE_ALARM},
+        Edit("core/members/carried.py", "name, sequences.get(node, 0), successor)", "name, 0, successor)"),
+        needs=lambda plan: _is_alone(plan) and plan.has(ActionKind.MOVE) and not plan.has(ActionKind.RECOVER),
         workload=WORKLOAD,
     ),
 )
