@@ -96,6 +96,11 @@ class Promises:
         self._heads: dict[tuple[NodeId, int], bytes] = {}
         self._newest: dict[tuple[str, NodeId], int] = {}
 
+    def change_network(self, network: NetworkId) -> None:
+        """Observe the owner in another network from now on. Its claim parts there have other digests."""
+        self._network = network
+        self._promises.clear()
+
     def kept(self, now: float) -> Iterator[Promise]:
         """Yield the acknowledged writes that must exist at the Unix time `now`: not released, or still retained."""
         for promise in self._promises.values():

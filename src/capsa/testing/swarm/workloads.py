@@ -25,7 +25,7 @@ from capsa.testing.swarm.snapshots.plans import SnapshotsPlan, draw_snapshots
 from capsa.testing.swarm.snapshots.simulation import run_snapshots
 from capsa.testing.swarm.targets.plans import draw_with_targets, is_about_targets, with_moves
 from capsa.testing.swarm.targets.simulation import run_with_targets
-from capsa.testing.swarm.years.plans import MUST_HAPPEN, YearsPlan, describe_years, draw_years
+from capsa.testing.swarm.years.plans import MUST_HAPPEN, YearsPlan, describe_years, draw_years, with_departure
 from capsa.testing.swarm.years.simulation import run_years
 
 P = TypeVar("P")
@@ -57,7 +57,7 @@ def _describe_snapshots(plan: SnapshotsPlan) -> Iterator[str]:
 
 
 def _draw_years(seed: int) -> YearsPlan:
-    return with_moves(draw_with_targets(seed)) if is_about_targets(seed) else draw_years(seed)
+    return with_moves(draw_with_targets(seed)) if is_about_targets(seed) else with_departure(draw_years(seed))
 
 
 def _run_years(plan: YearsPlan) -> RunResult:

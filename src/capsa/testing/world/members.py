@@ -251,6 +251,12 @@ class Grid:
         identity = NetworkIdentity(network_id(founding), self._entropy.take(32), signed, ())
         return self._member(name, owner, device, (), ()).in_network(identity)
 
+    def follow(self, name: str) -> None:
+        """Create further invites, members and computers in the network that a member's computer has founded."""
+        config = self.members[name].config
+        self._founder, self._founding = name, config.credentials[0]
+        self._network, self._secret = config.network, config.secret
+
     def add(self, member: Member) -> None:
         """Register a member's computer, so that it can be started and can run commands."""
         self.members[member.name] = member

@@ -14,7 +14,6 @@ from capsa.client.scan.jobs import Job, PutOptions
 from capsa.core.backup.settings import DAY
 from capsa.core.health.files import Safety
 from capsa.core.members.cards import Invite
-from capsa.errors import RefusedError
 from capsa.testing.swarm.targets.faults import FaultInjector
 from capsa.testing.swarm.targets.media import Medium
 from capsa.testing.swarm.targets.owner import Owner
@@ -27,7 +26,6 @@ from capsa.testing.swarm.years.network_change import (
     Fault,
     FindDestination,
     NetworkChange,
-    Outcome,
     settle_in_as_joiner,
 )
 from capsa.testing.swarm.years.plans import RareEvent
@@ -131,7 +129,7 @@ class Moves:
         cluster.set_clock_errors({home: rng.choice(_CLOCK_ERRORS)})
         outcome = await self._change.convert(home, find, fault)
         cluster.set_clock_errors({})
-        if _was_interrupted(outcome) and rng.random() < _REPEATED_SHARE:
+        if outcome.was_interrupted and rng.random() < _REPEATED_SHARE:
             outcome = await self._change.convert(home, find)
         if cluster.is_among_friends:
             cluster.start(home)
@@ -174,10 +172,6 @@ class Moves:
         if cluster.has_moved:
             cluster.coverage.note(RareEvent.MOVED_RECOVERED_FROM_FRIEND)
         return True
-
-
-def _was_interrupted(outcome: Outcome) -> bool:
-    return not outcome.has_moved and not isinstance(outcome.error, RefusedError)
 
 
 def _contents(observation: Observation) -> tuple[list[str], list[str], list[str]]:

@@ -12,7 +12,17 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from capsa.testing.swarm.years.plans import FRIENDS, SLOTS, Action, ActionKind, Feature, YearsPlan, has_remote
+from capsa.testing.swarm.years.plans import (
+    FRIENDS,
+    MOVE_CYCLE,
+    SLOTS,
+    Action,
+    ActionKind,
+    Feature,
+    YearsPlan,
+    draw_move,
+    has_remote,
+)
 from capsa.testing.world.sources import seeded_rng
 
 BUCKET: Final = "cloud"
@@ -76,12 +86,8 @@ _OPTIONAL: Final = frozenset(
 )
 """The kinds of actions that are sometimes omitted from an episode."""
 
-_MOVE_CYCLE: Final = 37
 _WITHOUT_MOVES: Final = frozenset({2, 9, 16, 18, 21, 22, 23, 25, 29, 31})
-"""The values of `seed % _MOVE_CYCLE` whose owner stays in one network."""
-_FAULTY_MOVE_SHARE: Final = 0.6
-_MOVE_STEPS_MAX: Final = 200
-"""About as many changes and syncs of the disk as the commit of a change of networks and the next start make."""
+"""The values of `seed % MOVE_CYCLE` whose owner stays in one network."""
 _BEFORE_MOVES: Final = (
     (),
     (),
@@ -129,7 +135,7 @@ def draw_with_targets(seed: int) -> YearsPlan:
     for _ in range(rng.choice((1, 1, 2))):
         episode = _episode(rng, plan)
         is_done_already = (
-            episode[1] == steps[-1] and episode[0][0] in {ActionKind.ADD, ActionKind.SWAP} and len(steps) == 2
+            episode[1:2] == steps[-1:] and episode[0][0] in {ActionKind.ADD, ActionKind.SWAP} and len(steps) == 2
         )
         steps += episode[2:] if is_done_already else episode
     if not friends and len(slots) > 1 and seeded_rng(seed, "shared target").random() < _FOLLOWING_SHARE:
@@ -168,7 +174,7 @@ def _with_wear(plan: YearsPlan) -> YearsPlan:
 
 def with_moves(plan: YearsPlan) -> YearsPlan:
     """Add changes of networks to most plans. A separate random stream keeps the other actions unchanged."""
-    if plan.seed % _MOVE_CYCLE in _WITHOUT_MOVES:
+    if plan.seed % MOVE_CYCLE in _WITHOUT_MOVES:
         return plan
     rng, actions = seeded_rng(plan.seed, "moves"), list(plan.actions)
     slot = rng.choice(plan.slots)
@@ -182,8 +188,7 @@ def _move_episode(rng: random.Random, plan: YearsPlan, slot: str) -> list[Action
     """Return a change of networks, with what the owner does just before and after it."""
     one, other = rng.sample(plan.media, 2) if len(plan.media) > 1 else plan.media * 2
     before = [_action(rng, kind, slot, one) for kind in rng.choice(_BEFORE_MOVES)]
-    steps = rng.randint(1, _MOVE_STEPS_MAX) if rng.random() < _FAULTY_MOVE_SHARE else 0
-    move = Action(0.0, ActionKind.MOVE, slot, rng.randrange(2**32), steps, routine=True, medium=one)
+    move = draw_move(rng, slot, one)
     medium = rng.choice((one, other))
     return [*before, move, *(_action(rng, kind, slot, medium) for kind in rng.choice(_AFTER_MOVES))]
 

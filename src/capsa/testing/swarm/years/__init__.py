@@ -30,6 +30,8 @@ For the other invariants, the `oracle` reads all disks directly:
   recovered.
 - `health_checks`, after each action: green means that other computers alone have every file.
 - `faults`: a revocation reports which files it loses.
+- `moves`: an owner who goes on alone (`network_change`) keeps all files and snapshots without any friend's disk. The
+  other invariants then hold with new friends.
 - `thief`: all versions and snapshots from before a theft can be restored, as far as friends had them.
 - `targets`: a new computer without network restores everything that a drive had at its last finished update. If the
   owner has one computer, it also gets the files that a status has reported to be there (`sentences`).

@@ -102,6 +102,7 @@ class Cluster(Machines):
         """Whether the owner's network has, or had, other members. Otherwise, the owner's computers have no daemon."""
         self.card = make_card(decode_signed(config.credentials[0]), config.secret, ())
         """The contact card of the owner's present network, without addresses."""
+        self._first_network = config.network
         self.is_concurrent = False
         """Whether the run is in the phase in which actions overlap."""
         self.copies = {plan.copies}
@@ -117,6 +118,7 @@ class Cluster(Machines):
         self._started: dict[str, float] = {}
         self.disk_records = DiskRecords()
         self.oracle = Oracle(self.keys, self.disk_records.payloads)
+        self._former_friends = set[str]()
         self._wiped = set[str]()
         self._damaged = set[str]()
         self.promises = Promises(self.grid.network, self.hosts, self._damaged, self.disk_records, restored=self._wiped)
@@ -182,7 +184,9 @@ class Cluster(Machines):
         return roster.predecessors(self.node(home)) if roster else frozenset()
 
     def knows_revoked(self, home: str, other: str) -> bool:
-        """Whether one computer knows that another is revoked, or that its owner is."""
+        """Whether one computer knows that another is revoked, or that its owner is, or has left its network."""
+        if other in self._former_friends:
+            return True
         roster, node = self._roster(home), self.node(other)
         return roster is not None and roster.was_admitted(node) and roster.owner_of(node) is None
 
@@ -222,7 +226,7 @@ class Cluster(Machines):
     @property
     def has_moved(self) -> bool:
         """Whether the owner has left the network in which the run began."""
-        return self.card.network != self.grid.network
+        return self.card.network != self._first_network
 
     def change_network(self, home: str, identity: NetworkIdentity) -> None:
         """Give a stopped computer the identity that its change of networks has committed. New computers follow it."""
@@ -235,12 +239,21 @@ class Cluster(Machines):
             folder.finish_network_change()
         self._folders[home] = DataDirectory.open(folder.root)
 
+    def leave_behind(self, friends: Iterable[str]) -> None:
+        """Remove the stopped computers of a former network's members, and let the owner invite to the new network."""
+        self.grid.follow(self.in_use[-1])
+        self.promises.change_network(self.grid.network)
+        for friend in friends:
+            self._former_friends.add(friend)
+            del self.grid.members[friend]
+            self.disk_records.buckets.pop(friend, None)
+
     def add_friend(self) -> str:
         """Have the owner invite the next friend; return the name."""
         return self._add(self.grid.newcomer(self._next_friend(), self.grid.invite(), via=self.homes[0]))
 
     def _next_friend(self) -> str:
-        return next(name for name in FRIENDS if name not in self.homes)
+        return next(name for name in FRIENDS if name not in self.homes and name not in self._former_friends)
 
     def _add(self, member: Member) -> str:
         name = member.name

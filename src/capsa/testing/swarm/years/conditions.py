@@ -116,6 +116,11 @@ class Conditions:
         self._cluster.grid.change(friend, capacity=capacity)
         await self._cluster.command(Command(friend), partial(adjust_node, capacity=capacity))
 
+    def forget_images_and_friends(self) -> None:
+        """Forget the disk images and the full friends of a network that the owner has left."""
+        self._images.clear()
+        self._full.clear()
+
     async def end_all(self, rng: random.Random) -> None:
         """End all lasting faults."""
         for end in (self.correct_clocks, self.make_space, self.reunite):

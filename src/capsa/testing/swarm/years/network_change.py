@@ -99,6 +99,11 @@ class Outcome(Struct, frozen=True):
     steps: int
     """How many changes and syncs the disk has made."""
 
+    @property
+    def was_interrupted(self) -> bool:
+        """Whether a fault has kept the computer from moving, so that the attempt is worth repeating."""
+        return not self.has_moved and not isinstance(self.error, RefusedError)
+
 
 class Departure(Struct, frozen=True):
     """What `leave --alone` finds out before it changes networks."""

@@ -32,6 +32,12 @@ _SEEDS_PER_TARGET: Final = 4
 _REMOTE_CYCLE: Final = 17
 _WITH_REMOTE: Final = frozenset({2, 5, 7, 16})
 """The values of `seed % _REMOTE_CYCLE` for which one target is an eventually consistent remote."""
+MOVE_CYCLE: Final = 37
+_WITH_DEPARTURE: Final = frozenset(range(15)) - {5}
+"""The values of `seed % MOVE_CYCLE` whose owner leaves the friends, if the plan has one computer and is sequential."""
+_FAULTY_MOVE_SHARE: Final = 0.6
+_MOVE_STEPS_MAX: Final = 200
+"""About as many changes and syncs of the disk as the commit of a change of networks and the next start make."""
 _CONCURRENT_SHARE: Final = 0.2
 _ROUTINE_STEPS_MAX: Final = 150
 _STEPS_MAX: Final = 60
@@ -305,6 +311,21 @@ def draw_years(seed: int) -> YearsPlan:
     if seed % _SEEDS_PER_SLOW == _SEEDS_PER_SLOW - 1:
         plan = replace(plan, features=(*plan.features, Feature.SLOW))
     return _with_target(plan) if seed % _SEEDS_PER_TARGET == _SEEDS_PER_TARGET - 1 else plan
+
+
+def with_departure(plan: YearsPlan) -> YearsPlan:
+    """Let the owner of some plans go on alone. A separate random stream keeps the other actions unchanged."""
+    if plan.seed % MOVE_CYCLE not in _WITH_DEPARTURE or plan.is_concurrent or len(plan.slots) > 1:
+        return plan
+    rng, actions = seeded_rng(plan.seed, "moves"), list(plan.actions)
+    actions.insert(rng.randint(1, len(actions)), draw_move(rng, plan.slots[0]))
+    return replace(plan, actions=tuple(actions))
+
+
+def draw_move(rng: random.Random, slot: str, medium: str = "") -> Action:
+    """Return a change of networks, which mostly meets a fault."""
+    steps = rng.randint(1, _MOVE_STEPS_MAX) if rng.random() < _FAULTY_MOVE_SHARE else 0
+    return Action(0.0, ActionKind.MOVE, slot, rng.randrange(2**32), steps, routine=True, medium=medium)
 
 
 def has_remote(seed: int) -> bool:

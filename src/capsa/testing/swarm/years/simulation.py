@@ -28,6 +28,7 @@ from capsa.testing.swarm.years.final_checks import FinalChecks
 from capsa.testing.swarm.years.folders import scratch_folder
 from capsa.testing.swarm.years.health_checks import HealthChecks
 from capsa.testing.swarm.years.model import Model
+from capsa.testing.swarm.years.moves import Moves
 from capsa.testing.swarm.years.plans import EVERY_DAY, Action, ActionKind, Feature, RareEvent, YearsPlan
 from capsa.testing.swarm.years.restores import Restores
 from capsa.testing.swarm.years.targets import Targets
@@ -111,6 +112,7 @@ class YearsSimulation:
             ActionKind.REVOKE: faults.revoke,
             ActionKind.INVITE: faults.invite,
             ActionKind.MONTHS: faults.sleep,
+            ActionKind.MOVE: Moves(cluster, model, conditions, upkeep, faults).go_alone,
         }
         world.network.tap = look_for_plaintext
 
