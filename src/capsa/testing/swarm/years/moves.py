@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 
-from capsa.api.network_change.change import settle_in
+from capsa.api.network_change.change import finish_change
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.cluster import Cluster, Command
 from capsa.testing.swarm.years.conditions import Conditions
@@ -49,7 +49,7 @@ class Moves:
         if not outcome.has_moved:
             await cluster.wait_until_heard()
             return False
-        if not isinstance(updates := await cluster.command(Command(home), settle_in), list):
+        if not isinstance(updates := await cluster.command(Command(home), finish_change), list):
             violated(Invariant.MOVES_WHOLLY, f"{home} has moved, and cannot go on: {updates!r}")
         # No loss is written off, so that everything must be on the owner's computer.
         self._model.check()

@@ -20,7 +20,7 @@ from capsa.api.copies.departure import hand_over, undo_leaving
 from capsa.api.home.connection import CommandContext
 from capsa.api.members.choices import set_copies
 from capsa.api.members.network import make_invite
-from capsa.api.network_change.change import finish_change, merge_catalogs
+from capsa.api.network_change.change import finish_change, prepare_change
 from capsa.api.network_change.conversion import Conversion, Destination
 from capsa.api.network_change.going_alone import (
     Farewell,
@@ -132,14 +132,14 @@ class NetworkChange:
 
     async def prepare_joining(self, home: str) -> None:
         """Do what `join` does while the computer is still in its own network."""
-        await self._cluster.command(Command(home), merge_catalogs)
+        await self._cluster.command(Command(home), prepare_change)
 
     async def prepare_departure(self, home: str, *, hands_over: bool) -> Departure | CapsaError | None:
         """Do what `leave --alone` does while the computer is still a member."""
 
         async def work(connection: CommandContext) -> Departure:
             await check_can_go_alone(connection)
-            await merge_catalogs(connection)
+            await prepare_change(connection)
             own = await secure_own_data(connection)
             if hands_over and await find_held_for_others(connection):
                 with suppress(RefusedError):
