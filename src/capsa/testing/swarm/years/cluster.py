@@ -102,7 +102,8 @@ class Cluster(Machines):
         """Whether the owner's network has, or had, other members. Otherwise, the owner's computers have no daemon."""
         self.card = make_card(decode_signed(config.credentials[0]), config.secret, ())
         """The contact card of the owner's present network, without addresses."""
-        self._first_network = config.network
+        self.first_card = self.card
+        """The contact card of the network in which the run began."""
         self.is_concurrent = False
         """Whether the run is in the phase in which actions overlap."""
         self.copies = {plan.copies}
@@ -226,7 +227,7 @@ class Cluster(Machines):
     @property
     def has_moved(self) -> bool:
         """Whether the owner has left the network in which the run began."""
-        return self.card.network != self._first_network
+        return self.card.network != self.first_card.network
 
     def change_network(self, home: str, identity: NetworkIdentity) -> None:
         """Give a stopped computer the identity that its change of networks has committed. New computers follow it."""

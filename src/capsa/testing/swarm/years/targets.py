@@ -24,7 +24,7 @@ from capsa.api.targets.listing import ask_targets
 from capsa.api.targets.tasks import remove_target
 from capsa.core.bucket.objects import OBJECTS
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.heads import Head, newest
+from capsa.core.catalog.heads import newest
 from capsa.core.control.targets import TargetWork
 from capsa.core.ids import format_id
 from capsa.core.targets.layout import DESCRIPTOR, STATES, Descriptor
@@ -32,7 +32,7 @@ from capsa.core.targets.state import state_key
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import Subfolder
 from capsa.stores.targets.directory import OutOfReachError
-from capsa.stores.targets.states import list_states
+from capsa.stores.targets.states import StateListing, list_states
 from capsa.testing.swarm.violations import Invariant, bound_seconds, checking_duration, violated
 from capsa.testing.swarm.years.cluster import Cluster, Command, slot_of
 from capsa.testing.swarm.years.model import Model
@@ -42,7 +42,7 @@ from capsa.testing.swarm.years.restores import Restores
 from capsa.testing.world.bucket import SimRemote, SimService
 from capsa.testing.world.machines import REMOTE_FAULT_SECONDS, REMOTE_PATIENCE_SECONDS
 from capsa.testing.world.places import SimDrive
-from capsa.testing.world.sources import seeded_rng
+from capsa.testing.world.sources import SeededEntropy, seeded_rng
 from capsa.testing.world.targets import add_drive, parity_file_of, recover_from_drive
 
 _MOUNTS: Final = ("/media/usb", "/media/usb1")
@@ -194,13 +194,28 @@ class Targets:
         cluster, drive = self._cluster, self._copy()
         members = [cluster.data_of(home) for home in cluster.members]
         known = newest(head for one in members for head in one.heads)
-        target = Subfolder(drive, Descriptor.parse(drive.objects[DESCRIPTOR]).folder)
-        host = cluster.host(cluster.in_use[-1])
-        listing = await list_states(Requests(target, host.clock, host.entropy), state_key(cluster.keys))
-        heads = (Head.parse(head, cluster.grid.network) for _, state in listing.newest for head in state.heads)
+        heads = (await self._list_states(drive)).heads_in(cluster.card.network)
         unheard = tuple(one for one in heads if one.chain not in known or one.sequence > known[one.chain].sequence)
         only_there = NodeData(frozenset(cluster.disk_records.in_objects(drive.objects)), unheard)
         return cluster.oracle.data_view([*members, only_there] if unheard else members)
+
+    async def _list_states(self, drive: SimDrive) -> StateListing:
+        cluster = self._cluster
+        target = Subfolder(drive, Descriptor.parse(drive.objects[DESCRIPTOR]).folder)
+        clock, entropy = cluster.host(cluster.in_use[-1]).clock, SeededEntropy(cluster.plan.seed, "listing of states")
+        return await list_states(Requests(target, clock, entropy), state_key(cluster.keys))
+
+    async def _choose_network(self, home: str, drive: SimDrive) -> None:
+        """Put a new computer into the former network if a copy of the drive has no update from after the move."""
+        cluster = self._cluster
+        if not cluster.has_moved:
+            return
+        if any(state.network == cluster.card.network for _, state in (await self._list_states(drive)).newest):
+            cluster.coverage.note(RareEvent.MOVED_RECOVERED_FROM_TARGET)
+        else:
+            cluster.certify_in(home, cluster.first_card)
+            cluster.coverage.note(RareEvent.MOVED_RECOVERED_FROM_DRAWER)
+        cluster.promises.change_network(cluster.grid.members[home].config.network)
 
     async def _sync_as_advised(self, how: Command, rng: random.Random) -> bool:
         """Run `target sync`. If it fails and advises a repair, run that, and then `target sync` again."""
@@ -215,9 +230,10 @@ class Targets:
         """Raise a `ViolationError` unless a computer without network recovers what each copy of the drive must have."""
         rng = seeded_rng(self._cluster.plan.seed, "wear of disks")
         for promise in self._promises:
-            _wear(promise.drive, rng)
             cluster = self._cluster
             home = cluster.add_computer(slot_of(cluster.homes[0]))
+            await self._choose_network(home, promise.drive)
+            _wear(promise.drive, rng)
             cluster.log(f"{home} recovers from the target")
             cluster.set_offline(home, offline=True)
             mount = self._connect(home, _MOUNTS[0], promise.drive)
