@@ -10,6 +10,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from capsa.api.backup.jobs.editing import schedule_local_copy
+from capsa.api.backup.jobs.status import request_run
 from capsa.api.copies.local_copy import find_other_places
 from capsa.api.desktop.disks import DiskMeter
 from capsa.api.home.connection import CommandContext
@@ -65,6 +66,9 @@ async def switch_local_copy(connection: CommandContext, path: str, *, keep: bool
             "First back up to another member, or to a separate disk if you use capsa alone.",
         )
     await schedule_local_copy(connection, path, "yes" if keep else "no")
+    if not keep:
+        # The node does not notice the switch if it has not even read the schedule yet.
+        request_run(connection.home.root, path)
 
 
 async def measure_targets(meter: DiskMeter, lines: Sequence[TargetLine]) -> tuple[TargetSpace, ...]:
