@@ -164,3 +164,17 @@ def test_an_update_notices_damage_to_a_state_that_is_cached(tell):
         ann.usb.objects[damaged := names_in(ann.usb, STATES)[-1]] = bytes(100)
         [skipped] = (await work(ann, Task.UPDATE)).skipped
         assert damaged.endswith(skipped)
+
+
+def test_a_full_drive_whose_listing_leaves_out_a_segment_has_lost_nothing(tell):
+    async def story(ann):
+        ann.usb.unlisted = {max(names_in(ann.usb, OBJECTS), key=lambda name: len(ann.usb.objects[name]))}
+        ann.usb.quota = ann.usb.size
+        await ann.put("large", size=600_000)
+        assert [one.state for one in await ann.sync()] == ["failed"]
+        assert await ann.at("ann", take_inventory) == ann.now
+        ann.usb.quota *= 100
+        await ann.update()
+        assert [line.observed.damage for line in await ann.lines()] == [0]
+
+    tell(story, local_copy=False)

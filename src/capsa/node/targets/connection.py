@@ -350,7 +350,11 @@ class TargetConnection(Component):
             self._unused.set()
 
     async def _open_store(
-        self, prefix: str, predecessors: Collection[NodeId] | None, doubted_at: int | None = None
+        self,
+        prefix: str,
+        predecessors: Collection[NodeId] | None,
+        doubted_at: int | None = None,
+        expected_objects: Sequence[str] = (),
     ) -> _OpenStore:
         config, disk = self._config, self._disk_of(prefix)
         bucket = Subfolder(whole_target := self._open_bucket(), prefix)
@@ -370,6 +374,7 @@ class TargetConnection(Component):
             entropy=self._entropy,
             segment_size=min(SEGMENT_SIZE, config.segment_size),
             doubted_at=doubted_at,
+            expected_objects=expected_objects,
             has_slow_requests=self.address.kind.has_slow_requests,
         )
         try:
@@ -459,8 +464,9 @@ class TargetConnection(Component):
                     await one.store.wait_until_listed()
                     doubted_at = (await one.store.stats()).recovered
                     await self._close(prefix)
+                    known = await self._on_disk(list_known_objects, self._disk_of(prefix))
                     await self._on_disk(remove_local_files, self._disk_of(prefix))
-                    await self._open_store(prefix, one.predecessors, doubted_at)
+                    await self._open_store(prefix, one.predecessors, doubted_at, known)
 
     def _disk_of(self, prefix: str) -> DiskFolder:
         return DiskFolder(self._storage.disk, f"{self._folder}/{prefix}")

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from bisect import bisect_right
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final, NamedTuple
@@ -65,7 +66,8 @@ class Listing:
 
     `take_in` is called on the disk thread with the objects that the table lacks. Unknown objects with numbers up to
     `settled` are read in full, because they were once given up or belong to another process. Objects that were written
-    before the Unix time `old_before` are collected in `old`.
+    before the Unix time `old_before` are collected in `old`. The objects in `expected`, which a deleted table had,
+    are asked for by name if the listing leaves them out.
     """
 
     def __init__(
@@ -75,12 +77,14 @@ class Listing:
         take_in: Callable[[Sequence[DiscoveredObject]], None],
         settled: int,
         old_before: float = 0.0,
+        expected: Sequence[str] = (),
     ) -> None:
         self._context = context
         self._lease = lease
         self._take_in = take_in
         self._settled = settled
         self._old_before = old_before
+        self._expected = sorted(expected)
         self._reading_whole = asyncio.Lock()
         self.objects = 0
         self.old = set[int]()
@@ -109,6 +113,9 @@ class Listing:
 
     async def _compare(self, page: Sequence[ObjectInfo], after: str, last: str) -> None:
         context, listed = self._context, {one.name: one for one in page if after < one.name <= last}
+        expected = self._expected[bisect_right(self._expected, after) : bisect_right(self._expected, last)]
+        unlisted = await in_parallel(self._look_up, [name for name in expected if name not in listed], AT_ONCE)
+        listed |= {one.name: one for one in unlisted if one}
         # The spool is read before the table, so a segment that is uploaded meanwhile is seen in at least one of them.
         uploading = context.disk.spooled
         stamps, before = dict[int, str](), self.objects
@@ -136,6 +143,14 @@ class Listing:
                 await self._lease.renew(marking=False)
         if new and before // _LOG_EVERY_OBJECTS < self.objects // _LOG_EVERY_OBJECTS:
             _log.info("the index has %d objects of the bucket so far", self.objects)
+
+    async def _look_up(self, name: str) -> ObjectInfo | None:
+        try:
+            return await self._context.requests.look_up(name)
+        except BucketError as error:
+            self.unreadable.append(name)
+            self.error = error
+            return None
 
     async def _fetch(self, name: ObjectName, listed: ObjectInfo) -> DiscoveredObject | None:
         is_new = name.number > self._settled

@@ -118,6 +118,8 @@ class BucketStore(SegmentStore):
         self._billed_s_min = bucket.billed_days_min * 86400.0
         self._find_predecessors = predecessors
         self._predecessors: set[str] | None = None
+        self._expected_objects: Sequence[str] = ()
+        """The objects that a rebuild asks for by name if the listing leaves them out."""
         self._keeps_files = partial(disk_store_has_files, disk, owner, node)
         self._serving = serving
         self._read_only = read_only
@@ -264,7 +266,8 @@ class BucketStore(SegmentStore):
         # Another service gives the same objects other ETags.
         await context.run(Lane.DISK, self._table.forget_stamps)
         for _ in range(_REBUILD_ROUNDS):
-            listing = Listing(context, self._lease, partial(add_discovered_objects, context), settled=0)
+            take_in = partial(add_discovered_objects, context)
+            listing = Listing(context, self._lease, take_in, settled=0, expected=self._expected_objects)
             await listing.compare()
             if not listing.unreadable:
                 break

@@ -117,6 +117,8 @@ class TargetStore(BucketStore):
     - `doubted_at` is when damage that may have lost claims was last found (`StoreStats.recovered`), according to the
       previous index, if that was intact. It keeps a rebuild of the index from restarting the bin's period
       (`capsa.stores.tables.lost_claims`).
+    - `expected_objects` are the objects that the previous index knew. They keep a rebuild from taking an incomplete
+      listing for a loss.
     - `checks_format` makes a read-only store list the writers' lease markers, and refuse those of a newer capsa. Use it
       where no target descriptor gives the format version.
     - `has_slow_requests` comes from the target's `TargetKind`, and gives read-ahead more memory.
@@ -135,6 +137,7 @@ class TargetStore(BucketStore):
         entropy: Entropy,
         segment_size: int = SEGMENT_SIZE,
         doubted_at: int | None = None,
+        expected_objects: Sequence[str] = (),
         checks_format: bool = False,
         has_slow_requests: bool = False,
     ) -> None:
@@ -162,6 +165,7 @@ class TargetStore(BucketStore):
         self._lease.ignores_markers = predecessors is None and not checks_format
         self._lease.silent_s = _SILENT_SECONDS
         self._doubted_at = doubted_at
+        self._expected_objects = expected_objects
         self._is_listed = False
         self._unlisted_objects: Sequence[str] = ()
         """The objects that the last listing could not take in, because requests for them failed."""
