@@ -13,6 +13,7 @@ from typing import Final, Unpack, assert_never
 
 from msgspec.structs import replace
 
+from capsa.advice import Advice
 from capsa.api.copies.verification import CopyReport, Observers, verify_copies
 from capsa.api.home.connection import CommandContext
 from capsa.api.members.lost_catalogs import find_lost_catalogs
@@ -47,6 +48,7 @@ from capsa.core.copies.repair_plan import (
     plan_weekly_pass,
 )
 from capsa.core.files.names import as_stored_path
+from capsa.core.health.departures import advise_rescue, find_departed, who_may_keep_copies
 from capsa.core.health.targets import advise_other_disk
 from capsa.errors import IncompleteError
 
@@ -197,12 +199,20 @@ async def _add_targets(connection: CommandContext, report: CopyReport, targets: 
         missing=report.missing + unchecked,
         left=report.left + unchecked,
         absent_targets=absent,
-        loss_advice=str(advise_other_disk(lines)),
+        loss_advice=str(await _advise_rescue(connection, report) + advise_other_disk(lines)),
         corrupt=report.corrupt + rewritten,
         repaired=report.repaired + rewritten + restored,
         targets=tuple(targets),
         needs_target=coverage.replace_members and not await _are_targets_enough(connection, coverage),
     )
+
+
+async def _advise_rescue(connection: CommandContext, report: CopyReport) -> Advice:
+    """Say how to get lost data from members who have left recently; nothing if there is no such data or member."""
+    if not (report.lost or report.damaged_snapshots):
+        return Advice()
+    departed = find_departed(await connection.roster(), connection.home.owner)
+    return advise_rescue(who_may_keep_copies(departed, connection.clock.now()))
 
 
 async def _are_targets_enough(connection: CommandContext, coverage: TargetCoverage) -> bool:

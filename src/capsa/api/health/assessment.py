@@ -35,6 +35,7 @@ from capsa.core.control.claims import BinShare, BinShares, DescribeBin
 from capsa.core.control.status import Balance, BalanceLine, BalanceReply
 from capsa.core.copies.grades import Grade, GradeSummary, effective_grade
 from capsa.core.copies.reconciliation import WEEK_SECONDS
+from capsa.core.health.departures import find_departed
 from capsa.core.health.desertion import is_deserted
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.network import check_gaps, check_quorum
@@ -209,19 +210,28 @@ async def _assess(connection: CommandContext, patience: float | None) -> Assessm
         pause_reason=reason,
         has_one_owner=have_one_owner(peers, home.owner),
     )
-    if silent:
-        roster = await connection.roster()
-        facts = structs.replace(
-            facts,
-            irrevocable=frozenset(line.owner for line in silent if not may_revoke(roster, home.owner, line.owner)),
-            is_deserted=status.bucket is None and is_deserted(roster, home.node, silent, now),
-        )
+    facts = await _add_membership(connection, facts, now)
     if status.blocks and judge_files(facts).safety is Safety.EMPTY:
         facts = structs.replace(facts, guests=await _find_hosted_owners(connection))
     can_recover = await _can_recover(connection)
     health_status = judge(HealthFacts(facts, tuple(findings), connection.facts.refusal, can_recover), local_now)
     described = tuple(await describe_targets(connection, targets, summary)) if targets else ()
     return Assessment(health_status, facts, keys, moment_if(read_drills(home.root).passed), described)
+
+
+async def _add_membership(connection: CommandContext, facts: FileFacts, now: float) -> FileFacts:
+    """Add what the membership says about silent and departed members. It is read only if that can matter."""
+    home, status, silent = connection.home, facts.status, facts.silent
+    may_miss_members = not facts.holder_names or effective_grade(facts.summary)[0] >= Grade.SHORT
+    if not (silent or may_miss_members):
+        return facts
+    roster = await connection.roster()
+    return structs.replace(
+        facts,
+        irrevocable=frozenset(line.owner for line in silent if not may_revoke(roster, home.owner, line.owner)),
+        is_deserted=status.bucket is None and is_deserted(roster, home.node, silent, now),
+        departed=find_departed(roster, home.owner) if may_miss_members and not status.left else (),
+    )
 
 
 async def _can_recover(connection: CommandContext) -> bool | None:

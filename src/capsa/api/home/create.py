@@ -377,8 +377,10 @@ async def recovering(
                 *_warnings(recovered, roster, connection.home.owner, has_source=source is not None),
             )
             counts = recovered.paths, recovered.answered, recovered.others
+            # In an existing data directory, the last count may report files as missing that the source has brought.
+            needs_count = bool(passphrase) or (source is not None and not fresh)
             with connection.workers.running_inline(Lane.READ):
-                search = await _count_once(connection, with_search=source is not None) if passphrase else None
+                search = await _count_once(connection, with_search=source is not None) if needs_count else None
             missing = Missing(is_catalog_whole=True)
             if source is not None:
                 missing = await _find_missing(connection, search)

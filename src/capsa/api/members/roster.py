@@ -60,6 +60,8 @@ class Member(Struct, frozen=True):
     devices: tuple[MemberDevice, ...]
     leads: bool = False
     """Whether the member is the network's leader, who can revoke any other member."""
+    left: datetime | None = None
+    """When the member's last computer left the network; None while the member has a computer."""
 
 
 _Seen = TypeVar("_Seen", MemberDevice, Peer)
@@ -135,6 +137,7 @@ def member_of(entry: MemberEntry, peers: Mapping[bytes, PeerLine], now: float, r
         entry.revoked,
         tuple(device_of(device, peers, now) for device in entry.devices),
         entry.owner == roster.leader,
+        None if entry.left is None else moment(entry.left),
     )
 
 

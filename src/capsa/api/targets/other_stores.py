@@ -34,6 +34,8 @@ from capsa.stores.targets.directory import in_own_thread
 
 _COUNT_SECONDS: Final = 20.0
 _NEEDS_CARD: Final = at_terminal("Give your recovery kit with --kit, or any member's contact card as CARD.")
+_STOP_NODE: Final = "Stop that node, and try again."
+_ASK_OR_STOP_NODE: Final = at_terminal("Recover without --from, so that this node answers; or stop it first.")
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,10 +129,8 @@ def _has_home(root: Path, card: ContactCard | None) -> bool:
     if card is not None and card.network != home.network and not home.has_changed_networks:
         raise RefusedError(f"The card and {root} belong to different networks.", "Use the kit of that network.")
     if home.is_held():
-        raise HomeInUseError(
-            f"A node is running in {root}.",
-            at_terminal("Recover without --from, so that this node answers; or stop it first."),
-        )
+        has_moved = home.has_changed_networks if card is None else card.network != home.network
+        raise HomeInUseError(f"A node is running in {root}.", _STOP_NODE if has_moved else _ASK_OR_STOP_NODE)
     if (root / FOLDER).exists():
         raise RefusedError(
             f"The node of {root} keeps its blocks in a bucket.",

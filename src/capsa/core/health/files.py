@@ -14,6 +14,7 @@ from capsa.core.control.claims import BinShare
 from capsa.core.control.status import BalanceLine, PeerLine, StatusReply
 from capsa.core.control.targets import Condition, TargetLine
 from capsa.core.copies.grades import FileCount, Grade, GradeSummary, effective_grade
+from capsa.core.health.departures import DepartedMember
 from capsa.core.health.targets import Extent, Place, find_places, unchecked_targets
 from capsa.core.pause import PauseReason
 
@@ -125,6 +126,8 @@ class FileFacts(Struct, frozen=True):
     """The owners of silent nodes whom this member may not revoke."""
     is_deserted: bool = False
     """Whether every other member has been gone for long, and this computer could go on alone."""
+    departed: tuple[DepartedMember, ...] = ()
+    """The members who have left; known only while copies are missing, or no other member holds any."""
 
     @property
     def others(self) -> int:

@@ -13,6 +13,7 @@ from capsa.core.catalog.gaps import advise_if_lost
 from capsa.core.control.claims import BIN_DAYS
 from capsa.core.control.status import PeerLine
 from capsa.core.copies.grades import FileCount, Grade
+from capsa.core.health.departures import advise_rescue, tell_departures, tell_kept_copies, who_may_keep_copies
 from capsa.core.health.files import FileFacts, FileJudgment, Safety, Situation
 from capsa.core.health.space import SEE_USAGE
 from capsa.core.health.targets import Extent, Place, advise_check, advise_other_disk, name_with_times, verb_to_connect
@@ -72,9 +73,21 @@ def describe_files(judgment: FileJudgment, facts: FileFacts, now: datetime) -> W
         wording = Wording(f"{wording.sentence} Whether it includes any files has not been checked yet.")
     if facts.is_deserted and judgment.safety not in (Safety.SAFE, Safety.EMPTY):
         wording = Wording(wording.sentence, join_advice(wording.advice, _GO_ALONE))
-    if judgment.safety is Safety.EMPTY or facts.summary.targets.replace_members:
+    if judgment.safety is Safety.EMPTY:
         return wording
-    return Wording(" ".join((wording.sentence, *_tell_places(judgment.places, now, also=True))), wording.advice)
+    if not facts.summary.targets.replace_members:
+        wording = Wording(" ".join((wording.sentence, *_tell_places(judgment.places, now, also=True))), wording.advice)
+    return _add_departures(wording, judgment, facts, now)
+
+
+def _add_departures(wording: Wording, judgment: FileJudgment, facts: FileFacts, now: datetime) -> Wording:
+    """Mention the members who have left. They come first if they may have missing data, because that chance ends."""
+    if judgment.situation in (Situation.SHUT_OUT, Situation.SEARCHING):
+        return wording
+    if judgment.grade >= Grade.UNKNOWN and (keepers := who_may_keep_copies(facts.departed, now.timestamp())):
+        sentence = " ".join((*tell_kept_copies(keepers, now), wording.sentence))
+        return Wording(sentence, join_advice(advise_rescue(keepers), wording.advice))
+    return Wording(" ".join((wording.sentence, *tell_departures(facts.departed, now))), wording.advice)
 
 
 class _Describer:
@@ -367,9 +380,12 @@ class _Describer:
         if count and count.damaged:
             damaged = f"{_name_damaged(count)} {'is' if len(count.damaged) == 1 else 'are'} damaged"
             sentence = f"{sentence} {damaged}." if count.of(grade) else f"{damaged}{self._when()}."
-            advice = "A backup repairs what is still on the disk." + at_terminal(
-                "`capsa verify` names the files that stay lost, and `capsa forget ID` removes a damaged snapshot."
-            )
+            advice = "A backup repairs what is still on the disk."
+            # A snapshot must not be given up while a member who has left may still have its data.
+            if not who_may_keep_copies(facts.departed, self._now.timestamp()):
+                advice += at_terminal(
+                    "`capsa verify` names the files that stay lost, and `capsa forget ID` removes a damaged snapshot."
+                )
         advice = advise_other_disk(facts.targets) or advice
         return Wording(sentence, join_advice(advice, self._advise_counting()) if self._is_count_old else advice)
 

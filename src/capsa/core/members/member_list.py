@@ -31,6 +31,8 @@ class MemberEntry(Struct, frozen=True):
     since: int
     devices: tuple[DeviceEntry, ...]
     revoked: bool
+    left: int | None = None
+    """The Unix time at which the member's last computer left the network; None while the member has a computer."""
 
 
 def list_members(roster: Roster, *, revoked: bool = False) -> list[MemberEntry]:
@@ -53,12 +55,20 @@ def list_members(roster: Roster, *, revoked: bool = False) -> list[MemberEntry]:
         )
         devices[owner].append(entry)
     entries: dict[OwnerId, MemberEntry] = {}
+    without_computer = roster.members.difference(roster.nodes.values())
     for owner in ever.members | roster.members:
         inviter, since = _way_of(roster if roster.is_member(owner) else ever, owner)
         some = tuple(sorted(devices[owner], key=lambda each: (each.since, each.node)))
         name = roster.name_of(owner) or ever.name_of(owner)
-        entries[owner] = MemberEntry(owner, name, inviter, since, some, not roster.is_member(owner))
+        left = _last_device_revoked(roster, owner) if owner in without_computer else None
+        entries[owner] = MemberEntry(owner, name, inviter, since, some, not roster.is_member(owner), left)
     return _as_tree(entries)
+
+
+def _last_device_revoked(roster: Roster, owner: OwnerId) -> int | None:
+    """Return the Unix time at which an owner last revoked one of its own computers; None if it never did."""
+    revocations = (roster.ledger.revocations.get((owner, node)) for node in roster.revoked_devices(owner))
+    return max((each.body.created for each in revocations if each is not None), default=None)
 
 
 def _way_of(roster: Roster, owner: OwnerId) -> tuple[OwnerId | None, int]:

@@ -1,7 +1,8 @@
 """`capsa members`: list the network's members and their devices, as a tree of who invited whom.
 
-JSON: `as_of, members[{owner, name, inviter, since, revoked, leads, devices[{node, name, since, seen, state,
+JSON: `as_of, members[{owner, name, inviter, since, revoked, leads, left, devices[{node, name, since, seen, state,
 successor}]}]`. The founder's `inviter` is null. `leads` is true for the leader, who can revoke any other member.
+`left` is the time at which the member's last computer left the network, or null.
 `state` is `alive`, `suspect`, `gone`, `unknown` or `revoked`.
 """
 
@@ -70,6 +71,8 @@ def _rows(members: Sequence[Member], here: str, now: float) -> Iterator[tuple[st
     for member in members:
         depths[member.owner] = depth = depths.get(member.inviter, -1) + 1
         remark = "revoked" if member.revoked else ""
+        if member.left is not None:
+            remark = f"left on {show_day(member.left.timestamp())}; no computer"
         if not depth and member.inviter is not None:
             remark = remark or "inviter revoked"
         since = show_day(member.since.timestamp())

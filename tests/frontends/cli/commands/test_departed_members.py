@@ -1,0 +1,73 @@
+"""What the member who stays is told, and can do, after a friend has left the network."""
+
+from __future__ import annotations
+
+import pytest
+
+from capsa.frontends.cli.exits import Exit
+from tests.frontends.cli.commands.people import people
+from tests.frontends.cli.commands.target_owner import days
+from tests.releases.capsas import until
+
+__all__ = ["days", "people"]
+pytestmark = pytest.mark.full
+
+
+def befriend(people, **options):
+    """Return the founder Ann and the member Ben, whose nodes both run. The `options` are for Ben."""
+    ann = people("Ann").init("--copies", "1").up()
+    ben = people("Ben", **options).join_as_new_member(ann).up()
+    until(lambda: ann("copies").last["reachable"] and ben("copies").last["reachable"], "both nodes to meet")
+    return ann, ben
+
+
+def files_of(person):
+    return person("status").last["files"]
+
+
+@pytest.mark.safety
+def test_last_copies_that_a_friend_took_along_are_named_and_can_be_rescued(people):
+    ann, ben = befriend(people, passphrase="a long enough passphrase")
+    ben.back_up("--local-copy", "no")
+    ben.wait_for_copies()
+    card = ben("card").last["card"]
+    ann("leave", "--alone", "--now", "--yes")
+
+    verified = ben("verify", code=Exit.INTEGRITY).stderr
+    assert "ask Ann to stop capsa" in verified
+    assert "forget" not in verified
+    files = files_of(ben)
+    assert files["sentence"].startswith("Ann left the network on ")
+    assert "for about 30 days" in files["sentence"]
+    assert "could not be found" in files["sentence"]
+    assert "capsa recover --kit KIT --from DIR" in files["advice"]
+    assert "forget" not in files["advice"]
+    assert "Ann left the network on " in str(ben("doctor", code=None).documents)
+
+    refusal = ben.recover("-", "--from", ann.home, stdin=card, code=None).last["error"]
+    assert refusal["hint"] == "Stop that node, and try again."
+    ann.stop()
+    # Without a passphrase, the recovery leaves the keys as they are, so that the status cannot count the files.
+    passphrase, ben.passphrase = ben.passphrase, ""
+    ben.recover("-", "--from", ann.home, stdin=card)
+
+    assert files_of(ben)["sentence"].startswith("Only on this computer: your 2 files.")
+    ben.passphrase = passphrase
+    ben.check_backups()
+
+
+def test_departure_of_the_only_friend_is_shown_in_the_members_and_for_a_month_in_the_status(people, days):
+    ann, ben = befriend(people)
+    ann.back_up("--to", ann.usb)
+    assert [member["left"] for member in ann("members").last["members"]] == [None, None]
+
+    ben("leave", "--alone", "--now", "--yes")
+
+    ann("target", "sync")
+    assert [bool(member["left"]) for member in ann("members").last["members"]] == [False, True]
+    files = files_of(ann)
+    assert files["safety"] == "safe"
+    assert "Ben left the network on " in files["sentence"]
+    ann.stop()
+    days(31)
+    assert "Ben" not in files_of(ann)["sentence"]
