@@ -4,23 +4,29 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from capsa.advice import Advice, advise
 from capsa.api.home.connection import CommandContext
-from capsa.api.home.node_status import ask_peers
+from capsa.api.home.node_status import PeerLine, ask_peers
 from capsa.api.members.loss import find_last_copies
-from capsa.api.members.roster import find_nodes
+from capsa.api.members.roster import ID_SHOWN, find_nodes, find_subjects
 from capsa.api.results import EvictedOwner
 from capsa.client.members import read_roster
 from capsa.core.control.copies import Evict, Evicted
 from capsa.core.ids import OwnerId, format_id, parse_id
+from capsa.core.members.member_list import list_members
+from capsa.core.members.revocation import may_revoke, owner_of
+from capsa.core.members.roster import Roster
+from capsa.errors import NotFoundError, UsageError
 
 
 async def evict(connection: CommandContext, names: Sequence[str], *, undo: bool = False) -> list[EvictedOwner]:
     """Stop storing data for the named owners, or resume if `undo` is set. Return all evicted owners, sorted by name.
 
-    A name is that of a node or an owner, or an id, as `capsa members` shows them. Raises as `find_nodes`.
+    A name is that of a zone, a node or an owner, or an id, as `capsa members --all` shows them. Raises `NotFoundError`
+    for an unknown name, and `UsageError` for an ambiguous one.
     """
     peers, roster = await ask_peers(connection.link), await read_roster(connection.link, connection.home.network)
-    owners = {peer.owner for name in names for peer in find_nodes(name, peers, roster.name_of)}
+    owners = {owner for name in names for owner in _find_owners(name, peers, roster)}
     reply = await connection.link.ask(Evict(tuple(sorted(owners)), undo), Evicted)
     left = [one.owner for one in reply.owners if one.size_bytes]
     found, _ = await find_last_copies(connection.link, {connection.home.node}, left) if left else ((), True)
@@ -36,3 +42,40 @@ async def evict(connection: CommandContext, names: Sequence[str], *, undo: bool 
         for one in reply.owners
     ]
     return sorted(lines, key=lambda line: (line.name, line.owner))
+
+
+async def advise_deletion(connection: CommandContext, evicted: Sequence[EvictedOwner]) -> dict[str, Advice]:
+    """Say how to delete the data of those evicted members who have left, by their ids.
+
+    An eviction never deletes last copies, and such a member has no computer that could remove the files.
+    """
+    if not any(one.last or one.stuck for one in evicted):
+        return {}
+    roster, me = await connection.roster(), connection.home.owner
+    departed = {format_id(one.owner): one.owner for one in list_members(roster) if one.left is not None}
+    advice = {}
+    for one in (one for one in evicted if one.owner in departed and (one.last or one.stuck)):
+        if may_revoke(roster, me, departed[one.owner]):
+            advice[one.owner] = advise(
+                "This member has left. To have the data deleted after 30 days, run `capsa revoke {id}`.",
+                id=one.owner[:ID_SHOWN],
+            )
+        elif roster.nodes.keys() == {connection.home.node}:
+            advice[one.owner] = advise(
+                "This member has left, and you cannot revoke them. To move the data into the bin, go on in a network "
+                "of your own: `capsa leave --alone`"
+            )
+    return advice
+
+
+def _find_owners(name: str, peers: Sequence[PeerLine], roster: Roster) -> set[bytes]:
+    """Return the owners that a name stands for. Members and computers without a current node are tried last."""
+    try:
+        return {peer.owner for peer in find_nodes(name, peers, roster.name_of)}
+    except NotFoundError:
+        subjects = find_subjects(name, list_members(roster, revoked=True), {})
+    owners: set[bytes] = {owner for subject in subjects if (owner := owner_of(roster, subject)) is not None}
+    if len(owners) > 1:
+        ids = ", ".join(format_id(owner)[:ID_SHOWN] for owner in sorted(owners))
+        raise UsageError(f"{name!r} could mean different members.", f"Give the ids of those that you mean: {ids}.")
+    return owners

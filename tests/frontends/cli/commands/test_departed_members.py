@@ -7,6 +7,7 @@ import pytest
 from capsa.frontends.cli.exits import Exit
 from tests.frontends.cli.commands.people import people
 from tests.frontends.cli.commands.target_owner import days
+from tests.frontends.cli.terminals import AtTerminal
 from tests.releases.capsas import until
 
 __all__ = ["days", "people"]
@@ -23,6 +24,16 @@ def befriend(people, **options):
 
 def files_of(person):
     return person("status").last["files"]
+
+
+def shown_by(person, *words, answer=None):
+    """Run a command at a terminal, answer its question if one is expected, and return what it showed on one line."""
+    terminal = AtTerminal(person.home, *words)
+    if answer is not None:
+        terminal.expect("[y/N]")
+        terminal.type(answer)
+    assert terminal.end() == 0, terminal.shown
+    return " ".join(terminal.shown.split())
 
 
 @pytest.mark.safety
@@ -65,9 +76,43 @@ def test_departure_of_the_only_friend_is_shown_in_the_members_and_for_a_month_in
 
     ann("target", "sync")
     assert [bool(member["left"]) for member in ann("members").last["members"]] == [False, True]
+    assert "; no computer" in shown_by(ann, "members")
     files = files_of(ann)
     assert files["safety"] == "safe"
     assert "Ben left the network on " in files["sentence"]
     ann.stop()
     days(31)
     assert "Ben" not in files_of(ann)["sentence"]
+
+
+@pytest.mark.safety
+def test_founder_who_has_left_can_be_evicted_but_her_last_copies_stay_until_the_other_goes_on_alone(people):
+    ann, ben = befriend(people)
+    ann.back_up()
+    ann.wait_for_copies()
+    founder = ben("members").last["members"][0]
+    ann("leave", "--alone", "--now", "--yes")
+
+    for name in ("ann", founder["owner"][:12], founder["devices"][0]["node"][:12]):
+        assert [one["owner"] for one in ben("evict", name).last["owners"]] == [founder["owner"]]
+        assert ben("evict", "--undo", name).last["owners"] == []
+    ben("evict", "nobody", code=Exit.NOT_FOUND)
+    ben("evict", "Ann")
+
+    until(lambda: ben("evict").last["owners"][0]["stuck"], "the node to try to move the data")
+    assert ben("evict").last["owners"][0]["last"] > 150_000
+    assert "capsa leave --alone" in shown_by(ben, "evict")
+    ben("leave", "--alone", "--now", "--yes")
+    assert ben("balance").last["owners"] == []
+
+
+def test_data_of_an_evicted_member_who_has_left_moves_to_another_member(people):
+    ann, ben = befriend(people)
+    ben.back_up()
+    ben.wait_for_copies()
+    ben("leave", "--alone", "--now", "--yes")
+    ann("evict", "Ben")
+    assert "capsa revoke " in shown_by(ann, "evict")
+    people("Cleo").join_as_new_member(ann).up()
+
+    until(lambda: not ann("evict", "Ben").last["owners"][0]["left"], "the data to move")

@@ -12,7 +12,8 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.copies.eviction import evict
+from capsa.advice import Advice
+from capsa.api.copies.eviction import advise_deletion, evict
 from capsa.api.results import EvictedOwner
 from capsa.core.text.quantities import show_size
 from capsa.errors import UsageError
@@ -34,7 +35,7 @@ _ADVICE: Final = "Invite another person, or ask others for more space. The node 
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("names", nargs="*", metavar="OWNER", help="names or ids, as 'capsa peers' shows them")
+    parser.add_argument("names", nargs="*", metavar="OWNER", help="names or ids, as 'capsa members' shows them")
     parser.add_argument("--undo", action="store_true", help="store these owners' files again")
 
 
@@ -44,13 +45,15 @@ async def main(options: Namespace, screen: Screen) -> None:
         raise UsageError("--undo needs the names of the evicted owners.", "'capsa evict' lists who is evicted.")
     async with connect_command(options, members=True) as context:
         evicted = await evict(context, options.names, undo=options.undo)
+        advice = await advise_deletion(context, evicted)
     screen.document({"owners": evicted})
-    screen.result("\n".join(map(_line, evicted)) or "No owner is evicted.")
+    screen.result("\n".join(_line(one, advice.get(one.owner)) for one in evicted) or "No owner is evicted.")
 
 
-def _line(one: EvictedOwner) -> str:
+def _line(one: EvictedOwner, deletion: Advice | None) -> str:
     left = f"{show_size(one.left)} to be moved to other nodes" if one.left else "nothing is stored here"
     if one.stuck:
-        left = f"{show_size(one.left)} stay here for now: no other node takes them.\n  {_ADVICE}"
+        left = f"{show_size(one.left)} stay here for now: no other node takes them."
     last = f"\n  {show_size(one.last)} are on no other computer that answers, and stay until one has them."
-    return f"{show_name(one.name, one.owner)}: {left}{last if one.last else ''}"
+    advice = f"\n  {deletion or _ADVICE}" if deletion or one.stuck else ""
+    return f"{show_name(one.name, one.owner)}: {left}{last if one.last else ''}{advice}"
