@@ -223,13 +223,14 @@ async def _add_membership(connection: CommandContext, facts: FileFacts, now: flo
     """Add what the membership says about silent and departed members. It is read only if that can matter."""
     home, status, silent = connection.home, facts.status, facts.silent
     may_miss_members = not facts.holder_names or effective_grade(facts.summary)[0] >= Grade.SHORT
-    if not (silent or may_miss_members):
+    if not (silent or may_miss_members or status.left):
         return facts
     roster = await connection.roster()
     return structs.replace(
         facts,
         irrevocable=frozenset(line.owner for line in silent if not may_revoke(roster, home.owner, line.owner)),
         is_deserted=status.bucket is None and is_deserted(roster, home.node, silent, now),
+        has_left_last=status.left and status.bucket is None and home.owner not in roster.nodes.values(),
         departed=find_departed(roster, home.owner) if may_miss_members and not status.left else (),
     )
 

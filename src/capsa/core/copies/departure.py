@@ -7,7 +7,7 @@ of this device. Every step can be repeated, so an interrupted departure can be r
 from __future__ import annotations
 
 from enum import IntEnum, StrEnum
-from typing import Annotated
+from typing import Annotated, Final
 
 from msgspec import Meta
 
@@ -30,6 +30,10 @@ class Leave(Message, frozen=True, array_like=True):
     step: LeaveStep = LeaveStep.ASK
     revocation: Annotated[bytes, Meta(max_length=48 * 1024)] = b""
     """For the last step: this device's signed revocation, which is stored and sent to all reachable nodes."""
+
+
+NOT_COUNTED: Final = 1
+"""The value of `LeaveReply.moving` while the node has not finished its first pass, but has no bytes to report."""
 
 
 class LeaveReply(Message, frozen=True, array_like=True):

@@ -126,6 +126,8 @@ class FileFacts(Struct, frozen=True):
     """The owners of silent nodes whom this member may not revoke."""
     is_deserted: bool = False
     """Whether every other member has been gone for long, and this computer could go on alone."""
+    has_left_last: bool = False
+    """Whether this computer has left the network as its owner's last one, and could go on alone."""
     departed: tuple[DepartedMember, ...] = ()
     """The members who have left; known only while copies are missing, or no other member holds any."""
 

@@ -109,7 +109,12 @@ def judge(facts: HealthFacts, now: datetime) -> HealthStatus:
         status = replace(status, damaged=max(0, status.damaged - summary.damaged_own))
     copies = Finding("copies", _LEVELS.get(files.safety, Level.OK), wording.sentence, wording.advice)
     on_targets, damaged_here = check_lost_blocks(facts.files.targets, status.damaged)
-    of_node = check_node(replace(status, damaged=damaged_here), refusal=facts.refusal, now=now.timestamp())
+    of_node = check_node(
+        replace(status, damaged=damaged_here),
+        refusal=facts.refusal,
+        now=now.timestamp(),
+        can_go_alone=facts.files.has_left_last,
+    )
     if on_targets:
         of_node = [one for one in of_node if one.name != "blocks" or one.level is not Level.OK]
     findings = (copies, *of_node, *on_targets, *_check_zones(facts.files.summary.lacks_zones), *facts.findings)

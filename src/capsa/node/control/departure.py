@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from capsa.advice import advise
-from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep
+from capsa.core.copies.departure import NOT_COUNTED, Leave, LeaveReply, LeaveStep
 from capsa.core.messages import Sync
 from capsa.errors import RefusedError
 from capsa.net.rpc import Answer
@@ -91,7 +91,7 @@ class DepartureHandlers(Component):
         return LeaveReply(
             leaving=departure is not None,
             left=self.left,
-            moving=max(departure.moving, int(is_new)) if departure else 0,
+            moving=max(departure.moving, NOT_COUNTED if is_new else 0) if departure else 0,
             stuck=departure.stuck if departure else 0,
             alone=alone,
             others=len(self._peers.links.connected()),

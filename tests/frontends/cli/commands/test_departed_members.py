@@ -116,3 +116,19 @@ def test_data_of_an_evicted_member_who_has_left_moves_to_another_member(people):
     people("Cleo").join_as_new_member(ann).up()
 
     until(lambda: not ann("evict", "Ben").last["owners"][0]["left"], "the data to move")
+
+
+def test_member_who_leaves_at_once_is_told_of_the_friends_copies_and_not_to_delete_what_the_targets_need(people):
+    ann, ben = befriend(people)
+    ben.back_up("--to", ben.usb)
+    ann.back_up()
+    ann.wait_for_copies()
+    ben.wait_for_copies()
+
+    question, result = shown_by(ben, "leave", "--now", answer="y").split("[y/N]")
+
+    assert "kB for Ann, perhaps the only remote copies" in question
+    assert "This computer has left the network." in result
+    assert "1 B" not in result
+    assert "can be deleted" not in result
+    assert "capsa leave --alone" in files_of(ben)["advice"]

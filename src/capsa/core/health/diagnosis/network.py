@@ -238,15 +238,21 @@ def check_answers(answers: Sequence[Answer]) -> list[Finding]:
     ]
 
 
-def check_membership(*, admitted: bool, refusal: str, left: bool = False, shut_out: bool = False) -> Finding:
-    """Check that this computer has been admitted to its network, and has neither left nor been revoked."""
+def check_membership(
+    *, admitted: bool, refusal: str, left: bool = False, shut_out: bool = False, can_go_alone: bool = False
+) -> Finding:
+    """Check that this computer has been admitted to its network, and has neither left nor been revoked.
+
+    `can_go_alone` says that a computer which has left was its owner's last one, and can change networks.
+    """
     if left:
-        return Finding(
-            "membership",
-            Level.WARNING,
-            "This computer has left the network.",
-            advise("Its data directory can be deleted. To rejoin, run `capsa recover` with a new one."),
-        )
+        advice = advise("Its data directory can be deleted. To rejoin, run `capsa recover` with a new one.")
+        if can_go_alone:
+            advice = advise(
+                "To go on making backups to your own disks and servers, run `capsa leave --alone`. To rejoin instead, "
+                "run `capsa recover` with a new data directory."
+            )
+        return Finding("membership", Level.WARNING, "This computer has left the network.", advice)
     if shut_out:
         return Finding("membership", Level.ERROR, SHUT_OUT, RESCUE)
     if admitted:
@@ -264,7 +270,7 @@ def check_membership(*, admitted: bool, refusal: str, left: bool = False, shut_o
     )
 
 
-def check_node(status: StatusReply, *, refusal: str, now: float) -> list[Finding]:
+def check_node(status: StatusReply, *, refusal: str, now: float, can_go_alone: bool = False) -> list[Finding]:
     """Run all health checks on the node's status report, except for those about the copies of files."""
     full = Finding(
         "space",
@@ -274,7 +280,13 @@ def check_node(status: StatusReply, *, refusal: str, now: float) -> list[Finding
     )
     forks = max(0, status.forks - status.joining)
     return [
-        check_membership(admitted=status.admitted, refusal=refusal, left=status.left, shut_out=status.shut_out),
+        check_membership(
+            admitted=status.admitted,
+            refusal=refusal,
+            left=status.left,
+            shut_out=status.shut_out,
+            can_go_alone=can_go_alone,
+        ),
         check_failure(status.failure, status.bucket.remedy if status.bucket else ""),
         *([full] if status.full else []),
         check_damage(status.damaged, is_in_bucket=status.bucket is not None),

@@ -33,7 +33,9 @@ from msgspec.structs import asdict
 from capsa.api.copies.departure import Departure, is_last_device, leave, undo_leaving
 from capsa.api.home.connection import CommandContext
 from capsa.api.members.loss import try_predict_loss
+from capsa.api.network_change.going_alone import find_held_for_others
 from capsa.api.targets.listing import ask_targets, find_recovery_targets
+from capsa.core.copies.departure import NOT_COUNTED
 from capsa.core.health.targets import name_with_times
 from capsa.core.text.quantities import count_of, join, show_size
 from capsa.core.text.times import moment
@@ -42,7 +44,7 @@ from capsa.frontends.cli.keys.prompts import can_prompt, confirm
 from capsa.frontends.cli.losses import loss_as_json, paragraphs, warnings_of
 from capsa.frontends.cli.network_change.going_alone import go_alone
 from capsa.frontends.cli.options import add_passphrase_options
-from capsa.frontends.cli.output import Screen, is_terminal, safe_line
+from capsa.frontends.cli.output import Screen, is_terminal, safe_line, show_name
 from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
@@ -58,6 +60,7 @@ EXAMPLES: Final = (
     ("capsa leave --undo", "cancel leaving, if it has not finished yet"),
     ("capsa leave --now --yes", "leave immediately, without asking for confirmation"),
 )
+_OWNERS_NAMED_MAX: Final = 8
 _LAST_COMPUTER_WARNING: Final = (
     "This is your last computer in this network. Your files stay on the other members' computers, and you can recover "
     "them with the recovery words and any member's contact card. To delete them, first run 'capsa rm -r .'."
@@ -95,6 +98,7 @@ async def main(options: Namespace, screen: Screen) -> None:
                 sentences = [f"No other computer is in this network. Your backups stay on {where}."]
             sentences += ending
             if options.now and can_prompt():
+                sentences += await _tell_held_copies(context)
                 sentences += warnings_of(await try_predict_loss(context, {context.home.node}))
             await confirm(
                 paragraphs([*sentences, "Leave the network?"]),
@@ -106,12 +110,13 @@ async def main(options: Namespace, screen: Screen) -> None:
             )
         shown = await _follow(leave(context, now=options.now), screen)
     warnings = warnings_of(shown.loss)
-    advice = (
-        "Keep its data directory, which may contain last copies."
-        if warnings or shown.alone
-        else "Its data directory can be deleted."
-    )
-    screen.say(f"This computer has left the network. {advice}")
+    if warnings or shown.alone:
+        screen.say("This computer has left the network. Keep its data directory, which may contain last copies.")
+    elif targets or ending:
+        # The data directory is needed to go on with the targets.
+        screen.say("This computer has left the network.")
+    else:
+        screen.say("This computer has left the network. Its data directory can be deleted.")
     if warnings:
         screen.note(paragraphs(warnings))
     elif shown.alone and not targets:
@@ -122,6 +127,19 @@ async def main(options: Namespace, screen: Screen) -> None:
         screen.note("No other node was told now. Leave this one running until it has met one.")
     if ending:
         screen.note(paragraphs(ending))
+
+
+async def _tell_held_copies(context: CommandContext) -> list[str]:
+    """Warn that other members lose the copies on this computer, unless it holds none."""
+    if not (held := await find_held_for_others(context)):
+        return []
+    shares = [f"{show_size(member.kept_for)} for {show_name(member.name, member.owner)}" for member in held]
+    if rest := shares[_OWNERS_NAMED_MAX:]:
+        shares[_OWNERS_NAMED_MAX:] = [f"data for {count_of(len(rest), 'other member')}"]
+    return [
+        f"This computer holds {join(shares)}, perhaps the only remote copies. With --now, they are not moved to other "
+        "computers first."
+    ]
 
 
 async def _tell_ending_backups(context: CommandContext) -> list[str]:
@@ -139,7 +157,7 @@ async def _follow(departures: AsyncIterator[Departure], screen: Screen) -> Depar
         async for departure in departures:
             if departure != shown:
                 screen.document(asdict(departure) | {"loss": departure.loss and loss_as_json(departure.loss)})
-                if departure.moving and is_terminal(sys.stderr):
+                if departure.moving > NOT_COUNTED and not departure.left and is_terminal(sys.stderr):
                     screen.note(f"{show_size(departure.moving)} to move to other nodes")
             shown = departure
     except CancelledError:
