@@ -76,12 +76,15 @@ CASES = [
      "Ben's computer has been off since 09:02. 2 of 10 files wait for it.", ""),
     (facts(count(asleep=2), off("Ben", 4 * DAY), off("Cleo", 5 * DAY), alive=0), "risk",
      "Ben's and Cleo's computers have been off since Friday. Your 2 files have copies there.",
-     "Have the computers switched on, and run 'capsa revoke NAME' for one that is lost."),
+     "Have the computers switched on. If a member is gone for good, run 'capsa revoke NAME' with that member's name."),
+    (facts(count(asleep=2), off("Ben", 4 * DAY), holders="Ben", alive=0), "risk",
+     "Ben's computer has been off since Friday. Your 2 files have copies there.",
+     "Have the computers switched on. If Ben is gone for good, run 'capsa revoke Ben'."),
     (facts(count(asleep=2), off("laptop", 4 * DAY), off("Ben", 4 * DAY), holders="Ben laptop", alive=0), "risk",
      "Ben's computer and your computer attic have been off since Friday. Your 2 files have copies there.",
      "If attic is lost, run 'capsa recover --replaces nrqxa5dpoa' if this computer replaces it, or else "
-     "'capsa revoke nrqxa5dpoa'. Run 'capsa revoke NAME' for any other that is lost. "
-     "Have the other computers switched on."),
+     "'capsa revoke nrqxa5dpoa'. Have the other computers switched on. "
+     "If Ben is gone for good, run 'capsa revoke Ben'."),
     (facts(count(asleep=2), off("Ben", 9 * DAY, NOW.timestamp() + 20 * DAY), holders="Ben", alive=0), "working",
      "Ben's computer is away until 4 January 2027. Your 2 files have copies there.", ""),
     # copies that lack

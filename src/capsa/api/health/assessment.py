@@ -44,6 +44,7 @@ from capsa.core.health.lost_catalogs import check_lost_catalogs
 from capsa.core.health.status import HealthFacts, HealthStatus, Notice, judge
 from capsa.core.health.targets import check_targets
 from capsa.core.health.totals import total_status
+from capsa.core.ids import OwnerId
 from capsa.core.members.revocation import may_revoke
 from capsa.core.text.times import moment
 from capsa.errors import BusyError, CapsaError, DiskError, HomeError, LockedError, UnknownKindError, UnreachableError
@@ -229,6 +230,7 @@ async def _add_membership(connection: CommandContext, facts: FileFacts, now: flo
     return structs.replace(
         facts,
         irrevocable=frozenset(line.owner for line in silent if not may_revoke(roster, home.owner, line.owner)),
+        owner_names={line.owner: roster.name_of(OwnerId(line.owner)) for line in silent},
         is_deserted=status.bucket is None and is_deserted(roster, home.node, silent, now),
         has_left_last=status.left and status.bucket is None and home.owner not in roster.nodes.values(),
         departed=find_departed(roster, home.owner) if may_miss_members and not status.left else (),

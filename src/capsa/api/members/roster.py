@@ -76,6 +76,11 @@ async def ask_members(connection: CommandContext, *, revoked: bool = False) -> l
     return [replace(one, devices=tuple(last_seen(device, stored) for device in one.devices)) for one in members]
 
 
+async def has_other_nodes(connection: CommandContext) -> bool:
+    """Whether the network has any computer besides this one, even one that has never answered."""
+    return any(node != connection.home.node for node in (await connection.roster()).nodes)
+
+
 async def ask_last_stored(connection: CommandContext) -> dict[str, datetime]:
     """Return when each computer of the owner last stored something, by its id."""
     now = connection.clock.now()

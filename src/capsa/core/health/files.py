@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 from enum import Enum, StrEnum, auto
 from typing import Final
@@ -124,6 +124,8 @@ class FileFacts(Struct, frozen=True):
     """Whether all other computers are the owner's own, as in a cluster; known only while they are too few or full."""
     irrevocable: frozenset[bytes] = frozenset()
     """The owners of silent nodes whom this member may not revoke."""
+    owner_names: Mapping[bytes, str] = {}
+    """The names of the members who own the silent nodes."""
     is_deserted: bool = False
     """Whether every other member has been gone for long, and this computer could go on alone."""
     has_left_last: bool = False

@@ -285,15 +285,9 @@ class _Describer:
         if not silent and self._judgment.nodes:
             return Wording(sentence, "Have the computers switched on.")
         if not (own := [line for line in silent if line.owner == self._facts.owner][:_NAMED_MAX]):
-            return Wording(
-                sentence,
-                advise(
-                    "Have the computers switched on, and run `capsa revoke NAME` for one that is lost.",
-                    web="Have the computers switched on, and remove one that is lost under Network.",
-                ),
-            )
+            return Wording(sentence, "Have the computers switched on." + self._advise_revoking_members(silent))
         if_lost = [advise_if_lost(line.node, line.name or "your other computer") for line in own]
-        if len(own) < len(silent):
+        if len(own) < sum(line.owner == self._facts.owner for line in silent):
             if_lost.append(
                 advise(
                     "Run `capsa revoke NAME` for any other that is lost.",
@@ -302,7 +296,26 @@ class _Describer:
             )
         # The loss comes first, because after a recovery the computer that does not answer is usually the lost one.
         otherwise = "Otherwise switch it on." if len(silent) == 1 else "Have the other computers switched on."
-        return Wording(sentence, join_advice(*if_lost, otherwise))
+        return Wording(sentence, join_advice(*if_lost, otherwise, self._advise_revoking_members(silent)))
+
+    def _advise_revoking_members(self, silent: Sequence[PeerLine]) -> Hint:
+        """Say how to remove the other members who own these computers. Only its owner can revoke a single computer."""
+        if not (owners := {line.owner for line in silent} - {self._facts.owner}):
+            return ""
+        if len(owners) == 1 and (name := self._member_names.get(owners.pop())):
+            return advise(
+                "If {name} is gone for good, run `capsa revoke {name}`.",
+                web="If {name} is gone for good, remove {name} under Network.",
+                name=name,
+            )
+        return advise(
+            "If a member is gone for good, run `capsa revoke NAME` with that member's name.",
+            web="If a member is gone for good, remove that member under Network.",
+        )
+
+    @property
+    def _member_names(self) -> dict[bytes, str]:
+        return {**self._facts.owner_names, **{one.owner: one.name for one in self._facts.status.holders}}
 
     def _tell_silence(self) -> str:
         """Say whose computers are off, and since or until when; nothing if there are none."""
@@ -322,7 +335,7 @@ class _Describer:
 
     def _name_computers(self, nodes: Sequence[PeerLine]) -> str:
         """Return `Ben's computer and your computer laptop`, for the beginning of a sentence."""
-        people = {one.owner: one.name for one in self._facts.status.holders}
+        people = self._member_names
         friends = [f"{people.get(line.owner, line.name)}'s" for line in nodes if line.owner != self._facts.owner]
         own = sorted(line.name or format_id(line.node)[:ID_SHOWN] for line in nodes if line.owner == self._facts.owner)
         groups = [f"{_name_few(friends)} {_computers(len(friends))}"] if friends else []

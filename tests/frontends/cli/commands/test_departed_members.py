@@ -132,3 +132,12 @@ def test_member_who_leaves_at_once_is_told_of_the_friends_copies_and_not_to_dele
     assert "1 B" not in result
     assert "can be deleted" not in result
     assert "capsa leave --alone" in files_of(ben)["advice"]
+
+
+def test_revocation_waits_for_another_node_only_if_there_is_one(people):
+    ann, ben = befriend(people)
+    people("Cleo").join_as_new_member(ann)
+    ben.stop()
+
+    assert "No other node was reached" in ann("revoke", "Cleo", "--yes", "--now").stderr
+    assert "No other node was reached" not in ann("revoke", "Ben", "--yes", "--now").stderr

@@ -34,7 +34,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from capsa.api.members.revoke import Revocation, revoke
-from capsa.api.members.roster import ID_SHOWN
+from capsa.api.members.roster import ID_SHOWN, has_other_nodes
 from capsa.api.members.rotation import Rotation
 from capsa.core.gossip.quorum import advise_on_missing_quorum
 from capsa.core.text.quantities import count_of, show_size
@@ -143,7 +143,7 @@ async def main(options: Namespace, screen: Screen) -> None:
                 done = await revoking(found.subject, shown=shown, now=now, lose=lose, progress=progress)
         if done.changed or not options.override_quorum:
             _show_result(done, screen)
-        if done.changed and not done.told and not options.override_quorum:
+        if done.changed and not done.told and not options.override_quorum and await has_other_nodes(context):
             screen.note(_NOBODY_TOLD)
         if options.override_quorum and not done.quorum_fault:
             screen.say("The remaining hosts now form a quorum by themselves.")
