@@ -8,6 +8,7 @@ from capsa.advice import Advice, advise
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import PeerLine, ask_peers
 from capsa.api.members.loss import find_last_copies
+from capsa.api.members.network import ask_balance
 from capsa.api.members.roster import ID_SHOWN, find_nodes, find_subjects
 from capsa.api.results import EvictedOwner
 from capsa.client.members import read_roster
@@ -26,7 +27,8 @@ async def evict(connection: CommandContext, names: Sequence[str], *, undo: bool 
     for an unknown name, and `UsageError` for an ambiguous one.
     """
     peers, roster = await ask_peers(connection.link), await read_roster(connection.link, connection.home.network)
-    owners = {owner for name in names for owner in _find_owners(name, peers, roster)}
+    held = [parse_id(one.owner) for one in (await ask_balance(connection)).owners if one.kept_for] if names else []
+    owners = {owner for name in names for owner in _find_owners(name, peers, roster, held)}
     reply = await connection.link.ask(Evict(tuple(sorted(owners)), undo), Evicted)
     left = [one.owner for one in reply.owners if one.size_bytes]
     found, _ = await find_last_copies(connection.link, {connection.home.node}, left) if left else ((), True)
@@ -62,19 +64,25 @@ async def advise_deletion(connection: CommandContext, evicted: Sequence[EvictedO
             )
         elif roster.nodes.keys() == {connection.home.node}:
             advice[one.owner] = advise(
-                "This member has left, and you cannot revoke them. To move the data into the bin, go on in a network "
-                "of your own: `capsa leave --alone`"
+                "This member has left, and you cannot revoke them. To have the data deleted after 30 days, go on in a "
+                "network of your own: `capsa leave --alone`"
             )
     return advice
 
 
-def _find_owners(name: str, peers: Sequence[PeerLine], roster: Roster) -> set[bytes]:
-    """Return the owners that a name stands for. Members and computers without a current node are tried last."""
+def _find_owners(name: str, peers: Sequence[PeerLine], roster: Roster, held: Sequence[bytes]) -> set[bytes]:
+    """Return the owners that a name stands for. Members and computers without a current node are tried last.
+
+    `held` has the owners whose data this node holds. Those from a former network are known only by their ids.
+    """
     try:
         return {peer.owner for peer in find_nodes(name, peers, roster.name_of)}
     except NotFoundError:
+        wanted = name.strip().casefold()
+    owners = {owner for owner in held if len(wanted) >= ID_SHOWN and format_id(owner).startswith(wanted)}
+    if not owners:
         subjects = find_subjects(name, list_members(roster, revoked=True), {})
-    owners: set[bytes] = {owner for subject in subjects if (owner := owner_of(roster, subject)) is not None}
+        owners = {owner for subject in subjects if (owner := owner_of(roster, subject)) is not None}
     if len(owners) > 1:
         ids = ", ".join(format_id(owner)[:ID_SHOWN] for owner in sorted(owners))
         raise UsageError(f"{name!r} could mean different members.", f"Give the ids of those that you mean: {ids}.")

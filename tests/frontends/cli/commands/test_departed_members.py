@@ -28,11 +28,11 @@ def files_of(person):
 
 def shown_by(person, *words, answer=None):
     """Run a command at a terminal, answer its question if one is expected, and return what it showed on one line."""
-    terminal = AtTerminal(person.home, *words)
-    if answer is not None:
-        terminal.expect("[y/N]")
-        terminal.type(answer)
-    assert terminal.end() == 0, terminal.shown
+    with AtTerminal(person.home, *words) as terminal:
+        if answer is not None:
+            terminal.expect("[y/N]")
+            terminal.type(answer)
+        assert terminal.end() == 0, terminal.shown
     return " ".join(terminal.shown.split())
 
 
@@ -86,7 +86,7 @@ def test_departure_of_the_only_friend_is_shown_in_the_members_and_for_a_month_in
 
 
 @pytest.mark.safety
-def test_founder_who_has_left_can_be_evicted_but_her_last_copies_stay_until_the_other_goes_on_alone(people):
+def test_founder_who_has_left_can_be_evicted_but_her_last_copies_stay(people):
     ann, ben = befriend(people)
     ann.back_up()
     ann.wait_for_copies()
@@ -103,17 +103,19 @@ def test_founder_who_has_left_can_be_evicted_but_her_last_copies_stay_until_the_
     assert ben("evict").last["owners"][0]["last"] > 150_000
     assert "capsa leave --alone" in shown_by(ben, "evict")
     ben("leave", "--alone", "--now", "--yes")
-    assert ben("balance").last["owners"] == []
+    assert [one["owner"] for one in ben("evict", founder["owner"][:12]).last["owners"]] == [founder["owner"]]
 
 
-def test_data_of_an_evicted_member_who_has_left_moves_to_another_member(people):
+def test_data_of_an_evicted_member_who_has_left_moves_to_other_members(people):
     ann, ben = befriend(people)
     ben.back_up()
     ben.wait_for_copies()
     ben("leave", "--alone", "--now", "--yes")
     ann("evict", "Ben")
     assert "capsa revoke " in shown_by(ann, "evict")
-    people("Cleo").join_as_new_member(ann).up()
+    # Two further computers are needed, because one of them has to make up for the copy on Ben's computer.
+    for name in ("Cleo", "Dora"):
+        people(name).join_as_new_member(ann).up()
 
     until(lambda: not ann("evict", "Ben").last["owners"][0]["left"], "the data to move")
 
