@@ -117,7 +117,8 @@ def test_data_of_an_evicted_member_who_has_left_moves_to_other_members(people):
     for name in ("Cleo", "Dora"):
         people(name).join_as_new_member(ann).up()
 
-    until(lambda: not ann("evict", "Ben").last["owners"][0]["left"], "the data to move")
+    # Outdated pages of the catalog stay in the bin.
+    until(lambda: ann("evict", "Ben").last["owners"][0]["left"] < 10_000, "the data to move")
 
 
 def test_member_who_leaves_at_once_is_told_of_the_friends_copies_and_not_to_delete_what_the_targets_need(people):
