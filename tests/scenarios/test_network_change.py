@@ -14,6 +14,7 @@ from capsa.core.members.former import NetworkIdentity
 from capsa.errors import NoSpaceError
 from capsa.testing.swarm.targets.media import MediaSet
 from capsa.testing.swarm.targets.owner import Owner
+from capsa.testing.swarm.targets.plans import draw_with_targets, with_moves
 from capsa.testing.swarm.targets.recoveries import Recoveries
 from capsa.testing.swarm.targets.simulation import run_with_targets
 from capsa.testing.swarm.targets.statements import Statements
@@ -164,3 +165,9 @@ def test_recovered_computer_finds_the_blocks_that_only_a_disk_from_before_the_mo
     assert not result.invariant, result.found
     assert result.rare_events[RareEvent.JOINED]
     assert RareEvent.LOSS_NAMED not in result.rare_events
+
+
+@pytest.mark.full
+def test_damage_that_the_first_update_after_a_move_repairs_stays_in_the_status():
+    result = run_with_targets(with_moves(draw_with_targets(980349)))
+    assert not result.invariant, result.found

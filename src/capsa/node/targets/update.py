@@ -324,6 +324,9 @@ class TargetUpdater(Component):
             copy.still_listed = await self.still_listed()
             releases = self._without(releases, copy.still_listed)
             await self._repair(connection, store, progress)
+            # The record of a former network's backup has none of this network's claim parts, so it shows no losses.
+            if copy.is_conversion and progress.repaired and not progress.found_fault:
+                await self._observations.note_damage(connection.id)
             # This is decided before the heads are read, because these heads may need claims that are released later.
             await self._settle_parts(connection, store, newest, copy, progress)
             heads = await self._copy_all(connection, store, copy, progress)
