@@ -25,6 +25,7 @@ from tests.variants import few
 
 HOME = "home1"
 SHARDS = 64
+STRIDE_IN_COMMIT = 16
 
 
 class Household:
@@ -98,20 +99,24 @@ def live(story, *features):
 @pytest.mark.safety
 @pytest.mark.parametrize("shard", few(range(SHARDS)))
 def test_power_cut_at_any_write_of_a_move_leaves_the_old_or_the_new_network_with_all_snapshots(shard):
-    """The shards together cut the power at every change and sync of the disk, up to the end of the next start."""
+    """The shards together cut the power at every change and sync of the disk, up to the end of the next start.
+
+    The number of writes before the commit varies, so the steps from the commit on are counted separately.
+    """
 
     async def story(household):
         go_back, networks = household.save(), Counter()
-        for step in count(1 + shard, SHARDS):
-            go_back()
-            outcome = await household.join(Fault(FaultKind.POWER_CUT, step))
-            if not outcome.has_crashed:
-                break
-            networks[outcome.has_moved] += 1
-            await household.check_snapshots_restore()
-            if not outcome.has_moved:
-                assert (await household.join()).has_moved
+        for waits_for_commit, stride in ((False, SHARDS), (True, STRIDE_IN_COMMIT)):
+            for step in count(1 + shard % stride, stride):
+                go_back()
+                outcome = await household.join(Fault(FaultKind.POWER_CUT, step, waits_for_commit=waits_for_commit))
+                if not outcome.has_crashed:
+                    break
+                networks[outcome.has_moved] += 1
                 await household.check_snapshots_restore()
+                if not outcome.has_moved:
+                    assert (await household.join()).has_moved
+                    await household.check_snapshots_restore()
         assert networks[False] and networks[True]
 
     live(story)

@@ -110,6 +110,7 @@ async def find_source(
         raise RefusedError(
             "The card and the target belong to different networks.",
             "Leave out the card. If you changed networks after this target's last update, the members may have newer "
-            "backups: to get those, recover with the card alone.",
+            "backups: to get those, recover with the card alone. To get blocks that only this target has, add it with "
+            "'capsa target add'.",
         )
     return target, card

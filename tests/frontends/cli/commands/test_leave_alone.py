@@ -147,6 +147,10 @@ def test_last_copies_of_a_friend_need_consent_and_stay_recoverable_for_the_perio
     ben.back_up()
     ann.recover("-", "--from", ben.home, stdin=card)
     ann.check_backups()
+    for _ in range(3):
+        days(31)
+        ben.back_up()
+    assert ben("balance").last["kept_for"] == 0
 
 
 def test_copies_of_the_others_are_handed_over(ann, ben, people):
@@ -269,6 +273,7 @@ def test_somebody_who_loses_the_computer_after_the_founder_is_gone_resumes_the_b
     assert len(ben("backup", "--list").documents) == 1
     ben.back_up(code=Exit.DONE)
     ben.up().check_is_green()
+    ben.stop()
     ben.join(people("Cleo").init("--copies", "1").up())
     ben.back_up()
     ben.check_backups_on(ben.usb)
