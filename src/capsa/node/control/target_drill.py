@@ -52,17 +52,17 @@ class TargetDrillHandlers(Component):
             await connection.locate()
             found = await list_states(connection.requests, message.key)
             came = found.heads_in(self._config.network)
-            if found.newest and not came:
-                raise UnreachableError(
-                    "The target was last updated before you changed networks.",
-                    advise("Run `capsa target sync` first.", web="Update it first."),
-                )
         except CapsaError as error:
             raise UnreachableError(error.message, error.advice) from None
         # The regular connection checks the states too, because otherwise the target's record would not show their
         # damage.
         with suppress_and_log(CapsaError, reason="The target's status shows that it cannot be read."):
             await self._keeper.check_states(self._keeper.connection(message.target))
+        if found.newest and not came:
+            raise UnreachableError(
+                "The target's last readable update is from before you changed networks.",
+                advise("Run `capsa target sync` first.", web="Update it first."),
+            )
         heads, last = fitting_heads(keep(head for head in came if head.device > message.after))
         return h.RemoteHeads(1, (), tuple(head.signed for head in heads), last), ()
 

@@ -118,7 +118,6 @@ class Moves:
             cluster.revoked.add(friend)
             await cluster.cut_power(friend)
         cluster.is_among_friends = False
-        cluster.do_without_daemon(home)
         cluster.coverage.note(RareEvent.WENT_ALONE)
         await self._settle_in(home, rng, is_joiner=False)
         return True
@@ -131,7 +130,10 @@ class Moves:
         cluster.set_clock_errors({})
         if outcome.was_interrupted and rng.random() < _REPEATED_SHARE:
             outcome = await self._change.convert(home, find)
-        if cluster.is_among_friends:
+        if cluster.is_among_friends and outcome.has_moved:
+            # A daemon would announce itself in the new network, and count as a holder for the owner's later computers.
+            cluster.do_without_daemon(home)
+        elif cluster.is_among_friends:
             cluster.start(home)
         after = await self._observe(home)
         if before is not None and (after is None or _contents(after) != _contents(before)):
