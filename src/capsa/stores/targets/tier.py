@@ -7,6 +7,7 @@ deduplicated, counted, restored and sent to new members. Only reading needs the 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from functools import partial
 from typing import Any, Final, ParamSpec, TypeVar
 
 import apsw
@@ -17,6 +18,7 @@ from capsa.runtime import Lane, Workers
 from capsa.stores.disk import Disk, file_status
 from capsa.stores.recovery.startup import translating_store_errors
 from capsa.stores.segments import SegmentStore
+from capsa.stores.targets.shared_reads import SharedReads
 from capsa.stores.wrappers.base import StoreWrapper
 
 P = ParamSpec("P")
@@ -145,6 +147,7 @@ class TargetTier(StoreWrapper):
         """The callback that reads a block from any of the targets with the given ids."""
         self._only = ""
         self._disregarded = list[BlockId]()
+        self._shared_reads = SharedReads()
 
     @property
     def sole_target(self) -> str:
@@ -202,7 +205,7 @@ class TargetTier(StoreWrapper):
         except NotFoundError:
             if self.read is None or not (targets := (await self._find([block])).get(block)):
                 raise
-        return await self.read(block, targets)
+        return await self._shared_reads.read(block, partial(self.read, block, targets))
 
     async def sample(self, block: BlockId, offset: int, size: int) -> tuple[bytes, int]:
         try:
