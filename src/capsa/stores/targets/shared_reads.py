@@ -10,6 +10,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 
 from capsa.core.ids import BlockId, Buffer
+from capsa.runtime import shielded
 
 
 class SharedReads:
@@ -21,7 +22,7 @@ class SharedReads:
     async def read(self, block: BlockId, read: Callable[[], Awaitable[Buffer]]) -> Buffer:
         """Return the result of a running read of the block. If there is none, or it does not succeed, call `read`."""
         while (running := self._results.get(block)) is not None:
-            if (data := await asyncio.shield(running)) is not None:
+            if (data := await shielded(running)) is not None:
                 return data
         result = self._results[block] = asyncio.get_running_loop().create_future()
         data = None
