@@ -81,3 +81,17 @@ def test_a_seed_that_has_found_a_fault(seed):
     """The faults were found without changes of networks."""
     result = WORKLOADS[YEARS].run(draw_with_targets(seed))
     assert not result.invariant, format_result(result)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param(980512, id="a drill finds the only state of the new network unreadable"),
+        pytest.param(980565, id="a new friend repeats its requests for blocks on a slow drive"),
+        pytest.param(981081, id="only a drill misses an object that has disappeared"),
+    ],
+)
+def test_a_seed_with_a_change_of_networks_that_has_found_a_fault(seed):
+    [result] = run_seeds([seed], jobs=1, workload=YEARS)
+    assert not result.invariant, format_result(result)

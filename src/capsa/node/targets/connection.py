@@ -589,6 +589,19 @@ class TargetConnection(Component):
                 blocks = await store.missing(blocks)
         return blocks
 
+    async def check_known(self, blocks: Sequence[BlockId]) -> Sequence[BlockId]:
+        """Read those of a few blocks that this computer's indexes know, and return the unknown ones.
+
+        A test restore misses a block whose object is gone, or was only left out of a listing. A read by the object's
+        name tells which, and reports a loss.
+        """
+        unknown = await self.find_unknown(blocks)
+        for block in blocks:
+            if block not in unknown:
+                with suppress(BucketError):
+                    await self.read(block, short_id(self._config.node))
+        return unknown
+
     async def find_intact(self, blocks: Sequence[BlockId]) -> set[BlockId]:
         """Read the given blocks from the target, and return the intact ones.
 
@@ -608,7 +621,7 @@ class TargetConnection(Component):
             async with self.using(prefix) as store:
                 damaged.update(await store.known_damaged())
         if self.regular is not None:
-            missed = await self.regular.find_unknown(missed)
+            missed = await self.regular.check_known(missed)
         lost = await self._find_missing(sorted(damaged.union(missed) - self._reported_losses), own_prefix)
         if lost and self.losses is not None:
             await self.losses.record_missing(self.id, lost)
