@@ -110,7 +110,7 @@ async def find_source(
         raise RefusedError(
             "The card and the target belong to different networks.",
             "Leave out the card. If you changed networks after this target's last update, the members may have newer "
-            "backups: to get those, recover with the card alone. To get blocks that only this target has, add it with "
-            "'capsa target add'.",
+            "backups: to get those, recover with the card alone."
+            + at_terminal("To get blocks that only this target has, run `capsa target add DISK`."),
         )
     return target, card
