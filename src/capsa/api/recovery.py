@@ -7,7 +7,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from capsa.advice import Advice
+from capsa.advice import Advice, at_terminal
 from capsa.api.backup.jobs.listing import list_backups
 from capsa.api.home.create import RecoverySource, is_home_of, recovering, run_in_thread
 from capsa.api.home.folder import DataDirectory, home_folder
