@@ -369,6 +369,12 @@ def test_a_vanishing_error_is_told_from_a_handled_one(source, vanishes):
     assert bool(_vanishing_errors(ast.parse(source))) is vanishes
 
 
+def test_no_task_of_capsa_can_start_eagerly():
+    plain = re.compile(r"asyncio\.(?:TaskGroup|create_task|ensure_future)\b|loop(?:\(\))?\.create_task\(")
+    found = {_where(module) for module in MODULES if plain.search(module.read_text("utf-8"))}
+    assert found == {"runtime.py"}, "use TaskGroup and start_task of capsa.runtime: a program may have eager tasks"
+
+
 def test_the_scripts_of_the_web_ui_have_no_import_cycle():
     """Dynamic imports count, too. To break a cycle, pass a function in, or move it to a script of its own."""
     scripts = (SOURCE / "frontends" / "http" / "page").glob("*.js")

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Coroutine, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Coroutine, Generator, Iterable
 from contextlib import asynccontextmanager
 from enum import StrEnum
 from typing import Any, ParamSpec, Protocol, TypeVar
@@ -70,15 +70,43 @@ def loop_time() -> float:
     return asyncio.get_running_loop().time()
 
 
+class TaskGroup(asyncio.TaskGroup):
+    """A task group whose tasks never start eagerly, for the reasons that `start_task` gives."""
+
+    def create_task(self, coro: Generator[Any, None, R] | Coroutine[Any, Any, R], **options: Any) -> asyncio.Task[R]:
+        create: Callable[..., asyncio.Task[R]] = super().create_task
+        return _without_task_factory(create, coro, **options)
+
+
+def start_task(work: Coroutine[Any, Any, R]) -> asyncio.Task[R]:
+    """Create a task that begins only after its creator has yielded to the event loop.
+
+    A program may give its event loop `asyncio.eager_task_factory`, which runs a task inside the call that creates it.
+    capsa's code registers tasks after creating them, and creates tasks in the middle of state changes. Its tasks
+    therefore bypass the loop's factory, and run in the same order in every program.
+    """
+    return _without_task_factory(asyncio.create_task, work)
+
+
+def _without_task_factory(create: Callable[P, T], /, *args: P.args, **options: P.kwargs) -> T:
+    loop = asyncio.get_running_loop()
+    factory = loop.get_task_factory()
+    loop.set_task_factory(None)
+    try:
+        return create(*args, **options)
+    finally:
+        loop.set_task_factory(factory)
+
+
 class TaskOwner:
     """A base class for services that start background tasks in a task group, which is open during `run`."""
 
-    _tasks: asyncio.TaskGroup | None = None
+    _tasks: TaskGroup | None = None
     """The task group for background tasks; None before and after `run`."""
 
     async def run(self) -> None:
         """Keep the task group open until this call is cancelled, and then cancel all its tasks."""
-        async with asyncio.TaskGroup() as tasks:
+        async with TaskGroup() as tasks:
             self._tasks = tasks
             try:
                 await asyncio.get_running_loop().create_future()
@@ -159,19 +187,19 @@ async def wait_uncancelled(job: asyncio.Future[Any]) -> None:
 
 async def concurrently(jobs: Iterable[Coroutine[Any, Any, R]]) -> list[R]:
     """Run jobs in one task group, and return their results in order; if one fails, the others are cancelled."""
-    async with asyncio.TaskGroup() as group:
+    async with TaskGroup() as group:
         tasks = [group.create_task(job) for job in jobs]
     return [task.result() for task in tasks]
 
 
 @asynccontextmanager
-async def flat_task_group() -> AsyncIterator[asyncio.TaskGroup]:
+async def flat_task_group() -> AsyncIterator[TaskGroup]:
     """Open a task group that raises a single error, preferably a `CapsaError`, instead of an exception group."""
     parent = asyncio.current_task()
     assert parent is not None
     cancellations = None
     try:
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             yield group
             cancellations = parent.cancelling()
     except BaseExceptionGroup as errors:

@@ -12,6 +12,7 @@ from capsa.core.peers.relays import is_relayed
 from capsa.errors import CapsaError, UnreachableError
 from capsa.net.base import Receiver, Transport
 from capsa.net.transports.table import cost_of
+from capsa.runtime import TaskGroup
 
 T = TypeVar("T")
 _log = logging.getLogger(__name__)
@@ -87,7 +88,7 @@ async def race(addresses: Sequence[str], attempt: Attempt[T]) -> T:
     running: dict[asyncio.Task[T | CapsaError], str] = {}
     errors: dict[str, CapsaError] = {}
     next_at = loop.time()
-    async with asyncio.TaskGroup() as group:
+    async with TaskGroup() as group:
         try:
             while direct or relays or running:
                 waiting = _next(direct, relays, running.values())

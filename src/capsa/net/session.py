@@ -32,7 +32,7 @@ from capsa.net.rpc import (
     CallLimits,
     Reply,
 )
-from capsa.runtime import shielded
+from capsa.runtime import TaskGroup, shielded
 
 LIFETIME_SECONDS: Final = 24 * 3600.0
 """The age at which a session is retired, so that it is replaced by a session with new keys."""
@@ -112,7 +112,7 @@ class Session:
         self._handled_bytes = 0
         self._paused = False
         self._reply_bytes = 0
-        self._tasks: asyncio.TaskGroup | None = None
+        self._tasks: TaskGroup | None = None
         self._handlers: dict[int, asyncio.Task[None]] = {}
         self._direct_requests: set[asyncio.Task[Answer | Failure]] = set()
         """The running handlers of `handle_directly`, whether this side answers the requests or has made them."""
@@ -243,7 +243,7 @@ class Session:
     async def run(self) -> None:
         """Handle the other side's requests until the session ends; cancelling this ends it."""
         try:
-            async with asyncio.TaskGroup() as tasks:
+            async with TaskGroup() as tasks:
                 self._tasks = tasks
                 try:
                     self._start_handlers()

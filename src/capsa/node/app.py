@@ -5,7 +5,6 @@ The simulated world runs this very class; it replaces only disk, transports, clo
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable, Mapping
 from functools import partial
 from urllib.parse import urlsplit
@@ -38,7 +37,7 @@ from capsa.node.settings import NodeConfig
 from capsa.node.storage import Storage
 from capsa.node.store.network_state import NetworkStateWriter
 from capsa.node.targets.keeper import TargetKeeper
-from capsa.runtime import Clock, Entropy, Workers, wait_at_most
+from capsa.runtime import Clock, Entropy, TaskGroup, Workers, wait_at_most
 from capsa.stores.bucket.base import Bucket
 from capsa.stores.disk import Disk
 from capsa.stores.targets.contents import Places
@@ -160,7 +159,7 @@ class Node:
         self._maintenance, self._control = maintenance, control
         commands = self._commands = CommandServer(shortcuts.handle, COMMAND_MESSAGES, on_close=control.closed)
 
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             group.create_task(context.storage.guests.run())
             group.create_task(disk_watch.run())
             group.create_task(peers.serve(handlers.handle, replication.on_connected))

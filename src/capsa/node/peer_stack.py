@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections import ChainMap
 from collections.abc import Callable, Mapping
 from typing import cast
@@ -45,6 +44,7 @@ from capsa.node.peers.reachability import Reachability
 from capsa.node.peers.relays import Relays
 from capsa.node.peers.reputation import Reputations
 from capsa.node.peers.routes import Routes
+from capsa.runtime import TaskGroup
 
 
 class PeerStack:
@@ -131,7 +131,7 @@ class PeerStack:
         """Run all peer sessions until cancelled. `on_open` is told of returning peers; `answer` handles requests."""
         self._answer, self._on_open = answer, on_open
         try:
-            async with asyncio.TaskGroup() as group:
+            async with TaskGroup() as group:
                 group.create_task(self.relays.run())
                 await self.pool.run()
         finally:
@@ -140,7 +140,7 @@ class PeerStack:
     async def run(self) -> None:
         """Become a member if this node is none, and stay in touch with the others, until cancelled."""
         await self.pool.listen(self.relays.address)
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             group.create_task(self.gossiper.run())
             group.create_task(self.quorum.run())
             group.create_task(self.disks.run())

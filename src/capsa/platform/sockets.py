@@ -13,6 +13,8 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from typing import Any, Final, TypeAlias
 
+from capsa.runtime import start_task
+
 _ACCEPTS_AT_ONCE: Final = 1
 """The backlog that is passed to asyncio, which uses it as the number of accepts per iteration of the event loop.
 
@@ -111,7 +113,7 @@ class AcceptLoop:
         self.sockets = tuple(sockets)
         self._factory, self._tls = factory, tls
         self._loop = asyncio.get_running_loop()
-        self._tasks = {self._loop.create_task(self._accept(listening)) for listening in sockets}
+        self._tasks = {start_task(self._accept(listening)) for listening in sockets}
 
     async def _accept(self, listening: socket.socket) -> None:
         listening.setblocking(False)
@@ -126,7 +128,7 @@ class AcceptLoop:
                 self._loop.call_exception_handler({"message": "A connection cannot be accepted", "exception": error})
                 await asyncio.sleep(_RETRY_SECONDS)
             else:
-                task = self._loop.create_task(self._set_up(connection))
+                task = start_task(self._set_up(connection))
                 self._tasks.add(task)
                 task.add_done_callback(self._tasks.discard)
                 await asyncio.sleep(0)

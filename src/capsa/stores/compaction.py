@@ -33,7 +33,7 @@ from capsa.core.store.segments import (
     record_size,
 )
 from capsa.errors import NoSpaceError
-from capsa.runtime import Lane, Workers, wait_uncancelled
+from capsa.runtime import Lane, Workers, start_task, wait_uncancelled
 from capsa.stores.index import SegmentState
 from capsa.stores.reader import SegmentReader, is_plausible_place, read_records
 from capsa.stores.relocation import (
@@ -192,7 +192,7 @@ class Compaction:
         else:
             # A long read blocks the checkpoint. The next step continues here.
             return 0
-        removing = asyncio.ensure_future(self._workers.run(Lane.DISK, self._mover.remove, state.number))
+        removing = start_task(self._workers.run(Lane.DISK, self._mover.remove, state.number))
         try:
             await wait_uncancelled(removing)
         finally:

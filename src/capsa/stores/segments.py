@@ -22,7 +22,7 @@ from capsa.core.ids import BlockId, Buffer, ClaimId, NetworkId, OwnerId
 from capsa.core.store.compaction import TIGHT_SHARE
 from capsa.core.store.segments import RecordKind
 from capsa.errors import CapsaError, DiskError, NoSpaceError
-from capsa.runtime import Clock, Entropy, Lane, Workers, shielded, wait_uncancelled
+from capsa.runtime import Clock, Entropy, Lane, Workers, shielded, start_task, wait_uncancelled
 from capsa.stores.base import COLLECTED_MAX, Scrubbed, StoreStats
 from capsa.stores.commit import (
     AbandonBlocks,
@@ -249,7 +249,7 @@ class SegmentStore:
             raise closed_error()
         batch = _take_batch(self._queue)
         requests = [waiting.request for waiting in batch]
-        job = asyncio.ensure_future(self._workers.run(Lane.DISK, self._committer.commit, requests))
+        job = start_task(self._workers.run(Lane.DISK, self._committer.commit, requests))
         try:
             await wait_uncancelled(job)
         finally:

@@ -43,6 +43,7 @@ from capsa.net.rpc import (
     Reply,
 )
 from capsa.net.session import Handler, Session
+from capsa.runtime import TaskGroup
 from capsa.testing.transports import pattern
 
 Joiner = Callable[[Handler, Handler], AbstractAsyncContextManager[tuple[Session, Session]]]
@@ -98,7 +99,7 @@ async def check_many_calls_at_once_stay_within_the_bounds(join: Joiner) -> None:
         count -= 1
         return await echo(session, message, payload)
 
-    async with join(echo, handler) as (near, _), asyncio.TaskGroup() as tasks:
+    async with join(echo, handler) as (near, _), TaskGroup() as tasks:
         pings = [tasks.create_task(near.call(Ping(n), timeout=_TIMEOUT)) for n in range(3 * REQUESTS_MAX)]
         block = pattern(_MIB)
         puts = [tasks.create_task(near.call(_PUT, (block,), timeout=_TIMEOUT)) for _ in range(40)]
@@ -110,7 +111,7 @@ async def check_many_calls_at_once_stay_within_the_bounds(join: Joiner) -> None:
 
 
 async def check_bulk_goes_both_ways_at_once(join: Joiner) -> None:
-    async with join(echo, echo) as (near, far), asyncio.TaskGroup() as tasks:
+    async with join(echo, echo) as (near, far), TaskGroup() as tasks:
         calls = [
             tasks.create_task(session.call(_PUT, (pattern(_MIB + n),), timeout=_TIMEOUT))
             for n in range(20)
@@ -127,7 +128,7 @@ async def check_a_small_call_overtakes_bulk(join: Joiner) -> None:
         order.append(type(message).__name__)
         return await echo(session, message, payload)
 
-    async with join(echo, handler) as (near, _), asyncio.TaskGroup() as tasks:
+    async with join(echo, handler) as (near, _), TaskGroup() as tasks:
         for _ in range(3):
             tasks.create_task(near.call(_PUT, (pattern(4 * _MIB),), timeout=_TIMEOUT))
         await asyncio.sleep(0)
@@ -147,7 +148,7 @@ async def check_large_answers_leave_room_for_small_ones(join: Joiner) -> None:
             return Got(), (bytes(_MIB),)
         return await echo(session, message, payload)
 
-    async with join(echo, handler) as (near, _), asyncio.TaskGroup() as tasks:
+    async with join(echo, handler) as (near, _), TaskGroup() as tasks:
         gets = [
             tasks.create_task(near.call(Get(bytes(32)), timeout=_TIMEOUT, answer_size=_MIB))
             for _ in range(3 * ANSWER_BYTES_MAX // _MIB)
@@ -235,7 +236,7 @@ async def check_a_call_may_be_cancelled_at_any_moment(join: Joiner) -> None:
     async with join(echo, echo) as (near, _):
         for turns in range(30):
             buffer = bytearray(pattern(_MIB))
-            async with asyncio.TaskGroup() as tasks:
+            async with TaskGroup() as tasks:
                 call = tasks.create_task(near.call(_PUT, (buffer,), timeout=_TIMEOUT))
                 for _ in range(turns):
                     await asyncio.sleep(0)
@@ -244,7 +245,7 @@ async def check_a_call_may_be_cancelled_at_any_moment(join: Joiner) -> None:
             buffer[:] = bytes(_MIB)
             reply = await near.call(_PUT, (pattern(1000),), timeout=_TIMEOUT)
             assert reply.payload == pattern(1000)
-        async with asyncio.TaskGroup() as tasks:
+        async with TaskGroup() as tasks:
             # These calls queue behind a slow one. Cancelling them must release their request slots.
             tasks.create_task(near.call(_PUT, (pattern(3 * _MIB),), timeout=_TIMEOUT))
             calls = [tasks.create_task(near.call(_PUT, (buffer,), timeout=_TIMEOUT)) for _ in range(13)]
@@ -265,7 +266,7 @@ async def check_the_end_fails_calls_on_both_sides(join: Joiner) -> None:
 
     for end in ("abort", "close", "far"):
         entered.clear()
-        async with join(echo, never) as (near, far), asyncio.TaskGroup() as tasks:
+        async with join(echo, never) as (near, far), TaskGroup() as tasks:
             call = tasks.create_task(_lost(near))
             await entered.wait()
             if end == "far":
@@ -286,7 +287,7 @@ async def check_a_retired_session_finishes_first(join: Joiner) -> None:
         await release.wait()
         return await echo(session, message, payload)
 
-    async with join(echo, handler) as (near, far), asyncio.TaskGroup() as tasks:
+    async with join(echo, handler) as (near, far), TaskGroup() as tasks:
         call = tasks.create_task(near.call(Ping(3), timeout=_TIMEOUT))
         await asyncio.sleep(0)
         near.retire()

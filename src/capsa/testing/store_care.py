@@ -5,11 +5,11 @@ The results depend on the store; these checks also hold for stores without a dis
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final, TypeAlias
 
 from capsa.errors import NotFoundError
+from capsa.runtime import TaskGroup
 from capsa.stores.base import PENDING_SECONDS, BlockStore, Scrubbed
 from capsa.testing.store_cast import (
     START,
@@ -85,7 +85,7 @@ async def check_compaction_beside_everything_else(rig: StoreRig) -> None:
                 for block, data in [*kept, *some]:
                     assert await store.get(block) == data
 
-        async with asyncio.TaskGroup() as tasks:
+        async with TaskGroup() as tasks:
             tasks.create_task(_compact_all(store))
             tasks.create_task(_compact_all(store))
             tasks.create_task(put_and_get())
@@ -207,7 +207,7 @@ async def check_much_is_abandoned_and_put_at_once(rig: StoreRig) -> None:
     blocks = make_blocks(*[20] * 5000)
     async with running(rig.make()) as store:
         await store.put(claim_id(1), blocks)
-        async with asyncio.TaskGroup() as tasks:
+        async with TaskGroup() as tasks:
             tasks.create_task(store.abandon([claim_id(1)]))
             tasks.create_task(store.abandon([claim_id(1)]))
             tasks.create_task(store.put(claim_id(2), blocks[::10]))

@@ -11,6 +11,7 @@ from typing import Final, Protocol, TypeAlias
 from capsa.core.claims import ClaimItem, ClaimPart, ReleaseNote, make_part, make_release
 from capsa.core.ids import BlockId, ClaimId, NetworkId, NodeId, block_id
 from capsa.core.keys import Ed25519Key
+from capsa.runtime import start_task
 from capsa.stores.base import BlockStore
 
 NETWORK: Final = NetworkId(bytes(range(32)))
@@ -52,7 +53,7 @@ Block: TypeAlias = tuple[BlockId, bytes]
 async def running(store: BlockStore) -> AsyncIterator[BlockStore]:
     """Open a store, serve it while the block runs, and close it."""
     await store.open()
-    task = asyncio.ensure_future(store.run())
+    task = start_task(store.run())
     try:
         yield store
     finally:

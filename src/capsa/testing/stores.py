@@ -19,6 +19,7 @@ from typing import Any, Final, TypeAlias
 
 from capsa.core.ids import OwnerId
 from capsa.errors import NotFoundError, RefusedError
+from capsa.runtime import TaskGroup, start_task
 from capsa.stores.base import PENDING_SECONDS, StoreStats
 from capsa.testing.store_cast import (
     ALICE,
@@ -46,7 +47,7 @@ async def _raises(error: type[Exception], awaitable: Awaitable[object]) -> None:
 
 async def _cancel_after(turns: int, call: Coroutine[Any, Any, None]) -> None:
     """Start a call, and cancel it after the given number of event loop iterations."""
-    task = asyncio.ensure_future(call)
+    task = start_task(call)
     for _ in range(turns):
         await asyncio.sleep(0)
     task.cancel()
@@ -312,7 +313,7 @@ async def check_a_discard_beside_a_put_forgets_nothing_that_was_acknowledged(rig
 async def check_concurrent_calls(rig: StoreRig) -> None:
     blocks = make_blocks(*range(1, 200))
     part = claim_part(claim_id(1), blocks)
-    async with running(rig.make()) as store, asyncio.TaskGroup() as tasks:
+    async with running(rig.make()) as store, TaskGroup() as tasks:
         for start in range(0, 190, 3):
             tasks.create_task(store.put(claim_id(1), blocks[start : start + 12]))
         tasks.create_task(store.claim(part))

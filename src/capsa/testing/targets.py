@@ -20,7 +20,7 @@ from typing import Final, TypeAlias
 from blake3 import blake3
 
 from capsa.core.targets.layout import DESCRIPTOR, FOLDER, README_NAME
-from capsa.runtime import concurrently
+from capsa.runtime import TaskGroup, concurrently
 from capsa.stores.bucket.base import Bucket, ObjectInfo
 from capsa.stores.targets.directory import AbsentError
 
@@ -157,7 +157,7 @@ async def check_cancelled_requests_harm_no_others(open_bucket: OpenBucket) -> No
     bucket, large = await _create(open_bucket), _content(_LARGE_SIZE)
     await bucket.put("files/large", [large])
     for turns in (1, 3, 10, 100):
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             reading = group.create_task(_read(bucket, "files/large"))
             writing = group.create_task(bucket.put(f"files/cancelled-{turns}", [large]))
             for _ in range(turns):

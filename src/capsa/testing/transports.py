@@ -12,6 +12,7 @@ from typing import Final
 
 from capsa.errors import RefusedError, UnreachableError, UsageError
 from capsa.net.base import Connection, Listener, Receiver, Transport
+from capsa.runtime import TaskGroup
 
 TransportCheck = Callable[[Transport, str], Awaitable[None]]
 
@@ -165,7 +166,7 @@ async def check_bytes_arrive_in_order(transport: Transport, address: str) -> Non
 async def check_both_directions_at_once(transport: Transport, address: str) -> None:
     async with paired(transport, address) as (here, there):
         data = pattern(3_000_000)
-        async with asyncio.TaskGroup() as tasks:
+        async with TaskGroup() as tasks:
             tasks.create_task(here.write(data))
             tasks.create_task(there.write(data[::-1]))
         await there.reach(len(data))
@@ -351,7 +352,7 @@ async def check_malformed_addresses(transport: Transport, address: str) -> None:
 async def check_many_connections(transport: Transport, address: str) -> None:
     async with opened(transport, address, 1024) as server:
         ends = [Recorder() for _ in range(50)]
-        async with asyncio.TaskGroup() as tasks:
+        async with TaskGroup() as tasks:
             for end in ends:
                 tasks.create_task(transport.dial(server.listener.address, end))
         for number, end in enumerate(ends):
@@ -367,7 +368,7 @@ async def check_a_cancelled_dial_leaves_nothing(transport: Transport, address: s
     async with opened(transport, address) as server:
         for turns in range(4):
             here = Recorder()
-            async with asyncio.TaskGroup() as tasks:
+            async with TaskGroup() as tasks:
                 dial = tasks.create_task(transport.dial(server.listener.address, here))
                 for _ in range(turns):
                     await asyncio.sleep(0)

@@ -22,6 +22,7 @@ from capsa.api.home.settings import HomeSettings, read_settings, write_settings
 from capsa.errors import HomeError, HomeInUseError, RefusedError, UsageError, from_os_error
 from capsa.net.transports.urls import expand_wildcards
 from capsa.platform.locks import folder_locked
+from capsa.runtime import start_task
 from capsa.stores.ownership import make_folder
 
 _DEFAULT_SETTINGS: Final = HomeSettings(
@@ -69,7 +70,7 @@ class Cluster:
 
     async def nodes(self) -> list[ClusterNode]:
         """Return the state of every node."""
-        return await asyncio.gather(*(inspect_node(self.folder / name) for name in self.select()))
+        return await asyncio.gather(*(start_task(inspect_node(self.folder / name)) for name in self.select()))
 
     async def create(self, nodes: int | None = None) -> bool:
         """Create a cluster of one owner unless there is one, and return whether it is new. No node is started.
@@ -157,7 +158,7 @@ class Cluster:
             return await self._stop(names)
 
     async def _stop(self, names: Sequence[str]) -> list[str]:
-        results = await asyncio.gather(*map(self._stop_one, names), return_exceptions=True)
+        results = await asyncio.gather(*(start_task(self._stop_one(name)) for name in names), return_exceptions=True)
         for result in results:
             if isinstance(result, BaseException):
                 raise result

@@ -38,6 +38,7 @@ from capsa.core.files.pages import Root
 from capsa.core.files.restore_paths import Selection
 from capsa.errors import NotFoundError, RefusedError
 from capsa.platform.status import stub_of
+from capsa.runtime import start_task
 
 if TYPE_CHECKING:
     from capsa.client.gets.prefetch import Prefetcher
@@ -199,7 +200,7 @@ async def get_folder(
     if prefetcher:
         await prefetcher.begin_round(versions())
     # A task group cannot be used, because the caller may fetch each item of this generator in a different task.
-    restoring = asyncio.create_task(restorer.restore(versions))
+    restoring = start_task(restorer.restore(versions))
     restoring.add_done_callback(lambda _: done.put_nowait(None))
     as_given, absolute = _prefixes_of(target)
     found = not is_first or compared is not None

@@ -13,6 +13,7 @@ from capsa.api.home.read_ahead import ReadAheadBudget
 from capsa.client.gets.reader import FileReader, check_is_file
 from capsa.core.files.pages import PackedRoot, Root
 from capsa.core.ids import Buffer
+from capsa.runtime import start_task
 
 _FIRST_SIZE: Final = 1024 * 1024
 """The bytes to fetch after a seek. The read-ahead window then doubles with each fetch, up to `_WINDOW_MAX`."""
@@ -142,7 +143,7 @@ class AsyncStoredFile:
         start = self._start + len(self._buffer) + sum(taken for _, taken in self._ahead)
         while start < self._end and len(self._ahead) < (self._window // size if self._budget.is_ample else 1):
             taken = self._budget.take(size)
-            self._ahead.append((asyncio.create_task(self._fetch(start, taken)), taken))
+            self._ahead.append((start_task(self._fetch(start, taken)), taken))
             start += taken
 
     async def _fetch(self, start: int, size: int) -> Buffer:

@@ -13,7 +13,7 @@ from capsa.api.runtime import ThreadWorkers
 from capsa.client.encode.shared_writes import WHOLE_SIZE_MAX
 from capsa.core.ids import Buffer
 from capsa.errors import ChangedError
-from capsa.runtime import wait_at_most
+from capsa.runtime import start_task, wait_at_most
 
 AHEAD_MAX: Final = WHOLE_SIZE_MAX
 """The maximum number of buffered bytes before the sender has to wait for the reader."""
@@ -26,7 +26,7 @@ async def bridge_stream(pieces: AsyncIterable[bytes]) -> AsyncIterator[tuple[Str
     Separate threads keep a slow sender from blocking other work. Errors from `pieces` are raised by the reader.
     """
     stream, workers = StreamBridge(), ThreadWorkers()
-    feeding = asyncio.create_task(_feed(stream, pieces))
+    feeding = start_task(_feed(stream, pieces))
     try:
         yield stream, workers
     finally:

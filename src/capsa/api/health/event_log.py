@@ -14,6 +14,7 @@ from capsa.core.ids import format_id
 from capsa.core.text.quantities import show_seconds, show_size
 from capsa.errors import CapsaError
 from capsa.node.app import Ready
+from capsa.runtime import start_task
 
 LOOK_SECONDS: Final = 60.0
 """The interval between checks for events. The first check waits too, so that online peers can answer."""
@@ -31,7 +32,7 @@ async def log_lifecycle(look: _Observe, show: _Show | None = None) -> AsyncItera
     notifications, and must not raise.
     """
     life = LifecycleLog()
-    logging_events = asyncio.create_task(_log_events(look, show))
+    logging_events = start_task(_log_events(look, show))
     try:
         yield life
     except asyncio.CancelledError as cancelled:

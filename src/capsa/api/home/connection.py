@@ -36,7 +36,7 @@ from capsa.core.keys import OwnerKeys
 from capsa.errors import HomeInUseError, UnknownKindError
 from capsa.net.session import Session
 from capsa.platform.space import disk_space
-from capsa.runtime import flat_task_group
+from capsa.runtime import TaskGroup, flat_task_group
 
 if TYPE_CHECKING:
     from capsa.client.gets.reader import FileReader
@@ -254,7 +254,7 @@ async def _serve_until(
                 from capsa.api.home.node_factory import make_temporary_node
 
                 node = make_temporary_node(home, workers, read_only=read_only)
-                async with asyncio.TaskGroup() as group:
+                async with TaskGroup() as group:
                     running = group.create_task(node.run())
                     await done.wait()
                     await node.maintain()

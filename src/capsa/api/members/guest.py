@@ -18,6 +18,7 @@ from capsa.net.session import Session
 from capsa.net.tls import TlsFiles
 from capsa.net.transports.table import make_transports
 from capsa.node.members.identity import GuestIdentity
+from capsa.runtime import TaskGroup
 from capsa.suppression import log_suppressed
 
 _TRIED_MAX: Final = 48
@@ -44,7 +45,7 @@ async def ask_as_guest(
         session = await pool.dial(address)
         return (await session.call(request, timeout=seconds)).body
 
-    async with asyncio.TaskGroup() as tasks:
+    async with TaskGroup() as tasks:
         running = tasks.create_task(pool.run())
         try:
             async with asyncio.timeout(seconds):

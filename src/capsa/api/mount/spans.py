@@ -10,6 +10,7 @@ from capsa.client.gets.reader import FileReader
 from capsa.core.files.pages import CHUNK_SIZE, Root
 from capsa.core.ids import Buffer
 from capsa.errors import CapsaError
+from capsa.runtime import TaskGroup
 
 SPAN_SIZE: Final = CHUNK_SIZE
 """The size in bytes of a span, the unit in which files are fetched and cached. It is usually one block."""
@@ -46,7 +47,7 @@ class OpenFile:
 class SpanCache:
     """An LRU cache of decrypted file content in fixed-size spans, with read-ahead. Fetches run in `tasks`."""
 
-    def __init__(self, reader: FileReader, tasks: asyncio.TaskGroup) -> None:
+    def __init__(self, reader: FileReader, tasks: TaskGroup) -> None:
         self._reader = reader
         self._tasks = tasks
         self._spans: OrderedDict[_Name, bytes] = OrderedDict()

@@ -35,7 +35,7 @@ from capsa.core.files.names import SEPARATOR, last_part
 from capsa.core.files.pages import INLINE_SIZE_MAX, Kind, Root
 from capsa.core.snapshots.folder_names import LATEST
 from capsa.errors import CapsaError, IncompleteError
-from capsa.runtime import flat_task_group
+from capsa.runtime import TaskGroup, flat_task_group
 from capsa.suppression import suppress_and_log
 
 NOW: Final = "now"
@@ -89,7 +89,7 @@ class Volume:
     Call its coroutines inside `watchdog.watching()`. They raise `CapsaError` if data cannot be read.
     """
 
-    def __init__(self, connection: CommandContext, contents: CurrentContents, tasks: asyncio.TaskGroup) -> None:
+    def __init__(self, connection: CommandContext, contents: CurrentContents, tasks: TaskGroup) -> None:
         self._connection = connection
         self._time = asyncio.get_running_loop().time
         self._reader = connection.reader(listed=True, workers=connection.file_workers)

@@ -12,6 +12,7 @@ from typing import Final
 from capsa.api.home.connection import CommandContext
 from capsa.core.keys import OwnerKeys
 from capsa.errors import CapsaError
+from capsa.runtime import start_task
 
 _PAUSE_SECONDS: Final = 5.0
 """The minimum interval between updates of published folders while the catalog keeps changing."""
@@ -44,7 +45,7 @@ async def renewing(connection: CommandContext) -> AsyncIterator[None]:
             await catch_up()
 
     connection.link.on_recorded = recorded
-    running = asyncio.create_task(renew_often())
+    running = start_task(renew_often())
     try:
         yield
         try:

@@ -19,6 +19,7 @@ from capsa.api.processes import end_process, start_python
 from capsa.core.backup.settings import BackupSettings
 from capsa.core.schedule import BackupTimers
 from capsa.errors import CapsaError
+from capsa.runtime import TaskGroup
 
 _SILENCE_S: Final = 300.0
 """The seconds without a report after which the watcher counts as hung.
@@ -127,7 +128,7 @@ async def follow(
                     slower[one.place] = one.slower
                     slow(jobs[one.place].folder, one.slower)
 
-    async with asyncio.TaskGroup() as group:
+    async with TaskGroup() as group:
         group.create_task(notice())
         while True:
             began, pace = loop.time(), pace.begun()

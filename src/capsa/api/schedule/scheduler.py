@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 import logging
 from asyncio.subprocess import Process
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
 from contextlib import ExitStack, aclosing, asynccontextmanager, suppress
 from functools import partial
 from pathlib import Path
-from typing import Final, TypeAlias
+from typing import Any, Final, TypeAlias
 
 import msgspec
 from msgspec.structs import replace
@@ -28,7 +28,7 @@ from capsa.core.schedule import QUIET_S, RESCAN_S, BackupTimers, RunOrder, descr
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import CapsaError
 from capsa.platform.processes import refresh_time_zone
-from capsa.runtime import Clock, Lane, Workers, wait_uncancelled
+from capsa.runtime import Clock, Lane, TaskGroup, Workers, start_task, wait_uncancelled
 from capsa.suppression import log_suppressed
 
 LOOK_S: Final = 30.0
@@ -53,7 +53,7 @@ _FAILED: Final = "the backup failed; the node's log says why"
 _STALLED: Final = "the backup made no progress; check the folder's disk"
 _log = logging.getLogger(__name__)
 
-BackupRunner: TypeAlias = Callable[[BackupSettings, FolderHistory, float], Awaitable[Run]]
+BackupRunner: TypeAlias = Callable[[BackupSettings, FolderHistory, float], Coroutine[Any, Any, Run]]
 """A function that backs up one folder.
 
 Its last argument is the seconds for which a file must be unchanged to be read.
@@ -104,7 +104,7 @@ class Scheduler:
         """Run the schedule until cancelled. A failed backup stops neither the node nor later backups."""
         first_look = asyncio.get_running_loop().time() + RESCAN_S
         self._paces = {stored_path: BackupTimers(look_at=first_look) for stored_path in self._jobs}
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             if watched := [job for job in self._jobs.values() if job.watch]:
                 group.create_task(self._notice(watched))
             for job in self._jobs.values():
@@ -216,7 +216,7 @@ class Scheduler:
         # `before` has stopped.
         if was_requested or job.after:
             return await self._keep(job, history, 0.0 if was_requested else QUIET_S)
-        running = asyncio.ensure_future(self._keep(job, history, QUIET_S))
+        running = start_task(self._keep(job, history, QUIET_S))
         try:
             while not running.done() and not self._is_paused():
                 await asyncio.wait([running], timeout=_PAUSE_LOOK_S)

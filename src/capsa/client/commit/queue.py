@@ -16,7 +16,7 @@ from capsa.client.commit.budgets import CARRIED_FILE_SIZE_MAX, CarryLimit
 from capsa.core.files.names import folders_of
 from capsa.core.messages import LIST_MAX
 from capsa.errors import CapsaError, LostConnectionError
-from capsa.runtime import loop_time, shielded
+from capsa.runtime import loop_time, shielded, start_task
 
 if TYPE_CHECKING:
     from capsa.client.commit.changes import Change, Changed, NewVersion
@@ -107,7 +107,7 @@ class CommitQueue:
 
     def _start(self) -> None:
         if self._running is None:
-            self._running = asyncio.create_task(self._run())
+            self._running = start_task(self._run())
 
     def _drop(self, catalog: Catalog, arrival: NewVersion, waiting: _Waiting | None, *, is_resumable: bool) -> None:
         """Drop a cancelled version unless its commit has begun. `waiting` is None if it was still being sent ahead."""

@@ -18,6 +18,7 @@ from capsa.core.files.packer import Pack, PackedTree, Packer, Piece
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
 from capsa.errors import DiskError
+from capsa.runtime import TaskGroup
 
 _HANDED_AT_ONCE: Final = 2
 """The maximum number of packs in transit to the local node, which has some more in transit to the holders."""
@@ -32,7 +33,7 @@ class Outbox:
         self,
         link: ControlClient,
         index: PieceIndex,
-        tasks: asyncio.TaskGroup,
+        tasks: TaskGroup,
         *,
         spread: bool,
         route: Route = Route.HOME,

@@ -45,7 +45,7 @@ from capsa.core.files.pages import Kind, PackedRoot, Shape
 from capsa.core.files.tree import Metadata, inline_root, seal_page
 from capsa.core.keys import ENTROPY_SIZE
 from capsa.errors import CapsaError
-from capsa.runtime import Entropy, Lane, Workers, flat_task_group
+from capsa.runtime import Entropy, Lane, TaskGroup, Workers, flat_task_group
 
 _INLINE_SIZE_MAX: Final = 4096
 """The largest content, in bytes, that is stored inside a packed file's root page.
@@ -169,7 +169,7 @@ class _Batch:
         """The open files that this batch has to close. A file that a separate task streams is not included."""
         self._streams = asyncio.Semaphore(STREAMS_AT_ONCE)
 
-    async def pack(self, tasks: Sequence[Task], group: asyncio.TaskGroup) -> None:
+    async def pack(self, tasks: Sequence[Task], group: TaskGroup) -> None:
         """Pack all files, in order, and begin to send the last packs."""
         whole_max = max(self._shape.inline_max, medium_size_max(self._shape))
         for batch in in_batches([task.size for task in tasks], whole_max, _READ_TOGETHER):
@@ -340,7 +340,7 @@ class _Batch:
 
     # --- files of a few chunks
 
-    async def _pack_medium(self, files: Sequence[_MediumFile], group: asyncio.TaskGroup) -> None:
+    async def _pack_medium(self, files: Sequence[_MediumFile], group: TaskGroup) -> None:
         by_packer = defaultdict[Packer, list[_MediumFile]](list)
         for file, has_twin in zip(
             files, await self._index_similar_files([(one.task, one.opened) for one in files]), strict=True
@@ -364,7 +364,7 @@ class _Batch:
 
     # --- large files, and streams
 
-    async def _pack_opened(self, task: Task, opened: OpenedSource, group: asyncio.TaskGroup) -> None:
+    async def _pack_opened(self, task: Task, opened: OpenedSource, group: TaskGroup) -> None:
         source, options = opened.source, opened.seal_options
         try:
             head = await self._reading(_read, source, self._shape.chunk_size)
@@ -412,7 +412,7 @@ class _Batch:
         await self._index.learn_chunks(caps or ())
         return caps is None
 
-    async def _cut(self, task: Task, opened: OpenedSource, metadata: Metadata, group: asyncio.TaskGroup) -> None:
+    async def _cut(self, task: Task, opened: OpenedSource, metadata: Metadata, group: TaskGroup) -> None:
         """Chunk and pack a large file. Each portion is packed while the next portion is read and chunked."""
         source, packer, claim = opened.source, self._packer(task), self._claim(task)
         reading, tree = (

@@ -6,7 +6,6 @@ privacy.
 
 from __future__ import annotations
 
-import asyncio
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Final
@@ -23,7 +22,7 @@ from capsa.core.files.tree import SealedPage, seal_page
 from capsa.core.ids import BlockId
 from capsa.core.messages import LIST_MAX
 from capsa.errors import CapsaError, FormatError, IntegrityError
-from capsa.runtime import Entropy, Lane, Workers
+from capsa.runtime import Entropy, Lane, TaskGroup, Workers
 from capsa.suppression import suppress_and_log
 
 ROOTS_SIZE: Final = 16 * 1024 * 1024
@@ -81,7 +80,7 @@ class RootReader:
                 roots[version.claim] = await self.fetch(version, skips_gone=skips_gone)
 
         for some in batched([one for one in versions if one.claim not in roots], _SEARCHED_AT_ONCE):
-            async with asyncio.TaskGroup() as group:
+            async with TaskGroup() as group:
                 for version in some:
                     group.create_task(add(version))
             # If a whole batch fails, this computer is probably offline, and must not wait for every further page.

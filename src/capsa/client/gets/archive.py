@@ -7,10 +7,10 @@ import io
 import stat
 import zlib
 from collections import deque
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Sequence
 from contextlib import aclosing
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 from blake3 import blake3
 from msgspec import Struct, field
@@ -24,7 +24,7 @@ from capsa.core.files.pages import Kind, Root
 from capsa.core.files.zip_format import Member, ZipLayout, deflate_blocks
 from capsa.core.ids import BlockId
 from capsa.errors import CapsaError, LostConnectionError
-from capsa.runtime import Lane, Workers, concurrently
+from capsa.runtime import Lane, Workers, concurrently, start_task
 from capsa.suppression import suppress_and_log
 
 REPORT_NAME: Final = "NOT IN THIS ARCHIVE.txt"
@@ -87,7 +87,7 @@ class Archiver:
             async with aclosing(self._reads(versions)) as reads:
                 while True:
                     while len(ahead) < _AHEAD and (read := await anext(reads, None)):
-                        ahead.append(asyncio.ensure_future(read()))
+                        ahead.append(start_task(read()))
                     if not ahead:
                         break
                     for data in await self._workers.run(Lane.READ, self._lay_out, await ahead.popleft()):
@@ -114,7 +114,7 @@ class Archiver:
 
     async def _reads(
         self, versions: AsyncIterator[VersionEntry]
-    ) -> AsyncGenerator[Callable[[], Awaitable[Sequence[_Piece]]], None]:
+    ) -> AsyncGenerator[Callable[[], Coroutine[Any, Any, Sequence[_Piece]]], None]:
         small, size = list[VersionEntry](), 0
         async for version in (one async for together in group_by_pack(versions) for one in together):
             if small and (size + version.size > _PIECE_SIZE or len(small) == _FILES_TOGETHER):

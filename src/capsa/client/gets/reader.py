@@ -27,7 +27,7 @@ from capsa.core.files.pages import DEFAULT_SHAPE, BlockRef, Kind, PackedRoot, Pi
 from capsa.core.files.tree import TreeWalk, WantedPage
 from capsa.core.ids import BlockId, Buffer
 from capsa.errors import IntegrityError, RefusedError
-from capsa.runtime import Lane, Workers, flat_task_group, wait_uncancelled
+from capsa.runtime import Lane, TaskGroup, Workers, flat_task_group, start_task, wait_uncancelled
 
 _PACKS_AT_ONCE = WINDOW // 2
 _STRETCH_SIZE = 24 * 1024 * 1024
@@ -142,7 +142,7 @@ class FileReader:
                 await self.read(root, part, start=span[0], stop=span[1], progress=progress)
             await self._workers.run(Lane.SEAL, part.finish, mtime_ns=root.mtime_ns, mode=root.mode)
         finally:
-            await wait_uncancelled(asyncio.ensure_future(self._workers.run(Lane.SEAL, part.close)))
+            await wait_uncancelled(start_task(self._workers.run(Lane.SEAL, part.close)))
 
     async def fill(self, part: PartFile, root: Root, *, progress: Progress = ignore_progress) -> None:
         """Download a file into its partial file, resuming after the bytes that are already correct."""
@@ -185,7 +185,7 @@ class FileReader:
             check_digest(root, sink.digest)
 
     async def _copy_chunks(
-        self, root: Root, sink: Sink, start: int, stop: int, progress: Progress, group: asyncio.TaskGroup
+        self, root: Root, sink: Sink, start: int, stop: int, progress: Progress, group: TaskGroup
     ) -> None:
         window = deque[tuple[Sequence[tuple[BlockRef, slice]], asyncio.Task[list[memoryview]]]]()
         run: list[tuple[BlockRef, slice]] = []
@@ -219,7 +219,7 @@ class FileReader:
             await take_next()
 
     async def _copy_pieces(
-        self, root: Root, sink: Sink, start: int, stop: int, progress: Progress, group: asyncio.TaskGroup
+        self, root: Root, sink: Sink, start: int, stop: int, progress: Progress, group: TaskGroup
     ) -> None:
         """Fetch and write a byte range of a packed file, in segments of bounded size.
 
@@ -237,7 +237,7 @@ class FileReader:
         await self._copy_stretch(stretch, sink, progress, group)
 
     async def _copy_stretch(
-        self, stretch: Sequence[tuple[PieceRef, slice]], sink: Sink, progress: Progress, group: asyncio.TaskGroup
+        self, stretch: Sequence[tuple[PieceRef, slice]], sink: Sink, progress: Progress, group: TaskGroup
     ) -> None:
         by_pack: dict[BlockId, set[PieceRef]] = {}
         for entry, _ in stretch:
@@ -272,7 +272,7 @@ async def open_part(workers: Workers, lane: Lane, make: Callable[[], PartFile]) 
 
     If the caller is cancelled meanwhile, the file is closed again, which frees its lock.
     """
-    opening = asyncio.ensure_future(workers.run(lane, make))
+    opening = start_task(workers.run(lane, make))
     try:
         await wait_uncancelled(opening)
     except asyncio.CancelledError:
@@ -285,7 +285,7 @@ async def open_part(workers: Workers, lane: Lane, make: Callable[[], PartFile]) 
 class _Flusher:
     """Flushes a file to the disk while it is being downloaded, so that little is left to sync at the end."""
 
-    def __init__(self, part: PartFile, workers: Workers, tasks: asyncio.TaskGroup) -> None:
+    def __init__(self, part: PartFile, workers: Workers, tasks: TaskGroup) -> None:
         self._part = part
         self._workers = workers
         self._tasks = tasks

@@ -43,7 +43,16 @@ from capsa.errors import (
 )
 from capsa.net.rpc import RequestLimiter
 from capsa.platform.folders import HAS_TYPED_LINKS
-from capsa.runtime import Lane, Workers, concurrently, flat_task_group, in_parallel, loop_time, wait_uncancelled
+from capsa.runtime import (
+    Lane,
+    Workers,
+    concurrently,
+    flat_task_group,
+    in_parallel,
+    loop_time,
+    start_task,
+    wait_uncancelled,
+)
 
 BUDGET: Final = 32 * 1024 * 1024
 """The memory budget for all files being restored, in bytes. A large file counts for at most half of it."""
@@ -108,7 +117,7 @@ class Restorer:
                 # Folders are finished last, because creating a file changes its folder's modification time.
                 await self._finish_folders(passes.later(None))
         finally:
-            await wait_uncancelled(asyncio.ensure_future(self._workers.run(Lane.DISK, self._writer.close)))
+            await wait_uncancelled(start_task(self._workers.run(Lane.DISK, self._writer.close)))
 
     async def _restore_all(self, versions: AsyncIterator[VersionEntry]) -> None:
         async with flat_task_group() as group:
@@ -207,7 +216,7 @@ class Restorer:
             await concurrently(self._stream(one, on_written) for one in files if one.is_streamed)
             await run(Lane.DISK, writer.commit_all, files)
         finally:
-            await wait_uncancelled(asyncio.ensure_future(run(Lane.DISK, writer.close_all, files)))
+            await wait_uncancelled(start_task(run(Lane.DISK, writer.close_all, files)))
         self._report(files, loop_time() - began)
 
     async def _compare(self, file: PendingFile) -> None:

@@ -17,7 +17,7 @@ from capsa.core.encryption import padme
 from capsa.core.files.chunks import open_chunk, open_packed_chunk
 from capsa.core.files.pages import BlockRef, PieceRef, Root
 from capsa.platform.direct_io.buffers import allocate_aligned
-from capsa.runtime import Lane, Workers, wait_uncancelled
+from capsa.runtime import Lane, Workers, start_task, wait_uncancelled
 
 _OPENED_TOGETHER: Final = 6
 _WRITES_AT_ONCE: Final = 3
@@ -150,7 +150,7 @@ class DirectSink(Sink):
         while self._writes and self._writes[0].done():
             self._writes.popleft().result()
         plain = await self._workers.run(Lane.SEAL, self._decrypt, chunks, next(self._buffers))
-        self._writes.append(asyncio.ensure_future(self._workers.run(Lane.CIPHER, self._append, self._end, plain)))
+        self._writes.append(start_task(self._workers.run(Lane.CIPHER, self._append, self._end, plain)))
         self._end += len(plain)
 
     def _decrypt(self, chunks: Fetched, buffer: memoryview) -> memoryview:

@@ -39,7 +39,7 @@ from capsa.core.catalog.notes import describe
 from capsa.core.control.commands import Route
 from capsa.core.files.pages import MTIME_MAX_NS, MTIME_MIN_NS, Kind, Shape
 from capsa.errors import ChangedError, NoSpaceError
-from capsa.runtime import flat_task_group, loop_time
+from capsa.runtime import flat_task_group, loop_time, start_task
 
 _TRIES = 3
 _GROUPED_SIZE_MAX = 64 * 1024 * 1024
@@ -164,7 +164,7 @@ class PutPipeline:
         if not following or any(job.size is None or job.size > small or job.path in paths for job in following):
             return await self._commit(batch.due, sent), None
         outcomes, ahead = await asyncio.gather(
-            self._commit(batch.due, sent), self._begin(following), return_exceptions=True
+            start_task(self._commit(batch.due, sent)), start_task(self._begin(following)), return_exceptions=True
         )
         if isinstance(outcomes, BaseException):
             if isinstance(outcomes, NoSpaceError) and isinstance(ahead, _Batch):

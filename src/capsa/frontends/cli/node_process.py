@@ -32,6 +32,7 @@ from capsa.platform.processes import restart
 from capsa.platform.signals import extend_stop_timeout, on_stop, report_ready
 from capsa.platform.space import available_space
 from capsa.platform.terminal import discard_output
+from capsa.runtime import start_task
 
 END_SECONDS: Final = 4.0
 """The timeout for a clean shutdown, once no request is running.
@@ -180,9 +181,7 @@ async def run_node(
             deadline.begin(again=again)
 
     LoopErrorHandler().install()
-    running = asyncio.ensure_future(
-        run_home(root, settings, ready, waiting, beside=beside, asked=asked, until_exit=until_exit)
-    )
+    running = start_task(run_home(root, settings, ready, waiting, beside=beside, asked=asked, until_exit=until_exit))
 
     def end(request: str) -> None:
         nonlocal may_restart

@@ -38,6 +38,7 @@ from capsa.frontends.http.routes.login_links import set_session_cookie
 from capsa.frontends.http.routes.targets import TargetPlace, get_disks
 from capsa.frontends.http.serving import answer
 from capsa.platform.desktop import first_name
+from capsa.runtime import TaskGroup
 from capsa.suppression import suppress_and_log
 
 _COOKIE: Final = "capsa-first-steps"
@@ -240,7 +241,7 @@ async def serve_setup(root: Path, listener: socket.socket, code: str, end_second
     `code` is the one-time sign-in code for the browser. The socket keeps listening afterwards.
     """
     steps = FirstSteps(root)
-    async with asyncio.TaskGroup() as tasks:
+    async with TaskGroup() as tasks:
         app, own = _make_app(steps, root, code), listener.dup()
         answering = tasks.create_task(answer(app, own, None, end_seconds, steps.left.set))
         await steps.made.wait()

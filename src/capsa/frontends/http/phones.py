@@ -22,6 +22,7 @@ from capsa.core.text.times import moment
 from capsa.errors import RefusedError, UsageError
 from capsa.frontends.http.tls import make_context
 from capsa.platform.machine.own_addresses import own_hosts
+from capsa.runtime import TaskGroup
 
 _log = logging.getLogger(__name__)
 PORT: Final = 4749
@@ -61,9 +62,7 @@ def check_time(text: str) -> int:
 class Phones:
     """Manages the temporary listener for phones. The web UI opens it, and it closes on request or after a timeout."""
 
-    def __init__(
-        self, root: Path, tasks: asyncio.TaskGroup, answer: Callable[[PhoneEndpoint], Awaitable[None]]
-    ) -> None:
+    def __init__(self, root: Path, tasks: TaskGroup, answer: Callable[[PhoneEndpoint], Awaitable[None]]) -> None:
         """Create the manager. `answer` serves requests at an endpoint until cancelled, and is run in `tasks`."""
         self._root = root
         self._tasks = tasks

@@ -24,6 +24,7 @@ from capsa.core.files.windows_names import describe_renamed
 from capsa.core.text.quantities import count_of
 from capsa.core.text.unrestored import describe_unrestored
 from capsa.errors import BusyError, CapsaError, NotFoundError
+from capsa.runtime import TaskGroup
 
 _log = logging.getLogger(__name__)
 _JOBS_MAX: Final = 1000
@@ -117,7 +118,7 @@ class Restorations:
         When a job waits for an offline holder, the next job starts, so that all jobs can use that holder once it is
         online.
         """
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             while True:
                 path, work = await self._waiting.get()
                 self._tasks = {name: task for name, task in self._tasks.items() if not task.done()}

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import socket
 import ssl
 from collections.abc import Sequence
@@ -23,6 +22,7 @@ from capsa.frontends.http.server import END_SECONDS
 from capsa.frontends.http.serving import answer
 from capsa.frontends.http.target_jobs import TargetJobs
 from capsa.frontends.http.upload_sessions import Uploads
+from capsa.runtime import TaskGroup
 
 
 async def serve(
@@ -35,7 +35,7 @@ async def serve(
     async with (
         AsyncClient(root, passphrase=only_unlocked, on_incomplete=_leave_to_header) as client,
         GatewayClient(root) as gateway,
-        asyncio.TaskGroup() as tasks,
+        TaskGroup() as tasks,
     ):
         (await connection_of(client, keys=False)).link.shortcut = IN_PROCESS_NODE.get()
         uploads = Uploads(client, SystemEntropy())

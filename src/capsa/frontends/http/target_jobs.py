@@ -11,6 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.errors import BusyError, CapsaError
+from capsa.runtime import TaskGroup
 
 _log = logging.getLogger(__name__)
 _JOBS_MAX: Final = 100
@@ -36,7 +37,7 @@ class TargetJob(Struct, frozen=True):
 class TargetJobs:
     """Runs background jobs on backup targets, and remembers the last job of each target and the last import."""
 
-    def __init__(self, tasks: asyncio.TaskGroup) -> None:
+    def __init__(self, tasks: TaskGroup) -> None:
         self._tasks = tasks
         self._running: dict[str, asyncio.Task[None]] = {}
         self.jobs: dict[str, TargetJob] = {}

@@ -15,7 +15,7 @@ from capsa.api import AsyncClient, PutArguments
 from capsa.api.results import StoredFile
 from capsa.errors import BusyError, CapsaError, ChangedError, NotFoundError, UsageError
 from capsa.frontends.http.conditions import Conditions
-from capsa.runtime import Entropy, TaskOwner
+from capsa.runtime import Entropy, TaskGroup, TaskOwner
 
 UPLOADS_MAX: Final = 16
 """The maximum number of concurrent uploads. Each needs two threads and a memory buffer."""
@@ -142,7 +142,7 @@ class Upload:
             left -= len(piece)
             yield piece
 
-    def begin(self, tasks: asyncio.TaskGroup, client: AsyncClient) -> None:
+    def begin(self, tasks: TaskGroup, client: AsyncClient) -> None:
         """Start the task that stores the file, unless it has already been started or the upload has ended."""
         if self._putting is None and self.outcome is None:
             self._putting = tasks.create_task(self.put(client))

@@ -20,6 +20,7 @@ from capsa.api.mount.volume import NOW, Volume, may_change
 from capsa.core.files.pages import NAME_SIZE_MAX
 from capsa.errors import CapsaError, IncompleteError
 from capsa.frontends.mount.versions import Versions
+from capsa.runtime import TaskGroup
 
 T = TypeVar("T")
 
@@ -62,7 +63,7 @@ class Operations:
     def __init__(
         self,
         volume: Volume,
-        tasks: asyncio.TaskGroup,
+        tasks: TaskGroup,
         complain: Callable[[str, CapsaError], None],
         end: Callable[[], None],
     ) -> None:

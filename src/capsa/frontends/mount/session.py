@@ -14,7 +14,7 @@ from capsa.frontends.mount.operations import Operations
 from capsa.frontends.mount.versions import CACHED_SECONDS
 from capsa.platform.fuse import SYSTEM_OPTIONS, ignore_broken_pipes, refusal_hint
 from capsa.platform.space import disk_space
-from capsa.runtime import flat_task_group, wait_uncancelled
+from capsa.runtime import flat_task_group, start_task, wait_uncancelled
 
 _END_SECONDS: Final = 0.2
 _THREADS: Final = 10
@@ -29,7 +29,7 @@ async def serve(
     """
     async with flat_task_group() as tasks:
         operations = Operations(volume, tasks, complain, fuse.fuse_exit)
-        running = asyncio.ensure_future(asyncio.to_thread(_run, fuse, operations, folder))
+        running = start_task(asyncio.to_thread(_run, fuse, operations, folder))
         running.add_done_callback(lambda _: operations.ready.set())
         try:
             await operations.ready.wait()
@@ -38,7 +38,7 @@ async def serve(
             await asyncio.wait([running])
         finally:
             operations.close()
-            await wait_uncancelled(asyncio.ensure_future(_unmount(running, folder)))
+            await wait_uncancelled(start_task(_unmount(running, folder)))
     running.result()
 
 

@@ -33,6 +33,7 @@ from capsa.frontends.s3.messages import Request, Response
 from capsa.frontends.s3.metrics_route import with_metrics
 from capsa.frontends.s3.operations import Call, Table
 from capsa.frontends.s3.signatures import Signatures, claimed_key_id
+from capsa.runtime import start_task
 from capsa.suppression import suppress_and_log
 
 _log = logging.getLogger(__name__)
@@ -147,7 +148,7 @@ async def _send_pieces(pieces: AsyncGenerator[Buffer, None], receive: Receive, s
         while (await receive())["type"] != "http.disconnect":
             pass
 
-    watching = asyncio.create_task(left())
+    watching = start_task(left())
     try:
         async with aclosing(pieces):
             async for piece in pieces:

@@ -32,7 +32,7 @@ from capsa.net.transports.table import TransportTable, parse_url
 from capsa.net.transports.urls import expand_wildcards, has_wildcard
 from capsa.platform.entropy import SystemEntropy
 from capsa.platform.machine.own_addresses import own_hosts
-from capsa.runtime import Entropy, concurrently, wait_uncancelled
+from capsa.runtime import Entropy, concurrently, start_task, wait_uncancelled
 from capsa.suppression import log_suppressed, suppress_and_log
 
 SECRET_SIZE_MIN: Final = 16
@@ -125,7 +125,7 @@ class Peer:
         if self._running is not None:
             raise UsageError("A Peer can be started only once.", "Create a new one.")
         # A task group around the application's block would wrap the application's errors in an exception group.
-        self._running = asyncio.create_task(self._membership.run())
+        self._running = start_task(self._membership.run())
         self._running.add_done_callback(lambda _: self._inbox.close())
         try:
             listening = [(await self._membership.pool.listen(address)).address for address in self._listen]

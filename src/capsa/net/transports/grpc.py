@@ -23,6 +23,7 @@ from capsa.net.transports.proxies import proxy_for
 from capsa.net.transports.queued import QueuedConnection
 from capsa.net.transports.tcp import format_address, listen_at
 from capsa.net.transports.urls import Url, parse_web_address
+from capsa.runtime import TaskGroup, start_task
 
 SERVICE: Final = "capsa.v1.Node"
 METHOD: Final = "Connect"
@@ -200,7 +201,7 @@ class _GrpcConnection(QueuedConnection):
         self._alarm = self._loop.call_later(self._silence_seconds, self._send_keepalive)
         try:
             await self._begin()
-            async with asyncio.TaskGroup() as tasks:
+            async with TaskGroup() as tasks:
                 self._tasks = (tasks.create_task(self._send()), tasks.create_task(self._receive()))
                 if self._aborted:
                     self.abort()
@@ -283,7 +284,7 @@ class _Dialled(_GrpcConnection):
         super().__init__(receiver, remote, call, silence_seconds)
         self._channel = channel
         receiver.connected(self)
-        self._task = self._loop.create_task(self._run_and_release())
+        self._task = start_task(self._run_and_release())
 
     async def _run_and_release(self) -> None:
         try:
@@ -313,7 +314,7 @@ class _GrpcListener:
 
     async def close(self) -> None:
         if self._stopping is None:
-            self._stopping = asyncio.create_task(self._stop())
+            self._stopping = start_task(self._stop())
             await asyncio.sleep(0)
         # The library prints a traceback if the event loop ends in the same step as a call.
         if ending := [task for task, connection in self._calls.items() if connection.is_ending]:

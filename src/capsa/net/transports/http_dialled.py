@@ -13,6 +13,7 @@ from capsa.net.base import Connection, Receiver
 from capsa.net.transports.http1 import FIELD, GREETING, Head, HttpConnection, MessageStream
 from capsa.net.transports.proxies import explain_status
 from capsa.net.transports.urls import Url
+from capsa.runtime import start_task
 
 BODY_SIZE_MAX: Final = 512 * 1024
 """The maximum size of a request's body. By default, nginx accepts up to 1 MiB."""
@@ -236,7 +237,7 @@ class _Pipeline(ABC):
     def _reconnect(self) -> None:
         """Start a new TCP connection if requests are waiting, unless one is open or being opened."""
         if self._unanswered and self._stream is None and self._connecting is None and not self._end.over:
-            self._connecting = asyncio.get_running_loop().create_task(self._connect())
+            self._connecting = start_task(self._connect())
 
     async def _connect(self) -> None:
         try:

@@ -29,6 +29,7 @@ from capsa.net.tls import HANDSHAKE_SECONDS
 from capsa.net.transports.queued import QueuedConnection
 from capsa.net.transports.tcp import socket_error_reason
 from capsa.net.transports.urls import Url, parse_web_address
+from capsa.runtime import TaskGroup, start_task
 
 _READ_SIZE: Final = 256 * 1024
 _HANDSHAKES_MAX: Final = 64
@@ -185,10 +186,10 @@ class _IrohConnection(QueuedConnection):
     async def run(self) -> None:
         """Send and receive until either side closes the connection, and then notify the receiver."""
         try:
-            async with asyncio.TaskGroup() as guards:
+            async with TaskGroup() as guards:
                 guards.create_task(self._refuse(self._connection.accept_bi))
                 try:
-                    async with asyncio.TaskGroup() as tasks:
+                    async with TaskGroup() as tasks:
                         tasks.create_task(self._send())
                         tasks.create_task(self._receive(guards))
                 finally:
@@ -225,7 +226,7 @@ class _IrohConnection(QueuedConnection):
                 self._fault = ProtocolError("The other side opened a second stream.")
             self.abort()
 
-    async def _receive(self, guards: asyncio.TaskGroup) -> None:
+    async def _receive(self, guards: TaskGroup) -> None:
         import iroh
 
         try:
@@ -249,7 +250,7 @@ class _Dialled(_IrohConnection):
     def __init__(self, receiver: Receiver, remote: str, connection: Any, dialler: _Dialler) -> None:
         super().__init__(receiver, remote, connection)
         self._dialler = dialler
-        self._task = asyncio.create_task(self._run_and_release())
+        self._task = start_task(self._run_and_release())
 
     async def _run_and_release(self) -> None:
         try:
@@ -268,7 +269,7 @@ class _IrohListener:
         self._closed = False
         self._handshakes = 0
         self._connections: set[asyncio.Task[None]] = set()
-        self._task = asyncio.create_task(self._accept_all(endpoint))
+        self._task = start_task(self._accept_all(endpoint))
 
     async def close(self) -> None:
         self._closed = True
@@ -282,7 +283,7 @@ class _IrohListener:
 
     async def _accept_all(self, endpoint: Any) -> None:
         while (incoming := await endpoint.accept_next()) is not None:
-            task = asyncio.create_task(self._serve(incoming))
+            task = start_task(self._serve(incoming))
             self._connections.add(task)
 
     async def _serve(self, incoming: Any) -> None:

@@ -13,7 +13,7 @@ from capsa.errors import LostConnectionError, leading
 from capsa.node.blocks.sender import BlockSender
 from capsa.node.blocks.transfers import TransferTotals
 from capsa.node.context import NodeContext
-from capsa.runtime import TaskOwner, shielded
+from capsa.runtime import TaskGroup, TaskOwner, shielded
 from capsa.stores.base import BlockStore
 
 _BACKGROUND_UPLOADS_MAX: Final = 4
@@ -94,7 +94,7 @@ class IncomingBlocks(TaskOwner):
         new: BlockBatch,
     ) -> None:
         try:
-            async with asyncio.TaskGroup() as group:
+            async with TaskGroup() as group:
                 group.create_task(self._keep_here(here, claim, blocks, kept))
                 if copies:
                     group.create_task(self._sender.spread(claim, copies, new))

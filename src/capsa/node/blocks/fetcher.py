@@ -39,7 +39,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.members.node_lists import name_silent
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.copies import PendingQuery
-from capsa.runtime import flat_task_group
+from capsa.runtime import TaskGroup, flat_task_group
 from capsa.stores.base import BlockStore, take_up_to_size
 from capsa.suppression import suppress_and_log
 
@@ -166,7 +166,7 @@ class Fetcher(Component):
                     (skipped if isinstance(error, skipping) else failures).append(error)
                     are_some_offline |= isinstance(error, UnreachableError)
 
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             begun = set[BlockId]()
             for block, claim in blocks:
                 if block not in begun:
@@ -190,7 +190,7 @@ class Fetcher(Component):
             for block in left:
                 for node in self._placement.readers(block)[:1]:
                     asked[node].append(block)
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             gave = [group.create_task(self._get_several(node, some)) for node, some in asked.items()]
         return take_up_to_size(chain(here.items(), *(task.result() for task in gave)), PAYLOAD_SIZE_MAX)
 
@@ -203,7 +203,7 @@ class Fetcher(Component):
             lacking = await self._store.missing(list(sizes))
         except DiskError:
             return {}
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             gave = [
                 group.create_task(self._get_several(node, blocks, run_size=sum(sizes[block] for block in blocks)))
                 for node, blocks in self._placement.group_readers(lacking, self._storage.own_rule.usual).items()
@@ -260,7 +260,7 @@ class Fetcher(Component):
                 finders.pop(node, None)
 
         for some in batched(blocks, _GATHERED_AT_ONCE):
-            async with asyncio.TaskGroup() as group:
+            async with TaskGroup() as group:
                 for block in some:
                     group.create_task(get(block))
         return left
@@ -320,7 +320,7 @@ class Fetcher(Component):
         """
         left, at_once = deque(nodes), _AT_ONCE
         asked: dict[asyncio.Task[Buffer | None], NodeId] = {}
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             try:
                 while True:
                     if left and len(asked) < at_once:
@@ -470,7 +470,7 @@ class Fetcher(Component):
                 if isinstance(reply := await self._links.ask(node, Find(tuple(blocks))), Found):
                     finders[node] = {blocks[index] for index in reply.indexes if index < len(blocks)}
 
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             for node, blocks in asked.items():
                 group.create_task(ask(node, blocks))
         return finders

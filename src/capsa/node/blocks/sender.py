@@ -29,6 +29,7 @@ from capsa.node.blocks.placement import Placement
 from capsa.node.blocks.transfers import TransferTotals
 from capsa.node.context import Component, NodeContext
 from capsa.node.peer_stack import PeerStack
+from capsa.runtime import TaskGroup
 
 BACKOFF_TIMEOUTS: Final = 2
 """How long no new blocks are sent to a node that timed out, as a multiple of the transfer timeout."""
@@ -288,7 +289,7 @@ class BlockSender(Component):
         for route, batch in routes.items():
             for node in route:
                 batches[node] += batch
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             sent = [group.create_task(self._send_quietly(node, claim, batch)) for node, batch in batches.items()]
         return sum(task.result() for task in sent)
 
@@ -297,7 +298,7 @@ class BlockSender(Component):
 
         The keys of `routes` are the chains. Returns the bytes delivered, counting all copies.
         """
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             sent = [group.create_task(self._send_down_chain(claim, batch, route)) for route, batch in routes.items()]
         return sum(task.result() for task in sent)
 

@@ -30,6 +30,7 @@ from capsa.node.copies.survey import Findings
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.copies import HeldBlocks, PendingQuery
 from capsa.node.targets.keeper import TargetKeeper
+from capsa.runtime import TaskGroup
 from capsa.suppression import log_suppressed, suppress_and_log
 
 _SEEK_SECONDS: Final = 60.0
@@ -113,7 +114,7 @@ class Verifier(Component):
         If that takes long, the command counts the copies in between, and asks again as long as their number grows.
         """
         with suppress(TimeoutError):
-            async with asyncio.timeout(_REPAIR_SECONDS), asyncio.TaskGroup() as group:
+            async with asyncio.timeout(_REPAIR_SECONDS), TaskGroup() as group:
                 group.create_task(self._orphans.repair_urgently(self._config.owner))
                 for node in self._liveness.present():
                     if self._peers.features.can(node, REPAIR):
@@ -336,7 +337,7 @@ class Verifier(Component):
             if not block.held or (repair and self._is_missing_here(block)):
                 sought.setdefault(block.id, []).append(block)
         with suppress(TimeoutError):
-            async with asyncio.timeout(_SEEK_SECONDS), asyncio.TaskGroup() as group:
+            async with asyncio.timeout(_SEEK_SECONDS), TaskGroup() as group:
                 for equal in sought.values():
                     group.create_task(seek(equal))
 

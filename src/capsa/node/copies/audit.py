@@ -34,7 +34,7 @@ from capsa.node.copies.survey import SPARE, Survey
 from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 from capsa.node.state.copies import HeldBlocks, PartHolding, PendingQuery
-from capsa.runtime import Signal, wait_at_most
+from capsa.runtime import Signal, TaskGroup, wait_at_most
 from capsa.suppression import suppress_and_log
 
 _log = logging.getLogger(__name__)
@@ -107,7 +107,7 @@ class Auditor(Component):
         self._audit_ended = Signal()
         self._giving_up = WeakValueDictionary[bytes, asyncio.Lock]()
         """A lock for each claim part of which a holder is deleting blocks."""
-        self._group = asyncio.TaskGroup()
+        self._group = TaskGroup()
         self._ticks = peers.members.ticks
 
     def on_connected(self, node: NodeId) -> None:

@@ -32,7 +32,7 @@ from capsa.node.copies.survey import NONCE_SIZE
 from capsa.node.peers.disks import PassedOverError
 from capsa.node.peers.links import Links, supports
 from capsa.node.state.copies import HeldBlocks
-from capsa.runtime import loop_time
+from capsa.runtime import TaskGroup, loop_time
 
 _log = logging.getLogger(__name__)
 _WINDOW_SECONDS: Final = 300.0
@@ -194,7 +194,7 @@ class CopySender(Component):
 
         planned = plan(needs, takers, hand_off=True)
         with self._measuring_uplink(delivery):
-            async with asyncio.TaskGroup() as group:
+            async with TaskGroup() as group:
                 for node, indexes in planned.items():
                     group.create_task(deliver(node, sorted([index for first in indexes for index in alike[first]])))
         return planned

@@ -42,6 +42,7 @@ from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 from capsa.node.state.copies import PartRange
 from capsa.node.state.tables import EMPTIED, REFILLING
+from capsa.runtime import TaskGroup
 
 _log = logging.getLogger(__name__)
 _STEP_SECONDS: Final = 300.0
@@ -126,7 +127,7 @@ class Offloader(Component):
 
         Leftovers come from an interrupted process, or from a rebuilt index that found the blocks again.
         """
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             group.create_task(self._visits.run())
             await self._worker.run()
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-
 from capsa.core.ids import NodeId
 from capsa.net.session import Session
 from capsa.node.blocks.arrivals import IncomingBlocks
@@ -32,6 +30,7 @@ from capsa.node.copies.replicator import Replicator
 from capsa.node.copies.survey import Survey
 from capsa.node.copies.zones import ZoneWatch
 from capsa.node.peer_stack import PeerStack
+from capsa.runtime import TaskGroup
 
 
 class ReplicationStack:
@@ -113,7 +112,7 @@ class ReplicationStack:
 
     async def run(self) -> None:
         """Run all background jobs of replication until cancelled."""
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             group.create_task(self.arrivals.run())
             group.create_task(self.replicator.run())
             group.create_task(self.auditor.run())

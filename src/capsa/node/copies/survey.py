@@ -25,6 +25,7 @@ from capsa.node.blocks.placement import Placement, Preference
 from capsa.node.context import Component, NodeContext
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.copies import HeldBlocks
+from capsa.runtime import TaskGroup
 from capsa.suppression import log_suppressed
 
 NONCE_SIZE: Final = 16
@@ -218,7 +219,7 @@ class Survey(Component):
             ]
             for index, nodes in asked.items()
         }
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             for node, indexes in _by_node(new).items():
                 group.create_task(ask(node, indexes))
         return found

@@ -34,7 +34,7 @@ from capsa.node.peers.disks import PassedOverError, PeerDisks
 from capsa.node.peers.links import Links, supports
 from capsa.node.peers.prober import Prober
 from capsa.node.periodic import PeriodicWorker
-from capsa.runtime import concurrently, loop_time, wait_at_most
+from capsa.runtime import TaskGroup, concurrently, loop_time, wait_at_most
 from capsa.suppression import log_suppressed, suppress_and_log
 
 _log = logging.getLogger(__name__)
@@ -301,7 +301,7 @@ class Gossiper(Component):
 
     async def run(self) -> None:
         """Ping peers, exchange gossip, forward updates and dial the bootstrap addresses, until cancelled."""
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             group.create_task(self.prober.run(group, self._on_tick))
             group.create_task(self._exchange_with_new(group))
             group.create_task(self._exchange_with_random())
@@ -322,7 +322,7 @@ class Gossiper(Component):
         if self._members.admitted and self.settled() and self._has_synced_with_connected():
             self._caught_up.set()
 
-    async def _exchange_with_new(self, group: asyncio.TaskGroup) -> None:
+    async def _exchange_with_new(self, group: TaskGroup) -> None:
         while True:
             group.create_task(self._exchange(await self._opened.get()))
 
@@ -395,7 +395,7 @@ class Gossiper(Component):
                 _log.warning("node %s no longer belongs to a member: its session ends", node.hex()[:8])
                 session.abort(NotMemberError("This node no longer belongs to a member."))
 
-    async def _pass_on_news(self, group: asyncio.TaskGroup) -> None:
+    async def _pass_on_news(self, group: TaskGroup) -> None:
         while True:
             news, source = await self._news.get()
             for node in self._some_connected():
@@ -436,7 +436,7 @@ class Gossiper(Component):
                 self._disks.suspect(node)
             return False
 
-    async def _dial_bootstrap(self, group: asyncio.TaskGroup) -> None:
+    async def _dial_bootstrap(self, group: TaskGroup) -> None:
         """Dial the bootstrap addresses with exponential backoff, for as long as they are needed."""
         while True:
             needed = self._needed_addresses() if self._members.admitted else ()
@@ -467,7 +467,7 @@ class Gossiper(Component):
 
     async def dial_joiner(self, node: NodeId, addresses: Sequence[str]) -> bool:
         """Dial a node that may wait to be admitted, and cannot reach this one; return whether it is connected then."""
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             dials = {group.create_task(self._dial(address)) for address in addresses}
             while dials and node not in self._pool.sessions:
                 _, dials = await asyncio.wait(dials, return_when=asyncio.FIRST_COMPLETED)

@@ -39,7 +39,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.gossip.gossiper import FANOUT
 from capsa.node.members.membership import Members
 from capsa.node.peers.links import supports
-from capsa.runtime import concurrently, wait_at_most
+from capsa.runtime import TaskGroup, concurrently, wait_at_most
 
 _log = logging.getLogger(__name__)
 _KEY: Final = "publication "
@@ -88,7 +88,7 @@ class PublicationExchange(Component):
     async def run(self) -> None:
         """Gossip the lists of published folders until cancelled: on connecting, periodically, and on changes."""
         try:
-            async with asyncio.TaskGroup() as group:
+            async with TaskGroup() as group:
                 group.create_task(self._ask_new(group))
                 group.create_task(self._ask_some())
                 group.create_task(self._pass_on())
@@ -169,7 +169,7 @@ class PublicationExchange(Component):
 
     # --- other nodes
 
-    async def _ask_new(self, group: asyncio.TaskGroup) -> None:
+    async def _ask_new(self, group: TaskGroup) -> None:
         while True:
             group.create_task(self._ask(await self._opened.get()))
 

@@ -47,7 +47,7 @@ from capsa.node.members.node_lists import name_nodes
 from capsa.node.peers.disks import PeerDisks
 from capsa.node.peers.links import Links, supports
 from capsa.node.periodic import PeriodicWorker
-from capsa.runtime import Signal
+from capsa.runtime import Signal, TaskGroup
 from capsa.suppression import log_suppressed, suppress_and_log
 
 _log = logging.getLogger(__name__)
@@ -99,7 +99,7 @@ class Quorum(Component):
 
     async def run(self) -> None:
         """Run the exchanges that rounds need, and confirm added and removed hosts, until cancelled."""
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             if self._config.needs_quorum:
                 watcher = PeriodicWorker(self._confirm_changes, pause=None, log=_log, failure="hosts not confirmed")
                 group.create_task(watcher.run_on(self._members.ticks))

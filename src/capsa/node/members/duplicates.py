@@ -18,6 +18,7 @@ from capsa.core.messages import Duplicate, Present
 from capsa.errors import CapsaError, ProtocolError, RefusedError, SignatureError
 from capsa.net.session import Session
 from capsa.node.settings import NodeConfig
+from capsa.runtime import TaskGroup
 
 ANSWER_SECONDS: Final = 3.0
 """How long a suspected duplicate process has to prove that it is alive. Otherwise the older session is closed."""
@@ -94,7 +95,7 @@ class Duplicates:
 
     async def run(self) -> None:
         """Check each peer that is suspected of running twice with the same device key, until cancelled."""
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             while True:
                 group.create_task(self._check_suspect(*await self._suspects.get()))
 

@@ -42,7 +42,7 @@ from capsa.node.members.offers import OFFER, OfferedHeads
 from capsa.node.members.own_chain import CatalogChainStore
 from capsa.node.periodic import Ticks
 from capsa.node.state.claims import NEWEST, PageChange
-from capsa.runtime import loop_time, wait_uncancelled
+from capsa.runtime import loop_time, start_task, wait_uncancelled
 
 P = ParamSpec("P")
 
@@ -475,7 +475,7 @@ class Members(Component):
                     tuple(MergeProgress(digest, folds.taken[digest]) for digest in sorted(folds.taken))
                 )
                 values = {**values, _FOLDS: encode(stored)}
-            job = asyncio.ensure_future(
+            job = start_task(
                 self._on_disk(
                     self._with_head_history([head], self._state.publish),
                     head.digest,

@@ -14,7 +14,7 @@ from capsa.net.pool import Pool
 from capsa.net.session import Session
 from capsa.node.members.membership import Members
 from capsa.node.settings import Timing
-from capsa.runtime import loop_time
+from capsa.runtime import TaskGroup, loop_time
 from capsa.suppression import suppress_and_log
 
 DISTRUST_SECONDS = 60.0
@@ -41,7 +41,7 @@ class Links:
 
     async def run(self) -> None:
         """Redial the nodes whose sessions `renew` has closed, until cancelled."""
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             while True:
                 group.create_task(self._redial(await self._to_redial.get()))
 

@@ -18,7 +18,7 @@ from capsa.net.pool import Pool
 from capsa.net.transports.urls import expand_wildcards, has_wildcard
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
-from capsa.runtime import Clock, Lane, loop_time
+from capsa.runtime import Clock, Lane, TaskGroup, loop_time
 
 _log = logging.getLogger(__name__)
 _FREE_STEPS: Final = 64
@@ -132,7 +132,7 @@ class Listeners(Component):
 
     async def announce(self) -> None:
         """Announce this node's addresses and free space now and whenever they change, until cancelled."""
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             if self._follows_hosts():
                 group.create_task(self._watch_hosts())
             while True:

@@ -14,7 +14,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 from capsa.node.members.secrets import NetworkSecrets
 from capsa.node.peers.listeners import Listeners
-from capsa.runtime import wait_at_most
+from capsa.runtime import TaskGroup, wait_at_most
 
 _FOUND_MAX: Final = 64
 """The maximum number of remembered addresses from LAN discovery. The oldest is forgotten first."""
@@ -47,7 +47,7 @@ class Neighbours(Component):
 
     async def run(self) -> None:
         """Look for members until cancelled."""
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             group.create_task(self._discovery.run(self._listeners.addresses(), self._found, lambda: self._secrets.held))
             while True:
                 self._news.clear()

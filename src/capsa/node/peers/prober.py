@@ -34,7 +34,7 @@ from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 from capsa.node.peers.links import Links, is_inbound, supports
-from capsa.runtime import concurrently, loop_time
+from capsa.runtime import TaskGroup, concurrently, loop_time
 from capsa.suppression import log_suppressed, suppress_and_log
 
 NONCE_SIZE: Final = 16
@@ -120,7 +120,7 @@ class Prober(Component):
 
     # --- asking
 
-    async def run(self, group: asyncio.TaskGroup, each_time: Callable[[], None]) -> None:
+    async def run(self, group: TaskGroup, each_time: Callable[[], None]) -> None:
         """Advance the failure detector at each tick, and send the pings that it requests, until cancelled.
 
         The pings run as tasks in `group`. `each_time` is called after every tick.
@@ -132,7 +132,7 @@ class Prober(Component):
             self._tick(group, each_time)
             await self._members.ticks.wait(self._members.table.next_deadline(loop_time()))
 
-    def _tick(self, group: asyncio.TaskGroup, each_time: Callable[[], None]) -> None:
+    def _tick(self, group: TaskGroup, each_time: Callable[[], None]) -> None:
         self._hear_transfers()
         step = self._members.table.tick(loop_time(), self._pool.sessions)
         for event in step.events:

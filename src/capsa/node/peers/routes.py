@@ -18,7 +18,7 @@ from capsa.net.transports.tcp import has_host
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 from capsa.node.members.node_lists import other_lines
-from capsa.runtime import concurrently, loop_time
+from capsa.runtime import TaskGroup, concurrently, loop_time
 from capsa.suppression import log_suppressed
 
 PROBE_SECONDS: Final = 3.0
@@ -48,7 +48,7 @@ class Routes(Component):
 
     async def run(self) -> None:
         """Close sessions whose local address is gone, and move sessions to cheaper routes, until cancelled."""
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             while True:
                 await asyncio.sleep(_LOOK_TICKS * self._timing.tick)
                 self._leave_old_network()
@@ -99,7 +99,7 @@ class Routes(Component):
             problems[node, address] = "" if outcome == _EXPECTED else problem[:_PROBLEM_SIZE_MAX]
 
         with suppress(TimeoutError):
-            async with asyncio.timeout(FIND_SECONDS), asyncio.TaskGroup() as group:
+            async with asyncio.timeout(FIND_SECONDS), TaskGroup() as group:
                 for line in lines:
                     for address in line.addresses:
                         group.create_task(look(line.node, address))

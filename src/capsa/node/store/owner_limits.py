@@ -25,7 +25,7 @@ from capsa.net.rpc import Answer
 from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.peer_stack import PeerStack
-from capsa.runtime import loop_time
+from capsa.runtime import TaskGroup, loop_time
 from capsa.suppression import suppress_and_log
 
 T = TypeVar("T")
@@ -75,7 +75,7 @@ class Balances(Component):
                     if isinstance(reply := await self._peers.links.ask(node, GetKeptSize()), KeptSize):
                         told[node] = reply.size
 
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             for node in self._peers.links.connected():
                 group.create_task(ask(node))
         return told

@@ -29,6 +29,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from capsa.platform.windows import handles, privacy
+from capsa.runtime import start_task
 
 _PIPE_REJECT_REMOTE_CLIENTS: Final = 0x8
 _SECURITY_ANONYMOUS: Final = 0x100000
@@ -115,7 +116,7 @@ async def listen(path: Path, factory: Callable[[], asyncio.BaseProtocol]) -> Cal
             loop._make_duplex_pipe_transport(connected, factory())
             await asyncio.sleep(0)
 
-    accepting = asyncio.create_task(accept())
+    accepting = start_task(accept())
     accepting.add_done_callback(lambda _: waiting.close())
 
     async def stop() -> None:

@@ -20,7 +20,7 @@ from capsa.core.store.segments import (
     record_size,
 )
 from capsa.errors import CapsaError
-from capsa.runtime import Lane, loop_time, wait_at_most
+from capsa.runtime import Lane, TaskGroup, loop_time, wait_at_most
 from capsa.stores.bucket.base import ObjectInfo, copy_error
 from capsa.stores.bucket.context import BucketContext, OpenSegments
 from capsa.stores.bucket.lease import Lease
@@ -133,7 +133,7 @@ class Uploader:
 
     async def run(self) -> None:
         """Upload until cancelled."""
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             while True:
                 self._written.clear()
                 try:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 
+from capsa.runtime import TaskGroup
 from capsa.testing.swarm.checking import InvariantChecker
 from capsa.testing.swarm.cluster import Cluster, TransportWrapper
 from capsa.testing.swarm.contents import look_for_plaintext
@@ -36,7 +37,7 @@ class Simulation:
         """Run everything; raise a `ViolationError` if an invariant does not hold."""
         await self._cluster.gather()
         begun = asyncio.get_running_loop().time()
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             for action in self._plan.actions:
                 group.create_task(self._do(action, begun + action.at))
             for fault in self._plan.faults:

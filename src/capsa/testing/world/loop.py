@@ -54,7 +54,7 @@ class _WorldTask(asyncio.Task[T]):
         super().__init__(coro, **options)
 
     def set_name(self, value: object) -> None:
-        # Python 3.13 calls this with None, which would replace the name that `_make_task` has chosen.
+        # Python 3.13 calls this with None, which would replace the name that `VirtualLoop.create_task` has chosen.
         if value is not None:
             super().set_name(value)
 
@@ -96,7 +96,6 @@ class VirtualLoop(asyncio.BaseEventLoop):
         # `BaseEventLoop` asks its selector for I/O events. There are none here, so `select` only advances the time.
         self._selector = self
         self._clock_resolution = _RESOLUTION_SECONDS
-        self.set_task_factory(self._make_task)
         self.set_exception_handler(self._note_failure)
 
     def time(self) -> float:
@@ -142,16 +141,11 @@ class VirtualLoop(asyncio.BaseEventLoop):
     def run_in_executor(self, executor: Executor | None, func: Callable[[*Ts], T], *args: *Ts) -> asyncio.Future[T]:
         raise WorldError("The simulated world has no threads: use the injected workers.")
 
-    def _make_task(
-        self,
-        loop: asyncio.AbstractEventLoop,
-        coro: Generator[Any, None, T] | Coroutine[Any, Any, T],
-        **options: Any,
-    ) -> _WorldTask[T]:
+    def create_task(self, coro: Generator[Any, None, T] | Coroutine[Any, Any, T], **options: Any) -> _WorldTask[T]:
         serial = next(self._serials)
         # asyncio's default names count the tasks of the whole process, and so would differ between runs.
         options["name"] = options.get("name") or f"task {serial}"
-        return _WorldTask(serial, coro, loop=loop, **options)
+        return _WorldTask(serial, coro, loop=self, **options)
 
     def _note_failure(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         # Only the first failure is kept, because later ones usually follow from it.

@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any, Final, TypeVar
 
-from capsa.runtime import Lane
+from capsa.runtime import Lane, TaskGroup
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.loop import WorldError, expect_end, run
 from capsa.testing.world.network import SimNetwork, SimTransport
@@ -135,7 +135,7 @@ class World:
     trace.
     """
 
-    def __init__(self, seed: int, owner: asyncio.TaskGroup) -> None:
+    def __init__(self, seed: int, owner: TaskGroup) -> None:
         self.seed = seed
         self.trace = Trace()
         self.network = SimNetwork(seed, self.trace)
@@ -175,7 +175,7 @@ def simulate(main: Callable[[World], Coroutine[Any, Any, T]], seed: int) -> T:
 
     async def whole() -> T:
         nonlocal trace
-        async with asyncio.TaskGroup() as owner:
+        async with TaskGroup() as owner:
             world = World(seed, owner)
             trace = world.trace
             result = await main(world)

@@ -38,6 +38,7 @@ from capsa.core.members.named_nodes import NamedNode
 from capsa.core.members.secrets import ChangeSecret, SecretChanged
 from capsa.core.text.times import show_return_day
 from capsa.errors import CapsaError, HomeError, HomeInUseError, UnknownKindError
+from capsa.runtime import TaskGroup
 from capsa.suppression import log_suppressed
 
 ANSWER_SECONDS: Final = 3.0
@@ -96,7 +97,7 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> Examination:
         others = [line for line in lines if line.node != connection.home.node]
         findings = [machine.check_clock(time.time(), newest_file=newest_file(root), ahead=facts.clocks_ahead)]
         # The probes run concurrently, because each may have to wait for addresses that do not answer.
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             routes = group.create_task(_routes(link))
             answers = group.create_task(_probe_offline_peers(link, others))
             own = group.create_task(_own_addresses(connection, facts, status.reachable))
@@ -180,7 +181,7 @@ async def _probe(link: ControlClient, probes: Sequence[tuple[str, str, bytes]]) 
         reply = await link.ask(q.Probe(address, node), q.Probed)
         return judge.Answer(whose, address, reply.outcome)
 
-    async with asyncio.TaskGroup() as group:
+    async with TaskGroup() as group:
         tasks = [group.create_task(probe(*each)) for each in probes]
     return [task.result() for task in tasks]
 

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from capsa.api.health.self_test.assertions import raises
 from capsa.platform.control import dial_control, enlarge_send_buffer, listen_control
+from capsa.runtime import start_task
 
 
 class Greeter(asyncio.Protocol):
@@ -43,7 +44,7 @@ async def check_the_channel_has_one_listener_at_a_time(place: Path) -> None:
         with raises(OSError):
             await listen_control(path, Greeter)
         hearers = [Receiver() for _ in range(4)]
-        await asyncio.gather(*(dial_control(path, hearer) for hearer in hearers))
+        await asyncio.gather(*(start_task(dial_control(path, hearer)) for hearer in hearers))
         assert [await hearer.heard for hearer in hearers] == [b"hello"] * 4
         await stop()
         await stop()

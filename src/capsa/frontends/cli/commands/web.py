@@ -40,6 +40,7 @@ from capsa.frontends.cli.runner import run
 from capsa.frontends.http.server import END_SECONDS, HttpServer, http_server
 from capsa.frontends.http.tls import trust_own
 from capsa.platform.desktop import is_windowless, show_error
+from capsa.runtime import TaskGroup
 from capsa.suppression import suppress_and_log
 
 _DEFAULT_DURATION: Final = "1h"
@@ -133,7 +134,7 @@ async def _serve_apart_from_node(root: Path, listener: socket.socket, url: str, 
     codes = [code]
     while True:
         home = DataDirectory.open(root)
-        async with asyncio.TaskGroup() as tasks:
+        async with TaskGroup() as tasks:
             serving = tasks.create_task(HttpServer(root, listener.dup(), url, codes=codes).run())
             moved = tasks.create_task(wait_for_other_network(home))
             ended, _ = await asyncio.wait((serving, moved), return_when=asyncio.FIRST_COMPLETED)

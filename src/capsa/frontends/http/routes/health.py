@@ -15,6 +15,7 @@ from capsa.api.health.assessment import Health
 from capsa.api.health.status import Status
 from capsa.api.results import Balance, Loss, Peer
 from capsa.frontends.http.operations import Call, Routes, is_from_web_ui
+from capsa.runtime import start_task
 
 KEEPALIVE_SECONDS: Final = 15.0
 """The interval of keep-alive comments on an idle event stream, by which both sides detect a dead connection."""
@@ -115,7 +116,7 @@ async def with_keepalives(events: AsyncGenerator[bytes, None]) -> AsyncGenerator
     async def take() -> bytes | None:
         return await anext(events, None)
 
-    coming = asyncio.create_task(take())
+    coming = start_task(take())
     try:
         yield b": connected\n\n"
         while True:
@@ -126,7 +127,7 @@ async def with_keepalives(events: AsyncGenerator[bytes, None]) -> AsyncGenerator
             event = coming.result()
             if event is None:
                 return
-            coming = asyncio.create_task(take())
+            coming = start_task(take())
             yield event
     finally:
         coming.cancel()

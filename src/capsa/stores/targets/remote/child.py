@@ -12,7 +12,7 @@ from typing import Final
 
 from capsa.platform.processes import close_pipes, enlarge_pipes, kill_group, start_group
 from capsa.platform.programs import find_program
-from capsa.runtime import shielded
+from capsa.runtime import shielded, start_task
 
 STDERR_SIZE_MAX: Final = 8192
 _LINE_SIZE_MAX: Final = 1 << 20
@@ -38,7 +38,7 @@ class Child:
         self._is_killed = False
         self._stderr = b""
         self._on_stderr_line = on_stderr_line
-        self._stderr_reader = asyncio.create_task(self._read_stderr(process.stderr))
+        self._stderr_reader = start_task(self._read_stderr(process.stderr))
 
     @classmethod
     async def start(
@@ -117,4 +117,4 @@ class Child:
                 await self._process.wait()
                 # asyncio logs a broken pipe unless its error has been retrieved.
                 with suppress(OSError):
-                    await shielded(asyncio.create_task(self.stdin.wait_closed()))
+                    await shielded(start_task(self.stdin.wait_closed()))

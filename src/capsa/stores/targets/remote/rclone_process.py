@@ -20,7 +20,7 @@ from urllib.parse import quote
 
 from capsa.core.targets.rclone_location import RcloneLocation
 from capsa.errors import CapsaError, reason_of
-from capsa.runtime import loop_time, wait_at_most
+from capsa.runtime import loop_time, start_task, wait_at_most
 from capsa.stores.bucket.base import WAIT_HINT, BucketRefusedError, SilenceError, copy_error
 from capsa.stores.bucket.pacing import current_attempt
 from capsa.stores.targets.remote.child import Child
@@ -137,7 +137,7 @@ class RcloneProcess:
         """The loop's time at which each unfinished write was cancelled by its caller."""
         self._last_uploads: dict[str, Exchange] = {}
         """The latest upload into each folder."""
-        self._running = asyncio.create_task(self._run())
+        self._running = start_task(self._run())
 
     @classmethod
     async def start(cls, location: RcloneLocation, start_child: StartChild) -> RcloneProcess:

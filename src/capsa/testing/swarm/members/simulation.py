@@ -6,6 +6,7 @@ import asyncio
 from collections import Counter
 from typing import Final
 
+from capsa.runtime import TaskGroup
 from capsa.testing.swarm.contents import look_for_plaintext
 from capsa.testing.swarm.coverage import Coverage
 from capsa.testing.swarm.members.actions import Actions
@@ -40,9 +41,9 @@ class MembersSimulation:
         for home in self._plan.homes:
             await self._files.put(home, _FIRST_FILE)
         begun = asyncio.get_running_loop().time()
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             watching = group.create_task(self._oracle.watch())
-            async with asyncio.TaskGroup() as actions:
+            async with TaskGroup() as actions:
                 for action in self._plan.actions:
                     actions.create_task(self._do(action, begun + action.at))
                 await asyncio.sleep(SECONDS)

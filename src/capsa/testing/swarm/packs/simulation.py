@@ -14,6 +14,7 @@ from capsa.client.listings.snapshots import read_snapshots
 from capsa.client.needs.unneeded import ClaimSweeper
 from capsa.core.claims import PAGE_MARK
 from capsa.errors import UnreachableError
+from capsa.runtime import TaskGroup
 from capsa.testing.swarm.contents import look_for_plaintext
 from capsa.testing.swarm.coverage import Coverage
 from capsa.testing.swarm.packs.actions import Actions
@@ -50,7 +51,7 @@ class PacksSimulation:
         """Run everything; raise a `ViolationError` if an invariant does not hold."""
         cluster, devices = self._cluster, self._cluster.plan.devices
         await cluster.gather()
-        async with asyncio.TaskGroup() as actions:
+        async with TaskGroup() as actions:
             for action in cluster.plan.actions:
                 actions.create_task(self._do(action))
         await cluster.heal()

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from capsa.api.copies.verification import verify_copies
+from capsa.runtime import TaskGroup
 from capsa.testing.swarm.servers.cluster import Servers
 from capsa.testing.swarm.servers.deletions import DeletionWatch
 from capsa.testing.swarm.servers.plans import GrowthEvent
@@ -44,7 +45,7 @@ class GrowthTrial:
         await servers.offload_when_full()
         for home in servers.homes * _FIRST_WRITES:
             await self._write(home)
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             group.create_task(self._be_client())
             try:
                 for event in events:

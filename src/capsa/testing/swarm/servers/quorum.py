@@ -16,6 +16,7 @@ from capsa.api.members.revoke import revoke
 from capsa.client.scan.jobs import Job, PutOptions
 from capsa.core.ids import format_id
 from capsa.errors import CapsaError, NotFoundError
+from capsa.runtime import TaskGroup
 from capsa.testing.swarm.servers.cluster import Servers
 from capsa.testing.swarm.servers.plans import QuorumEvent
 from capsa.testing.swarm.violations import Invariant, violated
@@ -59,7 +60,7 @@ class QuorumTrial:
         """Turn the setting on, and run the clients through the events; raise a `ViolationError` for a wrong answer."""
         servers = self._servers
         await servers.require_quorum()
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             for path in _PATHS:
                 group.create_task(self._be_client(path))
             try:

@@ -10,6 +10,7 @@ from unittest import mock
 
 from capsa.client.listings.snapshots import StoredSnapshot, read_snapshots
 from capsa.core.catalog.update import PAGE_SIZE_MIN, insert
+from capsa.runtime import TaskGroup
 from capsa.testing.swarm.contents import look_for_plaintext
 from capsa.testing.swarm.coverage import Coverage
 from capsa.testing.swarm.members.watched import until
@@ -44,9 +45,9 @@ class SnapshotsSimulation:
         cluster = self._cluster
         await cluster.gather()
         begun = asyncio.get_running_loop().time()
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             watching = group.create_task(self._watch())
-            async with asyncio.TaskGroup() as actions:
+            async with TaskGroup() as actions:
                 for action in self._plan.actions:
                     actions.create_task(self._do(action, begun + action.at))
                 await asyncio.sleep(SECONDS)

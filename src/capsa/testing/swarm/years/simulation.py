@@ -14,6 +14,7 @@ from unittest import mock
 
 from msgspec.structs import replace
 
+from capsa.runtime import TaskGroup
 from capsa.testing.swarm.contents import look_for_plaintext
 from capsa.testing.swarm.coverage import Coverage
 from capsa.testing.swarm.results import RunResult, run_simulation
@@ -123,7 +124,7 @@ class YearsSimulation:
         if routine := [action for action in cluster.plan.actions if action.routine]:
             await self._follow_routine(routine, rng)
         begun, cluster.is_concurrent = now(), True
-        async with asyncio.TaskGroup() as actions:
+        async with TaskGroup() as actions:
             for action in (one for one in cluster.plan.actions if not one.routine):
                 actions.create_task(self._do(action, begun + action.at))
         cluster.is_concurrent = False

@@ -27,6 +27,7 @@ from capsa.errors import CapsaError
 from capsa.net.rpc import REQUESTS_MAX, Answer
 from capsa.net.session import Session
 from capsa.node.settings import NodeConfig
+from capsa.runtime import TaskGroup
 from capsa.suppression import suppress_and_log
 from capsa.testing.world.lying.lies import Liar
 from capsa.testing.world.sources import START
@@ -77,7 +78,7 @@ async def flood(session: Session, liar: Liar) -> None:
         case 1:
             await session.call(Sync(records=_records(liar.config)), timeout=patience)
         case _:
-            async with asyncio.TaskGroup() as group:
+            async with TaskGroup() as group:
                 for _ in range(REQUESTS_MAX):
                     group.create_task(_ask(session, patience))
 

@@ -20,6 +20,7 @@ from capsa.net.rpc import Answer, Reply
 from capsa.net.session import Handler, Session
 from capsa.node.app import Node
 from capsa.node.settings import NodeConfig
+from capsa.runtime import TaskGroup
 from capsa.suppression import log_suppressed
 from capsa.testing.world.lying.answers import Answers
 from capsa.testing.world.lying.drip import DrippingTransport
@@ -112,7 +113,7 @@ class _LyingSession(Session):
         return reply
 
     async def run(self) -> None:
-        async with asyncio.TaskGroup() as group:
+        async with TaskGroup() as group:
             pestering = group.create_task(self._send_unsolicited())
             try:
                 await super().run()

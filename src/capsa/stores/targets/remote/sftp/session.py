@@ -10,7 +10,7 @@ from typing import Final, TypeAlias, TypeVar
 
 from capsa.core.targets.sftp_location import SftpLocation
 from capsa.errors import ProtocolError
-from capsa.runtime import Signal, loop_time, shielded
+from capsa.runtime import Signal, loop_time, shielded, start_task
 from capsa.stores.bucket.base import BucketError, BucketRefusedError, SilenceError, UnansweredError, copy_error
 from capsa.stores.bucket.pacing import SILENCE_SECONDS, Attempt
 from capsa.stores.targets.remote.child import Child
@@ -76,7 +76,7 @@ class Session:
         """How many calls may run at once. It is 1 until the server's limits are known."""
         self._call_may_begin = Signal()
         self._deadline = asyncio.timeout(LOGIN_SECONDS)
-        self._task = asyncio.create_task(self._run(start))
+        self._task = start_task(self._run(start))
         self._task.add_done_callback(self._fail_pending)
 
     @asynccontextmanager
