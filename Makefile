@@ -77,9 +77,12 @@ check: .venv/.installed-dev
 	@DENO_NO_UPDATE_CHECK=1 .venv/bin/deno lint --quiet --no-config --rules-include=eqeqeq --rules-exclude=no-window \
 		src/capsa/frontends/http/page
 
-# Rewrites the generated parts of docs/reference.
+# Rewrites the generated parts of docs/reference, and the type stub of the blocking client.
 reference: .venv/.installed-dev
 	@.venv/bin/python -m tools.manual.reference
+	@.venv/bin/python -m tools.manual.client_stub
+	@.venv/bin/ruff check --quiet --select I --fix src/capsa/api/blocking/methods.pyi
+	@.venv/bin/ruff format --quiet src/capsa/api/blocking/methods.pyi
 
 # Builds the manual's site in build/docs/html, and fails on a broken link.
 docs: .venv/.installed-docs

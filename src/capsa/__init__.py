@@ -34,3 +34,7 @@ def __getattr__(name: str) -> object:
 
         return getattr(api, name)
     raise AttributeError(f"module 'capsa' has no attribute {name!r}")
+
+
+def __dir__() -> list[str]:
+    return list(__all__)

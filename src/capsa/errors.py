@@ -11,7 +11,7 @@ import errno
 import os
 import re
 import sys
-from typing import ClassVar, Final
+from typing import Any, ClassVar, Final
 
 from capsa.advice import Advice, Hint
 
@@ -47,6 +47,15 @@ class CapsaError(Exception):
     def hint(self, hint: Hint) -> None:
         self.advice = Advice.of(hint).edited(without_secrets)
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        # By default, unpickling calls the class with the message, but many subclasses take other arguments. A pool of
+        # `multiprocessing` waits for ever if it cannot unpickle a worker's error.
+        return _blank_error, (type(self), self.args), vars(self)
+
+
+def _blank_error(kind: type[CapsaError], args: tuple[Any, ...]) -> CapsaError:
+    return kind.__new__(kind, *args)
+
 
 def without_secrets(text: str) -> str:
     """Redact all caps, contact cards and invites in a text, because error messages may quote the user's input."""
@@ -57,6 +66,10 @@ class UsageError(CapsaError):
     """The user's input cannot be understood."""
 
     kind = "usage"
+
+
+class WrongTypeError(UsageError, TypeError):
+    """A program has passed a value of the wrong type. This is also a `TypeError`."""
 
 
 class NotFoundError(CapsaError):

@@ -18,7 +18,7 @@ from capsa.api.results import Copies
 from capsa.frontends.cli.commands import SUMMARIES
 from capsa.frontends.http.app import OPERATIONS
 from capsa.frontends.http.openapi import describe_api
-from tools.manual import http_api
+from tools.manual import client_stub, http_api
 from tools.manual.definitions import fields, signature
 from tools.manual.links import ROOT
 from tools.manual.markup import fence, from_docstring, from_help, paragraph, table
@@ -39,6 +39,10 @@ def section(command):
 @pytest.mark.parametrize("name", PAGES)
 def test_the_committed_page_is_current(name):
     assert read(name).splitlines() == regenerate(read(name), PAGES[name]).splitlines(), "Run `make reference`."
+
+
+def test_the_type_stub_of_the_blocking_client_is_current():
+    assert client_stub.is_current(), "Run `make reference`."
 
 
 @pytest.mark.full

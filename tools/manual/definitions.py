@@ -36,13 +36,14 @@ class Field:
 
 
 @cache
-def _parse(module: str) -> ast.Module:
+def parse_module(module: str) -> ast.Module:
+    """Return the syntax tree of a module."""
     return ast.parse(inspect.getsource(import_module(module)))
 
 
-def _definition(value: Callable[..., Any]) -> ast.ClassDef | FunctionNode:
+def definition(value: Callable[..., Any]) -> ast.ClassDef | FunctionNode:
     """Return the syntax tree of a class or function."""
-    body = _parse(value.__module__).body
+    body = parse_module(value.__module__).body
     for name in value.__qualname__.split("."):
         node = next(each for each in body if isinstance(each, ast.ClassDef | FunctionNode) and each.name == name)
         body = node.body
@@ -51,12 +52,12 @@ def _definition(value: Callable[..., Any]) -> ast.ClassDef | FunctionNode:
 
 def describe(value: Callable[..., Any]) -> str:
     """Return the docstring of a class or function as Markdown. It is never inherited or made up by a decorator."""
-    return _docstring(_definition(value))
+    return _docstring(definition(value))
 
 
 def describe_module(module: str) -> str:
     """Return the docstring of a module as Markdown."""
-    return _docstring(_parse(module))
+    return _docstring(parse_module(module))
 
 
 def _docstring(node: ast.Module | ast.ClassDef | FunctionNode) -> str:
@@ -65,7 +66,7 @@ def _docstring(node: ast.Module | ast.ClassDef | FunctionNode) -> str:
 
 def variables(module: str) -> dict[str, Field]:
     """Return the variables and type aliases that a module defines, by name."""
-    return {field.name: field for field in _assignments(_parse(module).body, module)}
+    return {field.name: field for field in _assignments(parse_module(module).body, module)}
 
 
 def fields(cls: type) -> list[Field]:
@@ -73,7 +74,7 @@ def fields(cls: type) -> list[Field]:
     found: dict[str, Field] = {}
     for base in _own_bases(cls):
         found |= {field.name: field for field in fields(base)}
-    body = _definition(cls).body
+    body = definition(cls).body
     found |= {field.name: field for field in _assignments(body, cls.__module__)}
     for function in (node for node in body if isinstance(node, FunctionNode)):
         if function.name == "__init__":
@@ -89,7 +90,7 @@ def fields(cls: type) -> list[Field]:
 
 def _own_bases(cls: type) -> list[type]:
     """Return the base classes from the same project. A `TypedDict` does not remember its bases in Python 3.11."""
-    node = _definition(cls)
+    node = definition(cls)
     assert isinstance(node, ast.ClassDef)
     namespace = vars(sys.modules[cls.__module__])
     bases = [namespace[name] for name in map(ast.unparse, node.bases) if name in namespace]
@@ -125,7 +126,7 @@ def signature(function: Callable[..., Any], *, name: str = "", blocking: bool = 
 
     `name` is the class's name for a constructor. `blocking` shows an asynchronous method as `Client` offers it.
     """
-    node = _definition(function)
+    node = definition(function)
     assert isinstance(node, FunctionNode)
     parameters = list(_parameters(node.args, function.__module__))
     if name:

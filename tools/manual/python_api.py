@@ -103,7 +103,14 @@ def _constructor(cls: type) -> str:
 
 
 def _methods(cls: type) -> dict[str, Callable[..., Any]]:
-    return {name: value for name, value in vars(cls).items() if inspect.isfunction(value) and not name.startswith("_")}
+    """Return the public methods of a class and of its bases, without further names for the same method."""
+    members = {name: value for base in reversed(cls.__mro__) for name, value in vars(base).items()}
+    return {
+        name: inspect.unwrap(value)
+        for name, value in members.items()
+        if inspect.isfunction(value) and name == value.__name__ and not name.startswith("_")
+        if value.__module__.partition(".")[0] == "capsa"
+    }
 
 
 def _method_sections(cls: type, *, level: int) -> str:

@@ -11,7 +11,7 @@ A method of a client calls one function of these packages, and so does a command
 
 | to do this | look into |
 |---|---|
-| use the Python API | `async_client` on `open_home`, and `blocking_client`; `results`: what they return |
+| use the Python API | `async_client` on `open_home`, and `blocking`; `results`: what they return |
 | run a node | `node_runner`; beside it `schedule` (backups) and `chores`; `web`: where it answers HTTP |
 | back up a folder, and restore it | `backup`, `restore` |
 | keep a complete copy on a disk, a share or a bucket | `targets` |
@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     from capsa.api.backup.arguments import BackupArguments
     from capsa.api.backup.request import BackupSummary
     from capsa.api.backup.target_bins import EmptiedTargetBin
-    from capsa.api.blocking_client import Client
+    from capsa.api.blocking.client import Client
     from capsa.api.cluster.temporary import LocalCluster, local_cluster
     from capsa.api.copies.compaction import Compaction
     from capsa.api.copies.departure import Departure
@@ -217,7 +217,7 @@ __all__ = [
 
 _PLACES: Final = (
     "async_client",
-    "blocking_client",
+    "blocking.client",
     "home.create",
     "recovery",
     "files.open_file",
@@ -248,3 +248,7 @@ def __getattr__(name: str) -> object:
             if name in vars(module):
                 return getattr(module, name)
     raise AttributeError(f"module 'capsa.api' has no attribute {name!r}")
+
+
+def __dir__() -> list[str]:
+    return list(__all__)

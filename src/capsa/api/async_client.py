@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import AsyncIterable, AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
@@ -31,6 +31,7 @@ from capsa.api.drill.run import drill
 from capsa.api.files import get, moves, put, remove
 from capsa.api.files.album_copy import save_published
 from capsa.api.files.bin import EmptiedBin, empty_bin, list_bin, restore, restore_at, without_asking
+from capsa.api.files.content import Content
 from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.files.put import NewFile, PutArguments, PutFolderArguments
 from capsa.api.files.put_run import stored_or_raise
@@ -40,6 +41,7 @@ from capsa.api.health.warnings import Topic
 from capsa.api.home.connection import CommandContext
 from capsa.api.open_home import OpenHome
 from capsa.api.publications.folders import Album, leads_into_album, list_albums, publish, unpublish
+from capsa.api.reminders import must_be_iterated
 from capsa.api.restore.plan import ArchiveArguments, RestoreArguments, RestoreSummary
 from capsa.api.restore.run import dismiss_restore, restore_folder
 from capsa.api.restore.tar import restore_as_tar
@@ -72,6 +74,7 @@ from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.api.snapshots.point_in_time import Change, When
+from capsa.api.stored_paths import StoredPath, optional_path_text, path_text, prefix_text
 from capsa.api.targets.addresses import BucketArguments
 from capsa.api.targets.listing import Target, list_targets
 from capsa.api.targets.outcomes import TargetUpdate
@@ -95,10 +98,13 @@ class AsyncClient(OpenHome):
     """An asyncio client for the files, backups, node and network of one data directory.
 
     Open it with `async with`. Several tasks may share a client. Methods raise `capsa.errors.CapsaError`. A parameter
-    named `key` is the stored path of a file or folder.
+    named `key` is the stored path of a file or folder. A `StoredPath` is a string or a `PurePath`.
 
     The client uses the data directory's running node. If no node is running, the client acts as the node while it is
     open. Copies that are still missing when it closes are made the next time a node runs.
+
+    An open client works only in the process that has opened it. A pickled client contains only the path of its data
+    directory, and is opened with `async with`.
     """
 
     async def __aenter__(self) -> Self:
@@ -119,7 +125,7 @@ class AsyncClient(OpenHome):
     async def put(
         self,
         path: str | os.PathLike[str],
-        key: str | None = None,
+        key: StoredPath | None = None,
         *,
         progress: Progress = ignore_progress,
         **options: Unpack[PutArguments],
@@ -130,37 +136,46 @@ class AsyncClient(OpenHome):
         `wait`; see `PutArguments`. Raises `RefusedError` if the path already holds different content, unless
         `new_version` is set.
         """
+        key = optional_path_text(key)
         connection = await self._unlocked()
         put_options = put.make_put_options(connection.clock.now(), options)
         return await put.put_file(connection, path, key, put_options, progress)
 
     async def write(
         self,
-        key: str,
-        data: bytes | BinaryIO | AsyncIterable[bytes],
+        key: StoredPath,
+        data: Content,
         *,
         modified: datetime | None = None,
         expected: Expected | None = None,
         progress: Progress = ignore_progress,
         **options: Unpack[PutArguments],
     ) -> StoredFile:
-        """Store bytes, an open binary file or an asynchronous stream of bytes under the path `key`.
+        """Store bytes, a binary file or an iterable of bytes under the path `key`.
+
+        `data` is one of these, and anything else raises `WrongTypeError`:
+
+        - A buffer, such as `bytes`, a `bytearray` or an array.
+        - A binary file, which is read from its position to its end, and is not closed. Its `read` may be a coroutine.
+        - A blocking or asynchronous iterable of buffers. It may reuse one buffer for all of its pieces. `Client` runs a
+          blocking iterable in the calling thread, and `AsyncClient` in other threads.
 
         The options are the same as for `put`. `modified` is the file's modification time, by default the current time.
-        A stream may reuse one buffer for all of its pieces.
 
         `expected` makes the write conditional. When the file is added to the catalog, this function is called with the
         id of the path's current version, or with None if there is no version. If it returns false, nothing is stored
         and `SurpriseError` is raised. The function may be called more than once.
 
-        A write that is cancelled or interrupted stores nothing, unless its commit has already begun.
+        If the source fails or is cancelled, the write raises an error and stores nothing. A write that is itself
+        cancelled or interrupted stores nothing, unless its commit has already begun.
         """
+        key = path_text(key)
         connection = await self._unlocked()
         put_options = put.make_put_options(connection.clock.now(), options)
         return await put.write(connection, key, data, put_options, progress, modified, expected)
 
     async def write_several(
-        self, files: Sequence[NewFile], **options: Unpack[PutArguments]
+        self, files: Iterable[NewFile], **options: Unpack[PutArguments]
     ) -> list[StoredFile | FailedFile]:
         """Store many small files in one batch, which is much faster than calling `write` for each.
 
@@ -170,10 +185,11 @@ class AsyncClient(OpenHome):
         put_options = put.make_put_options(connection.clock.now(), options)
         return await put.write_several(connection, files, put_options)
 
+    @must_be_iterated
     async def put_folder(
         self,
         folder: str | os.PathLike[str],
-        key: str | None = None,
+        key: StoredPath | None = None,
         *,
         exclude: Sequence[str] = (),
         progress: Progress = ignore_progress,
@@ -181,10 +197,13 @@ class AsyncClient(OpenHome):
     ) -> AsyncIterator[StoredFile | FailedFile | SkippedFile | RemovedFile]:
         """Store a local folder recursively, and yield the result for each file.
 
+        Nothing is stored unless you iterate over the result, as in `list(client.put_folder("photos"))`.
+
         `key` is the folder's stored path, by default its name. `exclude` takes patterns in the syntax of `.gitignore`.
         A file that fails does not stop the others. Besides the options of `put`, this accepts `snapshot` and `mirror`;
         see `PutFolderArguments`.
         """
+        key = optional_path_text(key)
         connection = await self._unlocked()
         async for outcome in put.put_folder(connection, folder, key, options, exclude=exclude, progress=progress):
             yield outcome
@@ -194,7 +213,7 @@ class AsyncClient(OpenHome):
     async def backup(
         self,
         folder: str | os.PathLike[str],
-        key: str | None = None,
+        key: StoredPath | None = None,
         *,
         progress: Progress = ignore_progress,
         **options: Unpack[BackupArguments],
@@ -206,6 +225,7 @@ class AsyncClient(OpenHome):
         A file that fails does not stop the rest, and makes the snapshot partial. If the keep rules of a new schedule
         forget existing snapshots, a warning is logged first, and is repeated in the summary's `warnings`.
         """
+        key = optional_path_text(key)
         return await backup(await self._unlocked(), folder, key, options, progress=progress)
 
     @may_be_incomplete
@@ -266,7 +286,7 @@ class AsyncClient(OpenHome):
     @may_be_incomplete
     async def get(
         self,
-        key: str,
+        key: StoredPath,
         target: str | os.PathLike[str] | None = None,
         *,
         version: str | int | None = None,
@@ -279,6 +299,7 @@ class AsyncClient(OpenHome):
         `target` is a file path or a folder. By default, the file is saved under its own name in the working directory.
         The file is written completely or not at all.
         """
+        key = path_text(key)
         return await get.get_file(
             await self._context_for_file(key, at, version),
             key,
@@ -288,10 +309,11 @@ class AsyncClient(OpenHome):
             progress=progress,
         )
 
+    @must_be_iterated
     @may_end_incomplete
     async def get_folder(
         self,
-        prefix: str,
+        prefix: StoredPath,
         target: str | os.PathLike[str] = ".",
         *,
         at: When | None = None,
@@ -300,8 +322,9 @@ class AsyncClient(OpenHome):
     ) -> AsyncIterator[FetchedFile | FailedFile]:
         """Download all files under a stored path into a local folder, and yield the result for each.
 
-        Repeating the call resumes an interrupted download.
+        Nothing is downloaded unless you iterate over the result. Repeating the call resumes an interrupted download.
         """
+        prefix = path_text(prefix)
         connection = await self._context_for_prefix(at, prefix)
         asked = Selection.spellings(prefix)
         async for result in get.get_folder(connection, asked, Path(target), overwrite=overwrite, progress=progress):
@@ -311,11 +334,14 @@ class AsyncClient(OpenHome):
                 yield narrow(result, FetchedFile)
 
     @may_be_incomplete
-    async def open(self, key: str, *, version: str | int | None = None, at: When | None = None) -> AsyncStoredFile:
+    async def open(
+        self, key: StoredPath, *, version: str | int | None = None, at: When | None = None
+    ) -> AsyncStoredFile:
         """Open a file for reading, given by its stored path or a cap."""
+        key = path_text(key)
         return await get.open_file(await self._context_for_file(key, at, version), key, _text(version))
 
-    async def read(self, key: str, *, version: str | int | None = None, at: When | None = None) -> bytes:
+    async def read(self, key: StoredPath, *, version: str | int | None = None, at: When | None = None) -> bytes:
         """Return the whole content of a file, given by its stored path or a cap."""
         async with await self.open(key, version=version, at=at) as file:
             return await file.read()
@@ -339,23 +365,31 @@ class AsyncClient(OpenHome):
     # --- the catalog
 
     @may_end_incomplete
-    async def ls(self, prefix: str = "", *, at: When | None = None) -> AsyncIterator[File]:
+    async def ls(self, prefix: StoredPath = "", *, at: When | None = None) -> AsyncIterator[File]:
         """Yield the files whose stored paths begin with a prefix, sorted by path.
 
-        `at` lists the files as they were at an earlier time.
+        A `PurePath` as the prefix means a folder. `at` lists the files as they were at an earlier time.
         """
+        prefix = prefix_text(prefix)
         async for copies in listing.list_files(await self._context_for_prefix(at, prefix), prefix_spellings(prefix)):
             yield file_of(copies.version, copies)
 
     @may_be_incomplete
     async def browse(
-        self, prefix: str = "", *, delimiter: str = "/", after: str = "", limit: int = 1000, at: When | None = None
+        self,
+        prefix: StoredPath = "",
+        *,
+        delimiter: str = "/",
+        after: str = "",
+        limit: int = 1000,
+        at: When | None = None,
     ) -> Listing:
         """Return one page of a folder's files and subfolders.
 
         `prefix` is the folder's path with a trailing `/`. To get the next page, pass the result's `next` as `after`. If
         `delimiter` is empty, all files whose paths begin with the prefix are listed, and no folders.
         """
+        prefix = prefix_text(prefix)
         connection = await self._context_for_prefix(at, prefix)
         return await listing.browse(connection, prefix, delimiter=delimiter, after=after, limit=limit)
 
@@ -369,8 +403,9 @@ class AsyncClient(OpenHome):
             yield found
 
     @may_be_incomplete
-    async def usage(self, prefix: str = "", *, depth: int = 1) -> DiskUsage:
+    async def usage(self, prefix: StoredPath = "", *, depth: int = 1) -> DiskUsage:
         """Return the size of each stored folder, the disk space that it uses, and the space that could be freed."""
+        prefix = path_text(prefix)
         return await measure(await self._unlocked(), prefix, depth)
 
     @may_be_incomplete
@@ -382,51 +417,57 @@ class AsyncClient(OpenHome):
         return await find.search(await self._unlocked(), text, after=after, limit=limit)
 
     @may_be_incomplete
-    async def look_up(self, key: str, *, version: str | int | None = None, at: When | None = None) -> File:
+    async def look_up(self, key: StoredPath, *, version: str | int | None = None, at: When | None = None) -> File:
         """Return the metadata of a file or one of its versions. Unlike `info`, this asks no other computer."""
+        key = path_text(key)
         return await listing.look_up(await self._context_for_file(key, at, version), key, _text(version))
 
     @may_be_incomplete
-    async def info(self, key: str, *, at: When | None = None) -> File:
+    async def info(self, key: StoredPath, *, at: When | None = None) -> File:
         """Return the metadata of a file, including its number of copies.
 
         If another of your computers stored the file, the members are asked for their copies.
         """
+        key = path_text(key)
         return await holders.describe(await self._context_at(at, key), key)
 
     @may_be_incomplete
-    async def details(self, key: str, *, at: When | None = None) -> FileDetails:
+    async def details(self, key: StoredPath, *, at: When | None = None) -> FileDetails:
         """Return the options with which a file was stored, and the target of a symbolic link.
 
         Unlike `info`, this reads the file's first block.
         """
+        key = path_text(key)
         return await get.read_details(await self._context_at(at, key), key)
 
     @may_be_incomplete
-    async def holders(self, key: str, *, version: str | int | None = None) -> Holders:
+    async def holders(self, key: StoredPath, *, version: str | int | None = None) -> Holders:
         """Return the nodes that store a file, and how many of its blocks each can prove that it has."""
+        key = path_text(key)
         return await holders.find_holders(await self._unlocked(), key, _text(version))
 
     @may_be_incomplete
-    async def history(self, key: str) -> list[Version]:
+    async def history(self, key: StoredPath) -> list[Version]:
         """Return the versions of a file, newest first."""
+        key = path_text(key)
         return [version for version, _ in await listing.list_versions(await self._unlocked(), spellings(key))]
 
     @may_be_incomplete
-    async def share(self, key: str, *, at: When | None = None) -> str:
+    async def share(self, key: StoredPath, *, at: When | None = None) -> str:
         """Return a file's cap: a secret token with which any member of the network can read the file.
 
         The cap names the current version, or the version at the time given as `at`.
 
         Unlike the `cap` attribute of a `movable` file, this cap stays valid after compaction.
         """
+        key = path_text(key)
         return (await share(await self._context_at(at, key), spellings(key))).cap
 
     @may_be_incomplete
     async def copy(
         self,
-        source: str,
-        target: str,
+        source: StoredPath,
+        target: StoredPath,
         *,
         version: str | int | None = None,
         new_version: bool = False,
@@ -442,6 +483,8 @@ class AsyncClient(OpenHome):
         Raises `RefusedError` and copies nothing in two cases: if the destination is an existing folder and `merge` is
         not set, or if a path holds different content and `new_version` is not set. `new_version` implies `merge`.
         """
+        source = path_text(source)
+        target = path_text(target)
         copied = moves.copy_or_move(
             await self._unlocked(),
             source,
@@ -457,8 +500,8 @@ class AsyncClient(OpenHome):
     @may_be_incomplete
     async def move(
         self,
-        source: str,
-        target: str,
+        source: StoredPath,
+        target: StoredPath,
         *,
         new_version: bool = False,
         merge: bool = False,
@@ -469,6 +512,8 @@ class AsyncClient(OpenHome):
         The arguments are the same as for `copy`. Nothing is moved if a file is retained (`RefusedError`), or if the
         destination is the source or is inside it (`UsageError`).
         """
+        source = path_text(source)
+        target = path_text(target)
         moved = moves.copy_or_move(
             await self._unlocked(), source, target, move=True, new_version=new_version, merge=merge, expected=expected
         )
@@ -477,7 +522,7 @@ class AsyncClient(OpenHome):
     @may_be_incomplete
     async def remove(
         self,
-        key: str,
+        key: StoredPath,
         *,
         version: str | int | None = None,
         recursive: bool = False,
@@ -488,43 +533,53 @@ class AsyncClient(OpenHome):
         A folder needs `recursive`. Only the path `.` selects all files; an empty path and `/` are refused. `expected`
         is a condition on the current version, as for `write`; a folder has no version.
         """
+        key = path_text(key)
         connection = await self._unlocked()
         return await remove.remove(connection, key, version=_text(version), recursive=recursive, expected=expected)
 
     @may_end_incomplete
-    async def trash(self, prefix: str = "", *, after: str = "") -> AsyncIterator[TrashEntry]:
+    async def trash(self, prefix: StoredPath = "", *, after: str = "") -> AsyncIterator[TrashEntry]:
         """Yield the removed versions that may still be restored, sorted by path.
 
         If `after` is given, the listing starts after that path.
         """
+        prefix = prefix_text(prefix)
         async for entry in list_bin(await self._unlocked(), prefix_spellings(prefix), after):
             yield narrow(entry, TrashEntry)
 
     @may_be_incomplete
-    async def restore(self, key: str, *, version: str | int | None = None, to: str | None = None) -> StoredFile:
+    async def restore(
+        self, key: StoredPath, *, version: str | int | None = None, to: StoredPath | None = None
+    ) -> StoredFile:
         """Restore one file from the bin to the catalog, by default its newest version.
 
         `to` gives the file another stored path. Nothing is written to your folders on the disk.
         """
+        key = path_text(key)
+        to = optional_path_text(to)
         [result] = [
             one async for one in restore(await self._unlocked(), [spellings(key)], version=_text(version), to=to)
         ]
         return stored_or_raise(result)
 
+    @must_be_iterated
     async def restore_removed(
-        self, prefix: str, *, to: str | None = None
+        self, prefix: StoredPath, *, to: StoredPath | None = None
     ) -> AsyncIterator[StoredFile | FailedFile | SkippedFile]:
         """Restore all removed files under a path from the bin, with all their versions.
 
-        The path `.` selects all files.
+        Nothing is restored unless you iterate over the result. The path `.` selects all files.
         """
+        prefix = path_text(prefix)
+        to = optional_path_text(to)
         async for one in restore(await self._unlocked(), [Selection.spellings(prefix)], recursive=True, to=to):
             yield narrow(one, StoredFile) if isinstance(one, StoredFile) else one
 
+    @must_be_iterated
     async def restore_at(
         self,
         at: str | datetime,
-        prefix: str = "",
+        prefix: StoredPath = "",
         *,
         holder: str | None = None,
         progress: Progress = ignore_progress,
@@ -533,22 +588,26 @@ class AsyncClient(OpenHome):
     ) -> AsyncIterator[StoredFile | FailedFile | Snapshot | RemovedFile]:
         """Restore all versions and snapshots that existed at a given time from the members' bins.
 
+        Nothing is restored unless you iterate over the result.
+
         Later versions and snapshots are kept. If `holder` names a computer, only that computer's record of the earlier
         state is trusted. `on_added` is called with the number of files that were added since. `remove_added` moves
         these files to the bin, provided that `prefix` names a folder.
         """
+        prefix = path_text(prefix)
         connection, confirm = await self._unlocked(), without_asking if remove_added else None
         async for one in restore_at(
             connection, at, prefix, holder=holder, progress=progress, on_added=on_added, confirm_removal=confirm
         ):
             yield narrow(one, StoredFile) if isinstance(one, StoredFile) else one
 
-    async def acknowledge(self, folder: str = "") -> int:
+    async def acknowledge(self, folder: StoredPath = "") -> int:
         """Confirm that the deletions and changes so far were intended, in one stored folder or in all.
 
         This also accepts the current versions of files with a `conflict`. Returns how many deleted or changed files in
         other folders are still reported.
         """
+        folder = path_text(folder)
         return (await acknowledge(await self._unlocked(), folder, topics=(Topic.CHANGES, Topic.CONFLICTS))).left
 
     async def acknowledge_lost_catalogs(self) -> list[str]:
@@ -563,8 +622,9 @@ class AsyncClient(OpenHome):
         """End the warnings about the sectors that parity has corrected, and return the names of their targets."""
         return (await acknowledge(await self._unlocked(), topics=(Topic.BAD_SECTORS,))).bad_sectors
 
-    async def meant(self, folder: str = "") -> int:
+    async def meant(self, folder: StoredPath = "") -> int:
         """Confirm that the deletions and changes so far were intended. This is the former name of `acknowledge`."""
+        folder = path_text(folder)
         return await self.acknowledge(folder)
 
     async def empty_trash(self, *, preview: bool = False) -> EmptiedBin:
@@ -594,11 +654,12 @@ class AsyncClient(OpenHome):
         """Return the folders that members have published. `ls`, `browse`, `get` and `open` accept their paths."""
         return await list_albums(self._open)
 
-    async def publish(self, key: str, name: str = "") -> Album:
+    async def publish(self, key: StoredPath, name: str = "") -> Album:
         """Let all members read a folder, including its future changes.
 
         Raises `RefusedError` if another folder is already published under that name.
         """
+        key = path_text(key)
         connection = await self._unlocked()
         folder = await publish(connection, key, name, replacing=False)
         self.thumbnails_due.set()
@@ -613,12 +674,14 @@ class AsyncClient(OpenHome):
         return await find.search_albums(await self._unlocked(), text, after=after, limit=limit)
 
     @may_be_incomplete
-    async def save_album(self, source: str, target: str) -> int:
+    async def save_album(self, source: StoredPath, target: StoredPath) -> int:
         """Copy an album, or a file or folder in it, into your own files, and return the number of files.
 
         Nothing is overwritten: if a name is taken, a number is added to it. Repeating the call stores only the missing
         files.
         """
+        source = path_text(source)
+        target = path_text(target)
         return await save_published(await self._unlocked(), source, target)
 
     # --- photos
@@ -626,7 +689,7 @@ class AsyncClient(OpenHome):
     @may_be_incomplete
     async def thumbnail(
         self,
-        key: str,
+        key: StoredPath,
         *,
         version: str | int | None = None,
         at: When | None = None,
@@ -641,6 +704,7 @@ class AsyncClient(OpenHome):
 
         Another member's photo is never decoded, so it has only the small thumbnail which that member generated.
         """
+        key = path_text(key)
         refuse_caps(key)
         connection = await self._context_for_file(key, at, version)
         return await self._viewer.picture(connection, key, _text(version), large=large, abandoned=abandoned)
@@ -655,11 +719,12 @@ class AsyncClient(OpenHome):
     # --- snapshots
 
     @may_be_incomplete
-    async def snapshot(self, prefix: str = "", name: str = "") -> Snapshot:
+    async def snapshot(self, prefix: StoredPath = "", name: str = "") -> Snapshot:
         """Make a snapshot of a stored folder, by default of all files.
 
         While the snapshot is kept, the `at` argument of other methods can show the files as they are now.
         """
+        prefix = path_text(prefix)
         return await make_snapshot(await self._unlocked(), prefix, name)
 
     @may_be_incomplete
@@ -669,23 +734,25 @@ class AsyncClient(OpenHome):
 
     @may_end_incomplete
     async def diff(
-        self, before: When, after: When = "now", prefix: str = "", *, start_after: str = ""
+        self, before: When, after: When = "now", prefix: StoredPath = "", *, start_after: str = ""
     ) -> AsyncIterator[Change]:
         """Yield the files that differ between two times or snapshots, sorted by path.
 
         If `start_after` is given, the listing starts after that path.
         """
+        prefix = prefix_text(prefix)
         connection = await self._unlocked()
         old, new = [await point_in_time.catalog_at(connection, at, prefix) for at in (before, after)]
         async for change in point_in_time.list_changes(old, new, prefix, start_after):
             yield change
 
     @may_be_incomplete
-    async def bring_back(self, key: str, at: When) -> list[StoredFile]:
+    async def bring_back(self, key: StoredPath, at: When) -> list[StoredFile]:
         """Revert a stored file or folder to its content at an earlier time.
 
         Files that differ are stored again as they were then. All other files are left unchanged.
         """
+        key = path_text(key)
         return await point_in_time.bring_back(await self._unlocked(), key, at)
 
     @may_be_incomplete
@@ -715,7 +782,7 @@ class AsyncClient(OpenHome):
     @may_be_incomplete
     async def restore_backup(
         self,
-        key: str,
+        key: StoredPath,
         folder: str | os.PathLike[str] | None = None,
         *,
         device: str = "",
@@ -728,21 +795,24 @@ class AsyncClient(OpenHome):
         The destination defaults to the folder's original location. Pass the `device` of a `Backup` to restore that
         computer's folder even if this computer has not replaced it.
         """
+        key = path_text(key)
         connection = await self._unlocked()
         return await restore_backup(connection, key, folder, progress, device=device, wait=wait, on_wait=on_wait)
 
     @may_be_incomplete
     async def resume_backup(
-        self, key: str, folder: str | os.PathLike[str] | None = None, *, anyway: bool = False
+        self, key: StoredPath, folder: str | os.PathLike[str] | None = None, *, anyway: bool = False
     ) -> Resumption:
         """Continue the paused backup of a replaced computer's folder on this computer.
 
         Raises `RefusedError` if files are missing from the local folder, unless `anyway` is set.
         """
+        key = path_text(key)
         return await resume_backup(await self._unlocked(), key, folder, anyway=anyway)
 
-    async def dismiss_backup(self, key: str) -> None:
+    async def dismiss_backup(self, key: StoredPath) -> None:
         """Stop listing a folder that a revoked computer backed up; its files and snapshots stay."""
+        key = path_text(key)
         await dismiss_backup(await self._unlocked(), key)
 
     # --- targets
@@ -802,29 +872,32 @@ class AsyncClient(OpenHome):
 
     # --- copies
 
-    async def wait(self, *keys: str, timeout: float | str | None = None) -> int:
+    async def wait(self, *keys: StoredPath, timeout: float | str | None = None) -> int:
         """Wait for missing copies, and return the number of files that still lack copies.
 
         Without paths, it waits for the files of all your computers. `timeout` is a number of seconds, or a string such
         as `"1h"`.
         """
+        stored_paths = [path_text(key) for key in keys]
         seconds = parse_duration(timeout) if isinstance(timeout, str) else timeout
-        return await wait_for_copies(await self._unlocked(), [spellings(key) for key in keys], seconds)
+        return await wait_for_copies(await self._unlocked(), [spellings(path) for path in stored_paths], seconds)
 
     @may_be_incomplete
-    async def verify(self, key: str = "", *, deep: bool = False) -> Verification:
+    async def verify(self, key: StoredPath = "", *, deep: bool = False) -> Verification:
         """Have the members prove that all copies of a file, of a folder or of everything exist.
 
         With `deep`, every byte of each copy is read, by the node that has it.
         """
+        key = path_text(key)
         return (await verify_and_count(await self._unlocked(), key, deep=deep)).verification
 
     @may_be_incomplete
-    async def repair(self, key: str = "", *, release_unneeded: bool = False) -> Verification:
+    async def repair(self, key: StoredPath = "", *, release_unneeded: bool = False) -> Verification:
         """Verify copies, and create the missing copies now. The node continues if the call is cancelled.
 
         With `release_unneeded`, data that no file or snapshot needs goes to the bin at once, instead of after a week.
         """
+        key = path_text(key)
         return (await repair_copies(await self._unlocked(), key, release_unneeded=release_unneeded)).verification
 
     async def drill(self, *, everything: bool = False, words: str | None = None) -> Drill:
@@ -845,14 +918,15 @@ class AsyncClient(OpenHome):
         run = compaction.preview_compaction if dry_run else compaction.compact
         return await run(await self._unlocked(), puts=puts)
 
-    async def offload(self, *keys: str, recursive: bool = False, undo: bool = False) -> list[OffloadedFile]:
+    async def offload(self, *keys: StoredPath, recursive: bool = False, undo: bool = False) -> list[OffloadedFile]:
         """Delete the local copies of stored files once all their remote copies exist.
 
         Later reads fetch the files from other nodes. If `recursive` is set, the paths are folders. If `undo` is set,
         the files are fetched back and kept on this computer.
         """
+        stored_paths = [path_text(key) for key in keys]
         connection = await self._unlocked()
-        outcomes = [one async for one in offload.offload(connection, keys, recursive=recursive, undo=undo)]
+        outcomes = [one async for one in offload.offload(connection, stored_paths, recursive=recursive, undo=undo)]
         if failed := [one for one in outcomes if isinstance(one, FailedFile)]:
             raise failed[0].error
         return [one for one in outcomes if isinstance(one, OffloadedFile)]

@@ -6,7 +6,7 @@ import os
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, suppress
 from types import TracebackType
-from typing import Self, Unpack
+from typing import Any, Self, Unpack
 
 from capsa.api.backup.jobs.listing import list_backups
 from capsa.api.catalog.gaps import OnIncomplete, may_be_incomplete
@@ -36,6 +36,7 @@ from capsa.api.members.revoke import Revocation, RevokeArguments, revoke
 from capsa.api.members.roster import Member, ask_members
 from capsa.api.members.rotation import Rotation, rotate
 from capsa.api.publications.renewal import renewing
+from capsa.api.reminders import must_be_iterated
 from capsa.api.results import (
     Balance,
     Event,
@@ -79,9 +80,17 @@ class OpenHome:
         self._held: HeldKeys | None = None
         self._stack = AsyncExitStack()
         self._connection: CommandContext | None = None
+        self._process = os.getpid()
+        """The process in which the client was last opened."""
         self.on_incomplete = on_incomplete
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        # A pickle may be written to a disk or sent to another computer, so it never contains the passphrase.
+        return type(self), (self._root,)
+
     async def __aenter__(self) -> Self:
+        self._check_process()
+        self._process = os.getpid()
         connecting = connect_home(self._root, settle=SETTLE_SECONDS)
         self._connection = await self._stack.enter_async_context(connecting)
         await self._stack.enter_async_context(renewing(self._connection))
@@ -90,16 +99,34 @@ class OpenHome:
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
+        # An inherited connection, and a node that runs with it, still belong to the parent process.
+        if self._process != os.getpid():
+            return
         if self._held is not None:
             self._held.drop()
         self._connection = self._held = None
         await self._stack.__aexit__(kind, error, trace)
 
+    async def close(self) -> None:
+        """Shut the client down cleanly, and release the data directory. Further calls do nothing."""
+        await self.__aexit__(None, None, None)
+
+    aclose = close
+    """The name under which `contextlib.aclosing` calls `close`."""
+
     @property
     def _open(self) -> CommandContext:
+        self._check_process()
         if self._connection is None:
             raise UsageError("This client is not open.", "Use it in an 'async with' statement.")
         return self._connection
+
+    def _check_process(self) -> None:
+        if self._connection is not None and self._process != os.getpid():
+            raise UsageError(
+                "This client was opened before the process was forked, and works only in the parent.",
+                "Create a new AsyncClient in each process.",
+            )
 
     @property
     def gaps(self) -> GapLog:
@@ -112,8 +139,9 @@ class OpenHome:
         return tuple(computer.called for computer in self.gaps.silent)
 
     async def _unlocked(self) -> CommandContext:
+        connection = self._open
         if self._held is None:
-            self._held = HeldKeys(self._open, self._open_keys)
+            self._held = HeldKeys(connection, self._open_keys)
         return await self._held.connection()
 
     async def _open_keys(self, connection: CommandContext) -> UnlockedKeys:
@@ -235,10 +263,11 @@ class OpenHome:
         """
         return await announce_absence(self._open, until, back=back)
 
+    @must_be_iterated
     async def leave(self, *, now: bool = False) -> AsyncIterator[Departure]:
         """Remove this computer from the network once other nodes have all its copies, and yield the progress.
 
-        If `now` is set, the computer leaves without waiting.
+        Nothing happens unless you iterate over the result. If `now` is set, the computer leaves without waiting.
         """
         async for departure in leave(await self._unlocked(), now=now):
             yield departure

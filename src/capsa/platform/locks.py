@@ -5,11 +5,12 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
 from capsa.platform.files import open_file
+from capsa.platform.forks import stop_withholding, withhold_from_forks
 
 if sys.platform == "win32":
     from capsa.platform.windows import locks as windows
@@ -34,14 +35,37 @@ def lock_file(descriptor: int, *, shared: bool = False, wait: bool = False) -> N
         fcntl.flock(descriptor, (fcntl.LOCK_SH if shared else fcntl.LOCK_EX) | (0 if wait else fcntl.LOCK_NB))
 
 
+class _Lock:
+    """The owner of a locked descriptor, which forked processes must not inherit."""
+
+
+@contextmanager
+def file_locked(descriptor: int, *, shared: bool = False, wait: bool = False) -> Iterator[None]:
+    """Hold a lock on an open file, as `lock_file` does, but never let a forked child keep it.
+
+    Close the descriptor right after the block, because on Windows the lock lasts until then.
+    """
+    withhold_from_forks(lock := _Lock(), lambda: descriptor)
+    try:
+        lock_file(descriptor, shared=shared, wait=wait)
+        try:
+            yield
+        finally:
+            if sys.platform != "win32":
+                # Closing alone would not do, because a child that has just been forked may still have a duplicate.
+                with suppress(OSError):
+                    fcntl.flock(descriptor, fcntl.LOCK_UN)
+    finally:
+        stop_withholding(lock)
+
+
 def is_locked(path: Path) -> bool:
     """Whether a file has an exclusive lock at this moment. False if it is missing or cannot be locked at all."""
     try:
-        with os.fdopen(open_file(path), "rb", buffering=0) as file:
-            lock_file(file.fileno(), shared=True)
+        with os.fdopen(open_file(path), "rb", buffering=0) as file, file_locked(file.fileno(), shared=True):
+            return False
     except OSError as error:
         return isinstance(error, BlockingIOError)
-    return False
 
 
 @contextmanager
@@ -53,7 +77,7 @@ def folder_locked(folder: Path, *, wait: bool = True) -> Iterator[None]:
         # Earlier releases lock the folder itself, and may run at the same time, so a lock file would not do.
         descriptor = open_folder(folder)
     try:
-        lock_file(descriptor, wait=wait)
-        yield
+        with file_locked(descriptor, wait=wait):
+            yield
     finally:
         os.close(descriptor)

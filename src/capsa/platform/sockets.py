@@ -13,6 +13,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from typing import Any, Final, TypeAlias
 
+from capsa.platform.forks import withhold_from_forks
 from capsa.runtime import start_task
 
 _ACCEPTS_AT_ONCE: Final = 1
@@ -173,6 +174,7 @@ async def serve_socket(
         return AcceptLoop(factory, [listening], tls)
     else:
         server = await asyncio.get_running_loop().create_server(factory, sock=listening, backlog=at_once, ssl=tls)
+        _withhold(server)
         return server if at_once == backlog else _set_backlog(server, backlog)
 
 
@@ -189,7 +191,14 @@ async def serve_tcp(factory: ProtocolFactory, host: str, port: int, *, backlog: 
             bound.pop_all()
         return AcceptLoop(factory, sockets, None)
     else:
-        return _set_backlog(await loop.create_server(factory, host, port, backlog=_ACCEPTS_AT_ONCE), backlog)
+        server = await loop.create_server(factory, host, port, backlog=_ACCEPTS_AT_ONCE)
+        _withhold(server)
+        return _set_backlog(server, backlog)
+
+
+def _withhold(server: asyncio.Server) -> None:
+    """Keep forked processes from listening on, without ever accepting, when this process has stopped."""
+    withhold_from_forks(server, *(listening.fileno for listening in server.sockets))
 
 
 def _set_backlog(server: asyncio.Server, backlog: int) -> asyncio.Server:

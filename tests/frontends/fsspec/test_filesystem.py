@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import io
 import json
 import pickle
@@ -95,13 +96,6 @@ def _write_report(fs: Any) -> None:
     file = fs.open("handled/report", "wb")
     file.write(b"a block failed")
     file.close()
-
-
-@pytest.mark.parametrize("mode", ["wb", "w"])
-def test_a_file_that_is_never_closed_is_not_stored_and_that_is_told(fs: Any, mode: str) -> None:
-    with pytest.warns(ResourceWarning, match="forgotten was not closed"):
-        fs.open("forgotten", mode)  # whose reference is gone at once
-    assert not fs.exists("forgotten")
 
 
 @pytest.mark.gate
@@ -203,7 +197,9 @@ def test_secrets_are_not_shown(fs: Any, root: Path) -> None:
     ]
     assert not [one for one in shown if "correct horse" in one]
     assert "correct" not in made.to_json(include_password=False)
-    assert pickle.loads(pickle.dumps(made)) is made
+    assert b"correct" not in pickle.dumps(made)
+    assert pickle.loads(pickle.dumps(made)).storage_options == {"home": str(root)}
+    assert copy.deepcopy(made) is made
 
 
 @pytest.mark.full

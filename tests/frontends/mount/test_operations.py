@@ -286,7 +286,7 @@ def test_a_backup_does_not_enter_a_mount(tmp_path):
     ("error", "hint"), [(ImportError(), "Install it with"), (OSError("Unable to find libfuse"), "fuse3")]
 )
 def test_without_fuse_one_sentence_says_what_to_install(home, tmp_path, error, hint):
-    with mock.patch("capsa.platform.fuse.import_module", side_effect=error):
+    with mock.patch("capsa.platform.machine.fuse.import_module", side_effect=error):
         refused = run(home, "mount", str(tmp_path / "m"))
     assert (refused.code, refused.stderr.count("\n")) == (2, 1) and hint in refused.stderr
     assert not (tmp_path / "m").exists()

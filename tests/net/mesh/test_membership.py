@@ -195,3 +195,16 @@ def test_a_wrong_argument_is_refused_at_once_without_showing_a_secret(arguments)
     with pytest.raises(UsageError) as refusal:
         Peer(**{"secret": SECRET, **arguments})
     assert "hunter2" not in str(refusal.value)
+
+
+@simulated
+async def test_the_iterator_of_events_survives_a_timeout(mesh):
+    alice = await mesh.start("alice")
+    events = alice.events()
+    with pytest.raises(TimeoutError):
+        await asyncio.wait_for(anext(events), 1)
+    await mesh.start("bob", "alice")
+    event = await anext(events)
+    assert (event.peer.name, event.joined) == ("bob", True)
+    await events.aclose()
+    assert [event async for event in events] == []

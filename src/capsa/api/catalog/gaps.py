@@ -6,15 +6,15 @@ import warnings
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine
 from contextlib import aclosing
 from functools import wraps
-from typing import Any, Concatenate, ParamSpec, Protocol, TypeAlias, TypeVar, cast
+from typing import Any, Protocol, TypeAlias, TypeVar, cast
 
 from capsa.client.gaps import GapLog
 from capsa.core.catalog.gaps import incomplete
 from capsa.errors import IncompleteError, IncompleteWarning, NotFoundError
 
-H = TypeVar("H", bound="GapReporter")
-P = ParamSpec("P")
-T = TypeVar("T")
+# The decorators return their argument's own type, so that editors show its parameters and its docstring.
+C = TypeVar("C", bound=Callable[..., Coroutine[Any, Any, Any]])
+G = TypeVar("G", bound=Callable[..., AsyncIterator[Any]])
 OnIncomplete: TypeAlias = Callable[[IncompleteError], None] | None
 """Called for a result that may be incomplete; it may raise the error."""
 
@@ -33,16 +33,14 @@ def warn(error: IncompleteError) -> None:
     warnings.warn(f"{error.message} {error.hint}", IncompleteWarning, stacklevel=3)
 
 
-def may_be_incomplete(
-    method: Callable[Concatenate[H, P], Coroutine[Any, Any, T]],
-) -> Callable[Concatenate[H, P], Coroutine[Any, Any, T]]:
+def may_be_incomplete(method: C) -> C:
     """Decorate a client method to warn if a catalog could not be read during the call.
 
     In that case, `NotFoundError` becomes `IncompleteError`, because the file may be in the unreadable catalog.
     """
 
     @wraps(method)
-    async def call(home: H, /, *args: P.args, **options: P.kwargs) -> T:
+    async def call(home: GapReporter, /, *args: Any, **options: Any) -> Any:
         gaps = home.gaps
         mark = gaps.mark
         try:
@@ -56,20 +54,18 @@ def may_be_incomplete(
             (home.on_incomplete or warn)(incomplete(met))
         return result
 
-    return call
+    return cast(C, call)
 
 
-def may_end_incomplete(
-    method: Callable[Concatenate[H, P], AsyncIterator[T]],
-) -> Callable[Concatenate[H, P], AsyncIterator[T]]:
+def may_end_incomplete(method: G) -> G:
     """Decorate a generator method to raise `IncompleteError` after its last item if a catalog was unreadable."""
 
     @wraps(method)
-    async def each(home: H, /, *args: P.args, **options: P.kwargs) -> AsyncIterator[T]:
+    async def each(home: GapReporter, /, *args: Any, **options: Any) -> AsyncIterator[Any]:
         gaps = home.gaps
         mark = gaps.mark
         try:
-            async with aclosing(cast(AsyncGenerator[T, None], method(home, *args, **options))) as items:
+            async with aclosing(cast(AsyncGenerator[Any, None], method(home, *args, **options))) as items:
                 async for item in items:
                     yield item
         except NotFoundError as error:
@@ -82,4 +78,4 @@ def may_end_incomplete(
                 raise incomplete(met)
             home.on_incomplete(incomplete(met))
 
-    return each
+    return cast(G, each)

@@ -26,7 +26,7 @@ from capsa.api.cluster.processes import log_of
 from capsa.api.home.folder import DataDirectory
 from capsa.errors import HomeError, HomeInUseError, RefusedError, UsageError
 from capsa.platform.files import open_file
-from capsa.platform.locks import FOLDER_LOCK_FILE, lock_file
+from capsa.platform.locks import FOLDER_LOCK_FILE, file_locked
 from capsa.platform.machine.app_data import usual_data_folder
 from capsa.stores.ownership import create_file, make_folder, open_or_create, write_file
 
@@ -179,7 +179,7 @@ def _lock_home(home: Path, locks: ExitStack) -> None:
     descriptor = open_or_create(home / _LOCK_FILE)
     locks.callback(os.close, descriptor)
     try:
-        lock_file(descriptor)
+        locks.enter_context(file_locked(descriptor))
     except BlockingIOError:
         raise HomeInUseError(
             f"A program still uses {home}, so nothing was deleted.", "End that program, then try again."

@@ -9,7 +9,7 @@ from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from subprocess import DEVNULL, PIPE
 
-from capsa.api.blocking_client import Client
+from capsa.api.blocking.client import Client
 from capsa.api.cluster.control import Cluster
 from capsa.api.cluster.layout import NODES_DEFAULT, numbered
 from capsa.api.cluster.processes import child_environment

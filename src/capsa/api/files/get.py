@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from capsa.advice import at_terminal
 from capsa.api.catalog.lookup import find_version
-from capsa.api.files.open_file import AsyncStoredFile
+from capsa.api.files.open_file import AsyncStoredFile, duplicate
 from capsa.api.home.connection import CommandContext
 from capsa.api.results import FailedFile, FetchedFile, FileDetails
 from capsa.api.runtime import ThreadWorkers
@@ -133,6 +133,12 @@ async def open_file(connection: CommandContext, what: str, version: str | None) 
     """Open a file for reading, given by its stored path or a cap."""
     file = await find_file(connection, parse_source(what), version, workers=connection.file_workers)
     return AsyncStoredFile(file.reader, file.root, connection.room)
+
+
+def reopen_file(connection: CommandContext, what: str, file: AsyncStoredFile) -> AsyncStoredFile:
+    """Open the same version that another client has opened as `what`, at the same position."""
+    reader = connection.reader(listed=not looks_like_cap(what), workers=connection.file_workers)
+    return duplicate(file, reader, connection.room)
 
 
 async def read_details(connection: CommandContext, stored_path: str) -> FileDetails:

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import io
+import os
 from collections import deque
 from collections.abc import AsyncGenerator, Sequence
 from types import TracebackType
-from typing import Final, Self
+from typing import Final, NoReturn, Self
 
 from capsa.api.home.read_ahead import ReadAheadBudget
 from capsa.client.gets.reader import FileReader, check_is_file
 from capsa.core.files.pages import PackedRoot, Root
 from capsa.core.ids import Buffer
+from capsa.errors import UsageError
 from capsa.runtime import start_task
 
 _FIRST_SIZE: Final = 1024 * 1024
@@ -22,12 +24,17 @@ _FETCH_SIZE_MAX: Final = 4 * 1024 * 1024
 """The window is filled by several fetches, so that one is read and verified while another is decrypted."""
 _PACKED_FETCH_SIZE_MAX: Final = 8 * 1024 * 1024
 """The largest fetch of a packed file, in bytes. Smaller fetches could download the same packs more often."""
+_PIECE_SIZE: Final = 256 * 1024
+"""The maximum size of the pieces that an iteration yields."""
 _IDLE_SECONDS: Final = 5.0
 """The idle time after which an open file frees its buffers, for example when a video is paused."""
 
 
 class AsyncStoredFile:
-    """A stored file, open for reading. One task at a time may read."""
+    """A stored file, open for reading. One task at a time may read.
+
+    `async for` yields the rest of the file in pieces of at most 256 KiB, not in lines.
+    """
 
     def __init__(self, reader: FileReader, root: Root, room: ReadAheadBudget) -> None:
         check_is_file(root, "Open a file in it.")
@@ -48,6 +55,16 @@ class AsyncStoredFile:
         self._busy = False
         self._read_at = 0.0
         self._idle: asyncio.TimerHandle | None = None
+        self._closed = False
+        self._process = os.getpid()
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError("An open file cannot be pickled. Pass its stored path, and open it in the other process.")
+
+    @property
+    def closed(self) -> bool:
+        """Whether the file is closed, so that reading raises `ValueError`."""
+        return self._closed
 
     @property
     def size(self) -> int:
@@ -70,7 +87,9 @@ class AsyncStoredFile:
 
     def seek(self, offset: int, whence: int = io.SEEK_SET) -> int:
         """Set the read position, which may be beyond the end of the file, and return it."""
-        base = {io.SEEK_SET: 0, io.SEEK_CUR: self._position, io.SEEK_END: self.size}[whence]
+        base = {io.SEEK_SET: 0, io.SEEK_CUR: self._position, io.SEEK_END: self.size}.get(whence)
+        if base is None:
+            raise ValueError(f"invalid whence {whence}")
         if base + offset < 0:
             raise ValueError(f"negative seek position {base + offset}")
         self._position = base + offset
@@ -83,23 +102,48 @@ class AsyncStoredFile:
             while self._position < wanted.stop:
                 yield await self.read_some(min(wanted.stop - self._position, size_max))
 
-    async def read(self, size: int = -1) -> bytes:
+    async def read(self, size: int | None = -1) -> bytes:
         """Read `size` bytes, or fewer at the end of the file. By default, read to the end."""
-        stop = self.size if size < 0 else min(self._position + size, self.size)
+        self._check_readable()
+        start = self._position
+        stop = self.size if size is None or size < 0 else min(start + size, self.size)
         pieces = []
-        while self._position < stop:
-            piece = (await self._piece())[: stop - self._position]
-            pieces.append(piece)
-            self._position += len(piece)
+        try:
+            while self._position < stop:
+                piece = (await self._piece())[: stop - self._position]
+                pieces.append(piece)
+                self._position += len(piece)
+        except BaseException:
+            # A read that is repeated after a timeout or an error must not skip the bytes that were never returned.
+            self._position = start
+            raise
         return b"".join(pieces)
 
     async def read_some(self, size: int) -> memoryview:
         """Read up to `size` bytes, fetching more only if none are buffered. The result is empty only at the end."""
+        self._check_readable()
         if self._position >= self.size:
             return memoryview(b"")
         piece = (await self._piece())[:size]
         self._position += len(piece)
         return piece
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> bytes:
+        if piece := await self.read_some(_PIECE_SIZE):
+            return bytes(piece)
+        raise StopAsyncIteration
+
+    def _check_readable(self) -> None:
+        if self._closed:
+            raise ValueError("I/O operation on closed file.")
+        if self._process != os.getpid():
+            raise UsageError(
+                "This file was opened before the process was forked, and works only in the parent.",
+                "Open it again with a new AsyncClient.",
+            )
 
     async def _piece(self) -> memoryview:
         """Return the buffered bytes from the read position on, after filling the buffer if there are none."""
@@ -180,11 +224,17 @@ class AsyncStoredFile:
 
     async def close(self) -> None:
         """Cancel the read-ahead, and free the buffers. Further calls do nothing."""
+        self._closed = True
+        if self._process != os.getpid():  # the tasks belong to the parent's event loop
+            return
         if self._idle is not None:
             self._idle.cancel()
             self._idle = None
         self._drop()
         await self._cancel_read_ahead()
+
+    aclose = close
+    """The name under which `contextlib.aclosing` calls `close`."""
 
     async def __aenter__(self) -> Self:
         return self
@@ -193,6 +243,13 @@ class AsyncStoredFile:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         await self.close()
+
+
+def duplicate(file: AsyncStoredFile, reader: FileReader, room: ReadAheadBudget) -> AsyncStoredFile:
+    """Open the content of a file again, with another client's reader, and at the same position."""
+    again = AsyncStoredFile(reader, file._root, room)
+    again.seek(file.tell())
+    return again
 
 
 async def _end(tasks: Sequence[asyncio.Task[Buffer]]) -> None:

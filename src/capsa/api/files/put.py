@@ -5,17 +5,18 @@ from __future__ import annotations
 import io
 import math
 import os
-from collections.abc import AsyncIterable, AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from functools import partial
-from typing import BinaryIO, Final, TypedDict
+from typing import Final, TypedDict
 
 from msgspec import Struct
 from msgspec.structs import replace as replace_options
 
 from capsa.api.files.after_put import finish_put
+from capsa.api.files.content import BlockingPieces, BytesLike, Content, accept_content
 from capsa.api.files.moved_folders import track_folder
 from capsa.api.files.put_run import BeforeRemoval, PlannedFile, PutResult, PutRun, stored_or_raise
 from capsa.api.files.small_changes import may_write_whole, write_whole
@@ -24,6 +25,7 @@ from capsa.api.files.stream_bridge import StreamBridge, bridge_stream
 from capsa.api.home.connection import CommandContext
 from capsa.api.keywords import check_keywords
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile, StoredFile, narrow
+from capsa.api.stored_paths import StoredPath, path_text
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.versions import Expected
 from capsa.client.commit.changes import CONDITION_UNKNOWN
@@ -31,13 +33,12 @@ from capsa.client.commit.holders import NoHolderError, lacks_remote_copy
 from capsa.client.encode.shared_writes import RECEIVING_SECONDS, WHOLE_SIZE_MAX
 from capsa.client.scan.jobs import Job, Progress, ignore_progress
 from capsa.client.scan.jobs import PutOptions as PutOptions  # noqa: PLC0414 - re-exported for the frontends
-from capsa.client.scan.sources import ResumedSource, Source, StreamSource
+from capsa.client.scan.sources import Readable, ResumedSource, Source, StreamSource, view_of_bytes
 from capsa.client.scan.walk import only_in_cloud
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
 from capsa.core.files.names import check_new_path
 from capsa.core.files.pages import DEFAULT_SHAPE, INLINE_SIZE_MAX
-from capsa.core.ids import Buffer
 from capsa.core.members.statements import COPIES_MAX
 from capsa.core.snapshots.moments import parse_retention
 from capsa.errors import CapsaError, SurpriseError, UsageError
@@ -83,9 +84,10 @@ class PutFolderArguments(PutArguments, total=False):
 class NewFile(Struct, frozen=True):
     """A file in memory, to be stored by `write_several`."""
 
-    key: str
+    key: StoredPath
     """The path under which to store the file."""
-    data: bytes
+    data: BytesLike
+    """Its content: `bytes`, or another buffer."""
     modified: datetime | None = None
     """The modification time; by default the current time."""
 
@@ -212,35 +214,35 @@ async def put_file(
 async def write(
     connection: CommandContext,
     stored_path: str,
-    data: bytes | BinaryIO | AsyncIterable[bytes],
+    data: Content,
     put_options: PutOptions,
     progress: Progress,
     modified: datetime | None = None,
     expected: Expected | None = None,
 ) -> StoredFile:
-    """Store bytes, an open binary file or an asynchronous stream as a file."""
+    """Store a buffer, a binary file or an iterable of bytes as a file."""
     stored_path, mtime_ns = check_new_path(stored_path), _nanoseconds(modified)
+    content = accept_content(data)
     put_options = await _for_network(connection, put_options)
     async with AsyncExitStack() as stack:
-        received: Buffer | Source
+        received: bytes | Source
         # The general code compresses a stream from this size on, and so must the fast path.
         inline_max = DEFAULT_SHAPE.pack_size_min
-        if isinstance(data, bytes | bytearray | memoryview):
-            received, inline_max = data, INLINE_SIZE_MAX
-        elif isinstance(data, AsyncIterable):
-            bridge, workers = await stack.enter_async_context(bridge_stream(data))
+        if isinstance(content, bytes):
+            received, inline_max = content, INLINE_SIZE_MAX
+        elif isinstance(content, AsyncIterable):
+            bridge, workers = await stack.enter_async_context(bridge_stream(content))
             received = await _receive_stream(connection, stored_path, bridge, put_options, mtime_ns, stack)
             if isinstance(received, Source):
                 connection = replace(connection, workers=workers)
-                put_options = replace_options(put_options, upload=True)
-        elif hasattr(data, "read"):
-            received = await _receive_file(connection, stored_path, data, put_options, mtime_ns, stack)
+                # A blocking source, such as a pipe, is claimed part by part, as the standard input of `capsa put` is.
+                put_options = replace_options(put_options, upload=not isinstance(content, BlockingPieces))
         else:
-            raise UsageError(f"Only bytes can be stored, not {type(data).__name__}.", "Encode a text: text.encode().")
+            received = await _receive_file(connection, stored_path, content, put_options, mtime_ns, stack)
         if isinstance(source := received, Source):
             job = Job(stored_path, lambda: source, repeatable=False)
         else:
-            whole = bytes(source)
+            whole = source
             stored = await write_whole(
                 connection, stored_path, whole, put_options, mtime_ns, expected, inline_max=inline_max
             )
@@ -273,7 +275,7 @@ async def _receive_stream(
 async def _receive_file(
     connection: CommandContext,
     stored_path: str,
-    file: BinaryIO,
+    file: Readable,
     options: PutOptions,
     mtime_ns: int | None,
     stack: AsyncExitStack,
@@ -302,25 +304,26 @@ def _read_start(source: Source, has_time: Callable[[], bool]) -> tuple[bytes, bo
 
 
 async def write_several(
-    connection: CommandContext, files: Sequence[NewFile], put_options: PutOptions
+    connection: CommandContext, files: Iterable[NewFile], put_options: PutOptions
 ) -> list[StoredFile | FailedFile]:
     """Store files together; one that fails does not stop the rest."""
     jobs = []
     results: list[StoredFile | FailedFile] = []
     for file in files:
+        stored_path = path_text(file.key)
+        # The job reads its data later, when the caller may have reused the buffer for the next file.
+        data = file.data if isinstance(file.data, bytes) else view_of_bytes(file.data).tobytes()
         try:
-            jobs.append(_job_of_bytes(check_new_path(file.key), file.data, _nanoseconds(file.modified)))
+            jobs.append(_job_of_bytes(check_new_path(stored_path), data, _nanoseconds(file.modified)))
         except CapsaError as error:
-            results.append(FailedFile(file.key, error))
+            results.append(FailedFile(stored_path, error))
     async for result in put_sources(connection, PutSources(streams=jobs), put_options):
         assert isinstance(result, StoredFile | FailedFile)
         results.append(result if isinstance(result, FailedFile) else narrow(result, StoredFile))
     return results
 
 
-def _job_of_bytes(stored_path: str, buffer: Buffer, mtime_ns: int | None) -> Job:
-    # The job reads its data later, when the caller may have reused the buffer for the next file.
-    data = buffer if isinstance(buffer, bytes) else memoryview(buffer).tobytes()
+def _job_of_bytes(stored_path: str, data: bytes, mtime_ns: int | None) -> Job:
     return Job(stored_path, lambda: StreamSource(io.BytesIO(data), size=len(data), mtime_ns=mtime_ns), len(data))
 
 

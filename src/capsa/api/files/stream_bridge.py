@@ -9,9 +9,10 @@ from contextlib import asynccontextmanager
 from threading import Condition
 from typing import Final
 
+from capsa.api.files.content import BytesLike
 from capsa.api.runtime import ThreadWorkers
 from capsa.client.encode.shared_writes import WHOLE_SIZE_MAX
-from capsa.core.ids import Buffer
+from capsa.client.scan.sources import view_of_bytes
 from capsa.errors import ChangedError
 from capsa.runtime import start_task, wait_at_most
 
@@ -20,7 +21,7 @@ AHEAD_MAX: Final = WHOLE_SIZE_MAX
 
 
 @asynccontextmanager
-async def bridge_stream(pieces: AsyncIterable[bytes]) -> AsyncIterator[tuple[StreamBridge, ThreadWorkers]]:
+async def bridge_stream(pieces: AsyncIterable[BytesLike]) -> AsyncIterator[tuple[StreamBridge, ThreadWorkers]]:
     """Provide a blocking reader for an asynchronous stream, and separate worker threads in which to read it.
 
     Separate threads keep a slow sender from blocking other work. Errors from `pieces` are raised by the reader.
@@ -36,7 +37,7 @@ async def bridge_stream(pieces: AsyncIterable[bytes]) -> AsyncIterator[tuple[Str
         workers.close()
 
 
-async def _feed(stream: StreamBridge, pieces: AsyncIterable[bytes]) -> None:
+async def _feed(stream: StreamBridge, pieces: AsyncIterable[BytesLike]) -> None:
     try:
         # Wait for the first read, so that the sender transmits nothing if the file's path is refused.
         await stream.wanted.wait()
@@ -46,6 +47,9 @@ async def _feed(stream: StreamBridge, pieces: AsyncIterable[bytes]) -> None:
         stream.end(error)
     else:
         stream.end()
+    finally:
+        # This takes effect if the source was cancelled, for example because it has awaited a cancelled task.
+        stream.end(ChangedError("The source of the data was cancelled before its end.", "Send the data again."))
 
 
 class StreamBridge:
@@ -64,9 +68,9 @@ class StreamBridge:
         self._ended = False
         self._error: Exception | None = None
 
-    async def add(self, piece: Buffer) -> None:
+    async def add(self, piece: BytesLike) -> None:
         """Append bytes, and wait while the reader is too far behind. The caller may reuse its buffer on return."""
-        view = memoryview(piece)
+        view = view_of_bytes(piece)
         if not view.nbytes:
             return
         if isinstance(piece, bytes):

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from capsa.api.home.folder import DataDirectory
+from capsa.api.home.hosting import check_may_host, may_host
 from capsa.api.home.read_ahead import ReadAheadBudget
 from capsa.api.home.running_node import (
     RETRY_SECONDS,
@@ -175,16 +176,22 @@ async def connect_home(
             done = asyncio.Event()
             joined = await join_node(home, on_silent)
             lasting = joined is not None and joined[1].serving
+            patience = PATIENCE_SECONDS
             if joined is None and is_read_only(home):
                 # This import is deferred because it is rarely needed.
                 from capsa.api.home.read_only import writable_copy
 
                 home, settle = copied.enter_context(writable_copy(home)), 0.0
                 group.create_task(_serve_until(home, workers, done, read_only=True))
-            elif not lasting:
+            elif not lasting and may_host(home.root):
                 group.create_task(_serve_until(home, workers, done))
+            elif joined is None:
+                check_may_host(home.root)
+            elif not lasting:
+                # This process cannot take over when the temporary node ends, so there is no node to wait for.
+                patience = 0.0
             session, facts = joined or await _connect_with_retries(home)
-            link = link_to_node(home, session, patience=PATIENCE_SECONDS, on_lost=on_lost)
+            link = link_to_node(home, session, patience=patience, on_lost=on_lost)
             catalog, commits = CatalogCache(SpentIndex(home.root)), CommitQueue()
             watching = group.create_task(link.waits.run(report_outage.get()))
             try:

@@ -34,7 +34,7 @@ import errno
 import json
 import os
 from collections.abc import Iterator, Sequence
-from contextlib import closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -44,6 +44,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.advice import at_terminal
+from capsa.api.home.hosting import check_may_host, hosting
 from capsa.core.encoding import decode, encode
 from capsa.core.ids import NetworkId, NodeId, OwnerId, format_id, from_base32, parse_id, to_base32
 from capsa.core.keys import ENTROPY_SIZE, DeviceKey, OwnerKeys
@@ -68,7 +69,7 @@ from capsa.errors import (
     reason_of,
 )
 from capsa.platform.files import PLAIN_PATH_LENGTH_MAX, open_file
-from capsa.platform.locks import FOLDER_LOCK_FILE, folder_locked, is_locked, lock_file
+from capsa.platform.locks import FOLDER_LOCK_FILE, file_locked, folder_locked, is_locked, lock_file
 from capsa.platform.privacy import USES_ACLS, User, current_user, make_private, may_use, owner_of, user_name
 from capsa.platform.space import disk_space
 
@@ -340,6 +341,7 @@ class DataDirectory(Struct, frozen=True):
         """
         from capsa.stores.ownership import open_or_create
 
+        check_may_host(self.root)
         try:
             descriptor = open_or_create(self.root / "lock")
         except PermissionError as error:
@@ -351,9 +353,13 @@ class DataDirectory(Struct, frozen=True):
                 f"The disk of the data directory {self.root} is mounted read-only.",
                 "Mount it for writing again. The system log shows whether the disk failed.",
             ) from None
-        try:
+        with ExitStack() as held:
+            held.callback(os.close, descriptor)
             try:
-                lock_file(descriptor)
+                if until_exit:
+                    lock_file(descriptor)
+                else:
+                    held.enter_context(file_locked(descriptor))
             except OSError as error:
                 if error.errno in _NO_LOCKS:
                     raise HomeError(
@@ -369,6 +375,7 @@ class DataDirectory(Struct, frozen=True):
                     "`capsa stop` stops a node, and Ctrl-C or unmounting stops a mount."
                 )
                 raise HomeInUseError(f"The data directory {self.root} is in use by {who}.", hint) from None
+            held.enter_context(hosting(self.root))
             check_access(self.root)
             _write_number(descriptor, os.getpid())
             self._remove_keystore_drafts()
@@ -378,8 +385,6 @@ class DataDirectory(Struct, frozen=True):
                 # The duplicate is never closed, so the lock is held until the process exits.
                 os.dup(descriptor)
             yield
-        finally:
-            os.close(descriptor)
 
 
 def expand_tilde(path: str) -> Path:

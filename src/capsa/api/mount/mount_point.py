@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from capsa.errors import RefusedError, from_os_error
-from capsa.platform.fuse import force_unmount
+from capsa.platform.machine.fuse import force_unmount
 from capsa.platform.machine.mounts import OWN_KIND, read_mounts
 from capsa.platform.space import disk_space
 

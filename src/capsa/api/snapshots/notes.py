@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, suppress
 from pathlib import Path
 from typing import Final, TypeVar
 
@@ -17,7 +17,7 @@ from capsa.api.home.running_node import RETRY_SECONDS
 from capsa.core.copies.reconciliation import WEEK_SECONDS
 from capsa.errors import DiskError, RefusedError, reason_of
 from capsa.platform.durable_files import remove_file, replace_file
-from capsa.platform.locks import is_locked, lock_file
+from capsa.platform.locks import file_locked, is_locked
 from capsa.stores.checksums import fails_checksum, remove_checksum, write_checksum
 from capsa.stores.ownership import make_folder, open_or_create, write_unsynced
 
@@ -104,10 +104,11 @@ async def named_lock(root: Path, name: str = "lock", *, shared: bool = False, wa
         raise DiskError(
             f"{folder} cannot be written: {reason_of(error)}.", "Free some space, or look at the disk."
         ) from None
-    try:
+    with ExitStack() as held:
+        held.callback(os.close, lock)
         while True:
             try:
-                lock_file(lock, shared=shared)
+                held.enter_context(file_locked(lock, shared=shared))
                 break
             except BlockingIOError:
                 if not wait:
@@ -118,8 +119,6 @@ async def named_lock(root: Path, name: str = "lock", *, shared: bool = False, wa
             if os.fstat(lock).st_size:
                 os.ftruncate(lock, 0)
         yield
-    finally:
-        os.close(lock)
 
 
 @asynccontextmanager

@@ -20,6 +20,7 @@ from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.files.put import NewFile, PutArguments, make_put_options
 from capsa.api.open_home import connection_of
 from capsa.api.results import CopiedFile, FailedFile, File, Listing, RemovedFile, StoredFile, Version
+from capsa.api.stored_paths import path_text
 from capsa.api.view.guard import BackedUpFolders, CatalogContext, Guard, LoadCatalog
 from capsa.client.catalog.versions import Expected, version_id
 from capsa.client.commit.changes import UNPLACED, Change
@@ -126,11 +127,12 @@ class FileView:
         """Store many small files together."""
         allowed, refused = [], list[StoredFile | FailedFile]()
         for file in files:
+            path = path_text(file.key)
             try:
-                await self.check_write(stored_path := await self._stored_as(file.key), options)
+                await self.check_write(stored_path := await self._stored_as(path), options)
                 allowed.append(replace(file, key=stored_path))
             except (RefusedError, UsageError) as error:
-                refused.append(FailedFile(file.key, error))
+                refused.append(FailedFile(path, error))
         stored = await self._client.write_several(allowed, **options)
         return refused + [one if isinstance(one, FailedFile) else self._redact_result(one) for one in stored]
 

@@ -38,6 +38,7 @@ from capsa.platform.durable_files import (
 )
 from capsa.platform.files import open_file
 from capsa.platform.folders import HAS_UNNAMED_FILES, name_unnamed, open_parent, open_unnamed, remove, rename, set_mode
+from capsa.platform.forks import stop_withholding, withhold_from_forks
 from capsa.platform.locks import lock_file
 from capsa.platform.machine.mounts import read_mounts
 from capsa.platform.space import disk_space, purgeable_size
@@ -231,7 +232,8 @@ class PartFile(OpenTarget):
         try:
             self._folder = open_parent(target.parent) if folder is None else os.dup(folder)
             self._refuse_existing()
-            self._descriptor = self._open_locked()
+            self._descriptor = descriptor = self._open_locked()
+            withhold_from_forks(self, lambda: descriptor)
             self._size = read_status(self._descriptor).st_size
         except OSError as error:
             self.close()
@@ -331,6 +333,7 @@ class PartFile(OpenTarget):
         """Close the file. Unless it is empty, it stays on disk for the next get. Further calls do nothing."""
         if self._descriptor >= 0:
             self._remove_empty()
+        stop_withholding(self)
         super().close()
         if self._folder >= 0:
             os.close(self._folder)

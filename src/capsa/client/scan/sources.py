@@ -7,11 +7,13 @@ from __future__ import annotations
 
 import errno
 import os
+import re
 import stat
 from collections.abc import Callable
+from contextlib import suppress
 from io import FileIO
 from pathlib import Path
-from typing import Final, Protocol
+from typing import Any, Final, Protocol
 
 from blake3 import blake3
 from msgspec import Struct
@@ -21,7 +23,7 @@ from capsa.client.files.disk_paths import encode_path
 from capsa.core.files.attributes import ACCESS_ACL, without_acl
 from capsa.core.files.filenames import escape_link_target
 from capsa.core.files.pages import LINK_TARGET_SIZE_MAX, Kind, nearest_mtime
-from capsa.errors import CapsaError, ChangedError, RefusedError, UsageError, from_os_error
+from capsa.errors import CapsaError, ChangedError, RefusedError, UsageError, WrongTypeError, from_os_error
 from capsa.platform.extended import Target, get_extended
 from capsa.platform.files import open_file
 from capsa.platform.source_files import find_data, is_locked, read_link_target
@@ -41,6 +43,8 @@ at the latest, unless somebody set it otherwise. Times that tick by whole second
 """
 _COARSE_NS: Final = 2 * _SECOND_NS
 """The precision of times on file systems with whole seconds (FAT: even ones)."""
+_FIELD_NAMES: Final = re.compile(":[^:]*:")
+"""Matches the names in the format of a buffer of records (PEP 3118)."""
 
 
 class Fingerprint(Struct, frozen=True, gc=False):
@@ -341,6 +345,18 @@ class StreamSource(Source):
         self._close()
 
 
+def view_of_bytes(piece: Any) -> memoryview:
+    """Return a view of a program's buffer. Raises `WrongTypeError` for anything else, such as a text."""
+    with suppress(TypeError, ValueError):
+        # The buffer of an array of objects contains their addresses, and that of numpy's string its code points.
+        if not isinstance(piece, str) and "O" not in _FIELD_NAMES.sub("", (view := memoryview(piece)).format):
+            return view
+    raise WrongTypeError(
+        f"The data to be stored must consist of bytes, not of {type(piece).__name__}.",
+        "Open files in binary mode, and encode a text with text.encode().",
+    )
+
+
 def _size_and_times(found: Status) -> tuple[int, int, int]:
     return found.st_size, found.st_mtime_ns, found.st_ctime_ns
 
@@ -361,7 +377,7 @@ def _read_some(stream: Readable, buffer: memoryview) -> int:
         count = read_into(buffer)
     else:
         piece = stream.read(len(buffer))
-        count = None if piece is None else len(piece)
+        count = None if piece is None else view_of_bytes(piece).nbytes
         buffer[:count] = piece or b""
     if count is None:
         # A non-blocking stream has no data yet, which must not be mistaken for its end.

@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 import os
-import threading
 from pathlib import Path
 from typing import Any, ClassVar
 from weakref import WeakValueDictionary
 
 from capsa.api import Client
 from capsa.api.home.folder import home_folder
+from capsa.platform.forks import ProcessLock
 
 
 class SharedClient:
     """A lazy handle to the `Client` that all file systems with the same data directory and passphrase share."""
 
     _open: ClassVar[WeakValueDictionary[tuple[Path, Any], Client]] = WeakValueDictionary()
-    _lock: ClassVar[threading.Lock] = threading.Lock()
+    _lock: ClassVar[ProcessLock] = ProcessLock()
 
     def __init__(self, home: str | os.PathLike[str] | None, passphrase: Any) -> None:
         self._home = home

@@ -19,7 +19,7 @@ from typing import Any, BinaryIO, Final, TypeAlias
 
 from fsspec.callbacks import DEFAULT_CALLBACK
 from fsspec.implementations.local import LocalFileSystem
-from fsspec.spec import AbstractFileSystem
+from fsspec.spec import AbstractFileSystem, make_instance
 from fsspec.utils import isfilelike
 
 from capsa.api import Client, File
@@ -73,6 +73,10 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
     - Writing: A file is stored when it is closed. It is not stored if its `with` block raises an exception. Until it is
       closed, a file over 8 MB is buffered, unencrypted, in a temporary file. Writing to an existing file adds a
       version, except that mode `x` and `mode="create"` refuse.
+    - Unclosed files: A file that is dropped unclosed is not stored, and causes a `RuntimeWarning`. If a dropped wrapper
+      such as `io.TextIOWrapper` closes the file, it is stored, with a warning that it may be incomplete.
+    - Processes: File systems, and files that are open for reading, can be pickled and work after a fork. Their pickles
+      never contain the passphrase. A file that is open for writing works only in the process that has opened it.
     - Appending: Mode `a` reads the whole file, and adds a version with the same privacy and number of copies. If two
       programs append at the same time, one of them fails.
     - Reading: An open file keeps reading the same version, even after it has been pickled. `blockcache::` and fsspec's
@@ -117,6 +121,19 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         Otherwise it stays open until the program exits, because fsspec caches file systems.
         """
         self._client.close()
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        # A pickle may be written to a disk or sent to another computer, so it never contains the passphrase.
+        args = [None if place == 1 else value for place, value in enumerate(self.storage_args)]
+        options = {name: value for name, value in self.storage_options.items() if name != "passphrase"}
+        return make_instance, (type(self), tuple(args), options)
+
+    def __copy__(self) -> Any:
+        # Copies stay in this process and keep the passphrase, which the default, `__reduce__`, would drop.
+        return make_instance(type(self), self.storage_args, self.storage_options)
+
+    def __deepcopy__(self, memo: dict[int, Any]) -> Any:
+        return self.__copy__()
 
     def to_dict(self, *, include_password: bool = True) -> dict[str, Any]:
         found: dict[str, Any] = super().to_dict(include_password=include_password)
@@ -255,7 +272,8 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
             raise ValueError("Write compressed files with fsspec.open(url, mode, compression=...).")
         text = {name: options.pop(name) for name in ("encoding", "errors", "newline") if name in options}
         file = super().open(path, mode.replace("t", "").replace("b", "") + "b", **options)
-        return file if "b" in mode else NewTextFile(file, **text)
+        # A transaction commits a file even if it is still open, so no text may be held back.
+        return file if "b" in mode else NewTextFile(file, write_through=self._intrans, **text)
 
     def _open(
         self,

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import io
+import os
 import sys
-import threading
 import warnings
 from collections.abc import Callable
 from contextlib import suppress
@@ -16,6 +16,8 @@ from typing import Any, BinaryIO, Final, cast
 from fsspec.spec import AbstractBufferedFile
 
 from capsa.api import Client
+from capsa.errors import UsageError
+from capsa.platform.forks import ProcessLock, stop_withholding, withhold_from_forks
 
 _BLOCK_SIZE: Final = 1024 * 1024
 """The default block size for fsspec's read caches, which is the size of one chunk."""
@@ -45,7 +47,7 @@ class StoredFile(AbstractBufferedFile):  # type: ignore[misc] # fsspec has no ty
         self.name = path
         self._home = home
         self._open = partial(Client.open, key=path, version=version, at=fs.at)
-        self._lock = threading.Lock()
+        self._lock = ProcessLock()
         self._client = home()
         self._reader: io.BufferedReader = self._open(self._client)
         size = self._reader.seek(0, io.SEEK_END)
@@ -103,6 +105,11 @@ class NewFile(io.BufferedIOBase):
         self._store = store
         self._autocommit = autocommit
         self._content = SpooledTemporaryFile(_IN_MEMORY)  # noqa: SIM115 - `commit` and `discard` close it
+        # A forked child would write its copy of the buffer into the same temporary file when it exits.
+        withhold_from_forks(self, partial(_descriptor_of, self._content))
+        self._process = os.getpid()
+        self._is_dropped = False
+        """Whether a wrapper, such as `io.TextIOWrapper`, closes this file because the program has dropped it."""
         self._known = sys.exception()
         """The exception that was already being handled when the file was opened.
 
@@ -116,7 +123,13 @@ class NewFile(io.BufferedIOBase):
         return True
 
     def write(self, data: Any, /) -> int:
-        return self._content.write(data)
+        self._check_process()
+        try:
+            return self._content.write(data)
+        except OSError:
+            # The file would have a gap if the program went on, or closed it in a `finally` clause.
+            self.discard()
+            raise
 
     def seek(self, offset: int, whence: int = io.SEEK_SET, /) -> int:
         return self._content.seek(offset, whence)
@@ -129,13 +142,48 @@ class NewFile(io.BufferedIOBase):
             return
         if self._block_failed():
             self.discard()
-            return
+        elif self._is_dropped:
+            self._close_dropped()
+        else:
+            self._close_and_store()
+
+    def _close_and_store(self) -> None:
         super().close()
         if self._autocommit:
             self.commit()
 
+    def _dealloc_warn(self, wrapper: object) -> None:
+        """Note that the wrapper is dropped unclosed. Python's wrappers call this, and then `close`."""
+        self._is_dropped = True
+
+    def _close_dropped(self) -> None:
+        """Store what a dropped wrapper has written, unless the program is exiting or handles a new exception."""
+        if self._process != os.getpid() or sys.is_finalizing() or sys.exception() not in (None, self._known):
+            self._give_up()
+            return
+        try:
+            self._close_and_store()
+        except Exception as error:  # noqa: BLE001 - the wrapper's finalizer would hide it
+            _warn(f"{self.path} was not closed, and is not stored: {error}")
+        else:
+            _warn(f"{self.path} was not closed. It is stored as far as it was written, and may be incomplete.")
+
+    def _give_up(self) -> None:
+        """Discard a file that the program has never closed, and say so."""
+        self.discard()
+        if self._process == os.getpid():
+            _warn(f"{self.path} was not closed, and is not stored. Write it in a 'with' statement.")
+
+    def _check_process(self) -> None:
+        if self._process != os.getpid():
+            raise UsageError(
+                f"{self.path} was opened before the process was forked, and can be written only in the parent.",
+                "Open the file in the process that writes it.",
+            )
+
     def commit(self) -> None:
         """Store the buffered content, unless it has been discarded. Errors from storing are raised."""
+        self._check_process()
         with self._content:
             # A closed buffer means that the content was discarded.
             if not self._content.closed:
@@ -145,7 +193,10 @@ class NewFile(io.BufferedIOBase):
     def discard(self) -> None:
         """Close the file and drop its content without storing it. Calling this again has no effect."""
         super().close()
-        self._content.close()
+        stop_withholding(self)
+        # Closing writes the buffer, which fails again on a full disk.
+        with suppress(OSError):
+            self._content.close()
 
     def _block_failed(self) -> bool:
         """Whether the file is being closed because an enclosing `with` block has raised an exception.
@@ -174,8 +225,7 @@ class NewFile(io.BufferedIOBase):
     def __del__(self) -> None:
         # Storing here could deadlock: it waits for the client's thread, in which the garbage collector may be running.
         if not self.closed:
-            self.discard()
-            warnings.warn(f"{self.path} was not closed, and is not stored", ResourceWarning, stacklevel=2)
+            self._give_up()
 
 
 class NewTextFile(io.TextIOWrapper):
@@ -192,3 +242,16 @@ class NewTextFile(io.TextIOWrapper):
         # If the constructor rejected the encoding, there is no buffer, and accessing it raises `ValueError`.
         with suppress(ValueError):
             cast(NewFile, self.buffer).__del__()
+
+
+def _descriptor_of(content: SpooledTemporaryFile[bytes]) -> int:
+    """Return the descriptor of a temporary file; -1 if it is closed, or still in memory."""
+    return -1 if content.closed or content.name is None else content.fileno()
+
+
+def _warn(message: str) -> None:
+    """Issue a warning that Python shows by default, unlike a `ResourceWarning`, at the program's current line."""
+    frame, level = sys._getframe(), 1
+    while frame.f_back is not None and frame.f_globals is globals():
+        frame, level = frame.f_back, level + 1
+    warnings.warn(message, RuntimeWarning, stacklevel=level)

@@ -12,7 +12,7 @@ from capsa.api.mount.volume import Volume
 from capsa.errors import CapsaError, RefusedError
 from capsa.frontends.mount.operations import Operations
 from capsa.frontends.mount.versions import CACHED_SECONDS
-from capsa.platform.fuse import SYSTEM_OPTIONS, ignore_broken_pipes, refusal_hint
+from capsa.platform.machine.fuse import SYSTEM_OPTIONS, ignore_broken_pipes, refusal_hint
 from capsa.platform.space import disk_space
 from capsa.runtime import flat_task_group, start_task, wait_uncancelled
 

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Iterable, Sequence
+import os
+from collections import deque
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager
 from functools import cache
 from types import TracebackType
-from typing import Any, Final, Self
+from typing import Any, Final, NoReturn, Self
 
 from msgspec import Struct
 
@@ -50,6 +52,39 @@ class PeerEvent(Struct, frozen=True):
 
     peer: RemotePeer
     joined: bool
+
+
+class _Events:
+    """The iterator of `Peer.events`. An asynchronous generator would end when one of its steps is cancelled."""
+
+    def __init__(self, membership: Membership, check_started: Callable[[], None]) -> None:
+        self._membership = membership
+        self._check_started = check_started
+        self._known: dict[Member, None] = {}
+        """The members at the last comparison, in order."""
+        self._due: deque[PeerEvent] = deque()
+        self._is_closed = False
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> PeerEvent:
+        self._check_started()
+        while not self._due:
+            if self._is_closed or self._membership.is_stopped:
+                raise StopAsyncIteration
+            members = dict.fromkeys(self._membership.members.values())
+            self._due.extend(PeerEvent(one.peer, joined=False) for one in self._known if one not in members)
+            self._due.extend(PeerEvent(one.peer, joined=True) for one in members if one not in self._known)
+            self._known = members
+            if not self._due:
+                await self._membership.changed.wait()
+        return self._due.popleft()
+
+    async def aclose(self) -> None:
+        """End the iteration, as for an asynchronous generator."""
+        self._is_closed = True
+        self._due.clear()
 
 
 class Peer:
@@ -112,11 +147,16 @@ class Peer:
         self._outbox = Outbox(membership)
         self._handlers = {**membership.handlers, **self._streams.handlers, **self._inbox.handlers}
         self._running: asyncio.Task[None] | None = None
+        self._process = 0
+        """The process in which the peer was started."""
         membership.on_reconnect = self._streams.check_all
         membership.on_leave = self._forget
 
     def __repr__(self) -> str:
         return f"Peer(name={self.name!r}, id={self.id!r})"
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError("A Peer cannot be pickled. Create one in each process.")
 
     # --- starting and stopping
 
@@ -124,6 +164,7 @@ class Peer:
         """Listen, and begin to dial the bootstrap addresses. Raises `RefusedError` if an address is in use."""
         if self._running is not None:
             raise UsageError("A Peer can be started only once.", "Create a new one.")
+        self._process = os.getpid()
         # A task group around the application's block would wrap the application's errors in an exception group.
         self._running = start_task(self._membership.run())
         self._running.add_done_callback(lambda _: self._inbox.close())
@@ -201,22 +242,13 @@ class Peer:
             raise DeadlineError(f"{found} {membership.bootstrap_failure}".rstrip()) from None
         return self.peers
 
-    async def events(self) -> AsyncIterator[PeerEvent]:
+    def events(self) -> AsyncIterator[PeerEvent]:
         """Yield an event for each peer that is connected now, and then whenever one joins or leaves.
 
-        Events are not queued: a peer that both joins and leaves between two steps of the loop is left out.
+        Events are not queued: a peer that both joins and leaves between two steps of the loop is left out. A step that
+        is cancelled, as by a timeout, loses no event, and the iterator can be used again.
         """
-        self._check_started()
-        reported: dict[Member, None] = {}
-        while not self._membership.is_stopped:
-            members = dict.fromkeys(self._membership.members.values())
-            events = [PeerEvent(one.peer, joined=False) for one in reported if one not in members]
-            events += [PeerEvent(one.peer, joined=True) for one in members if one not in reported]
-            reported = members
-            for event in events:
-                yield event
-            if not events:
-                await self._membership.changed.wait()
+        return _Events(self._membership, self._check_started)
 
     # --- messages
 
@@ -247,6 +279,9 @@ class Peer:
 
         A loop that awaits a request reads no messages meanwhile. If two peers do that to each other, both wait until
         the timeout. Handle such messages in tasks of their own.
+
+        A receiver that blocks its event loop for about 15 seconds is taken to be gone, whatever the timeout. Run
+        blocking work with `asyncio.to_thread`.
         """
         return decode_value(await self._outbox.deliver(self._find(to), Purpose.REQUEST, encode_value(data), timeout))
 
@@ -289,6 +324,11 @@ class Peer:
     def _check_started(self) -> None:
         if self._running is None:
             raise UsageError("This peer has not been started.", "Use it in an 'async with' block.")
+        if self._process != os.getpid():
+            raise UsageError(
+                "This peer was started before the process was forked, and works only in the parent.",
+                "Create a new Peer in each process.",
+            )
 
     def _check_running(self) -> None:
         self._check_started()

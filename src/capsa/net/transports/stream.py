@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable
 from typing import cast
 
 from capsa.net.base import Receiver
+from capsa.platform.forks import stop_withholding, withhold_from_forks
 
 Describe = Callable[[object], str]
 """A function that converts a socket address, as `getpeername` returns it, to a URL."""
@@ -85,6 +86,8 @@ class StreamConnection(asyncio.BufferedProtocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
+        if (connection := transport.get_extra_info("socket")) is not None:
+            withhold_from_forks(self, connection.fileno)
         # On macOS, setting a socket option fails with EINVAL once the other side has gone.
         with contextlib.suppress(OSError):
             self._prepare(self._transport)
@@ -118,6 +121,7 @@ class StreamConnection(asyncio.BufferedProtocol):
                 self._resuming = False
 
     def connection_lost(self, exc: Exception | None) -> None:
+        stop_withholding(self)
         self._ended = self._lost = True
         self._receiver.disconnected(exc)
 

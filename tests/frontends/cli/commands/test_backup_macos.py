@@ -13,8 +13,8 @@ from types import SimpleNamespace
 import pytest
 
 from capsa.api.files.sources import make_sources
-from capsa.platform import extended, fuse, source_files
-from capsa.platform.machine import mounts
+from capsa.platform import extended, source_files
+from capsa.platform.machine import fuse, mounts
 from tests.frontends.cli.commands.backing import ann, read
 
 __all__ = ["ann"]

@@ -35,7 +35,7 @@ from capsa.core.schedule import next_time
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import CapsaError, from_os_error
 from capsa.platform.durable_files import write_at
-from capsa.platform.locks import lock_file
+from capsa.platform.locks import file_locked, lock_file
 from capsa.stores.health_records import RecordKind, as_json
 from capsa.stores.ownership import make_folder, open_or_create, write_file
 from capsa.suppression import log_suppressed
@@ -238,7 +238,7 @@ def _take_file(folder: Path, held: ExitStack) -> int | None:
         descriptor = open_or_create(folder / f"{number}.json")
         held.callback(os.close, descriptor)
         with suppress(BlockingIOError):
-            lock_file(descriptor)
+            held.enter_context(file_locked(descriptor))
             return descriptor
     return None
 

@@ -26,7 +26,7 @@ from capsa.frontends.cli.options import add_passphrase_options, expanded
 from capsa.frontends.cli.output import Screen, path_as_text
 from capsa.frontends.cli.start import connect_command
 from capsa.frontends.mount.session import serve
-from capsa.platform.fuse import load_fuse, unmount_command
+from capsa.platform.machine.fuse import load_fuse, unmount_command
 
 EXPLANATION: Final = (
     "In the mounted folder, now/ contains your current files. snapshots/ contains a folder for each snapshot, named "

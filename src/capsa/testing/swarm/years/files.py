@@ -53,10 +53,11 @@ class Files:
     async def put(self, how: Command, rng: random.Random) -> bool:
         """Store some files, and check that this succeeds regardless of which members are online."""
         cluster, model, begun = self._cluster, self._model, now()
-        files = [NewFile(path, draw_content(rng), _MODIFIED) for path in rng.sample(PATHS, rng.randint(1, 3))]
+        contents = {path: draw_content(rng) for path in rng.sample(PATHS, rng.randint(1, 3))}
+        files = [NewFile(path, data, _MODIFIED) for path, data in contents.items()]
 
         async def work(connection: CommandContext) -> bool:
-            puts = {file.key: model.begin_put(how.home, file.key, file.data) for file in files}
+            puts = {path: model.begin_put(how.home, path, data) for path, data in contents.items()}
             options = PutOptions(new_version=True, wait=rng.random() < 0.7)
             for stored in await write_several(connection, files, options):
                 if isinstance(stored, FailedFile):

@@ -1,0 +1,155 @@
+"""Accept the content that a program passes to `write`: a buffer, a binary file, or an iterable of bytes."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import io
+import os
+import sys
+from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
+from collections.abc import Set as AbstractSet
+from tempfile import SpooledTemporaryFile
+from typing import Any, Final, Protocol, TypeAlias
+
+from capsa.client.scan.sources import Readable, StreamSource, view_of_bytes
+from capsa.errors import ChangedError, WrongTypeError
+
+_PIECE_SIZE: Final = 256 * 1024
+"""The number of bytes to collect from a source before they are passed to another thread."""
+
+
+class BytesLike(Protocol):
+    """An object with the buffer protocol, such as `bytes`, `bytearray`, `memoryview` or an array."""
+
+    def __buffer__(self, flags: int, /) -> memoryview: ...
+
+
+class AsyncReadable(Protocol):
+    """An asynchronous binary file, such as an `AsyncStoredFile` or FastAPI's `UploadFile`."""
+
+    async def read(self, size: int, /) -> BytesLike: ...
+
+
+Content: TypeAlias = BytesLike | Readable | AsyncReadable | Iterable[BytesLike] | AsyncIterable[BytesLike]
+"""All that `write` accepts."""
+RunBlocking: TypeAlias = Callable[[Callable[[], Any]], Awaitable[Any]]
+"""A function that calls a blocking function outside the event loop, and returns its result."""
+
+
+class BlockingPieces:
+    """An asynchronous stream of the pieces of a blocking iterator.
+
+    The iterator does not run in the client's workers. It may wait for a long time, and may use the client itself.
+    """
+
+    def __init__(self, pieces: Iterator[memoryview], run_blocking: RunBlocking) -> None:
+        self._pieces = pieces
+        self._run_blocking = run_blocking
+
+    async def __aiter__(self) -> AsyncIterator[memoryview]:
+        while (piece := await self._run_blocking(lambda: next(self._pieces, None))) is not None:
+            yield piece
+
+
+def accept_content(
+    data: Content, run_blocking: RunBlocking = asyncio.to_thread
+) -> bytes | Readable | AsyncIterable[BytesLike]:
+    """Return content as bytes, a seekable blocking file or an asynchronous stream. No file or stream is read yet.
+
+    Raises `WrongTypeError` for anything that is not `Content`. Passing the result again returns an equivalent result.
+    """
+    given: Any = data
+    if isinstance(given, bytes):
+        return given
+    if _is_text_file(given):
+        raise WrongTypeError("A file in text mode cannot be stored.", "Open it in binary mode, with 'rb'.")
+    read = getattr(given, "read", None)
+    if inspect.iscoroutinefunction(read) and _takes_size(read):
+        # Many asynchronous files are iterable too, but by lines, which have no maximum length.
+        return _pieces_of_async_file(given)
+    if isinstance(given, AsyncIterable):
+        return given
+    if callable(read) and not inspect.iscoroutinefunction(read):
+        file: Readable = given
+        return file if _is_seekable(file) else BlockingPieces(_pieces_of_file(file), run_blocking)
+    if _has_buffer(given):
+        return view_of_bytes(given).tobytes()
+    if isinstance(given, Iterable) and not isinstance(given, str | Mapping | AbstractSet):
+        return BlockingPieces(_joined(given), run_blocking)
+    raise _not_content(given)
+
+
+def _is_text_file(given: object) -> bool:
+    if isinstance(given, SpooledTemporaryFile):
+        return "b" not in given.mode
+    return isinstance(given, io.TextIOBase)
+
+
+def _takes_size(read: Callable[..., object]) -> bool:
+    try:
+        inspect.signature(read).bind(_PIECE_SIZE)
+    except TypeError:
+        return False
+    return True
+
+
+def _is_seekable(file: object) -> bool:
+    seekable = getattr(file, "seekable", None)
+    return callable(seekable) and bool(seekable())
+
+
+def _has_buffer(given: Any) -> bool:
+    try:
+        memoryview(given).release()
+    except (TypeError, ValueError):
+        return False
+    return not isinstance(given, str)  # numpy's strings have a buffer
+
+
+async def _pieces_of_async_file(file: AsyncReadable) -> AsyncIterator[memoryview]:
+    while (piece := view_of_bytes(await file.read(_PIECE_SIZE))).nbytes:
+        yield piece
+
+
+def _pieces_of_file(file: Readable) -> Iterator[memoryview]:
+    source, buffer = StreamSource(file), memoryview(bytearray(_PIECE_SIZE))
+    while (size := source.read_into(buffer)) == len(buffer):
+        yield buffer
+    _check_response_is_whole(file)
+    yield buffer[:size]
+
+
+def _check_response_is_whole(file: object) -> None:
+    """Raise `ChangedError` if a response of `urlopen` has ended early, which its `read(size)` does not report."""
+    http_client = sys.modules.get("http.client")
+    if http_client is not None and isinstance(file, http_client.HTTPResponse) and file.length:
+        raise ChangedError(f"The download ended {file.length:,} bytes early.", "Download it again.")
+
+
+def _joined(pieces: Iterable[object]) -> Iterator[memoryview]:
+    """Join small pieces, such as lines, because passing each to another thread would take longer than storing it."""
+    joined = bytearray()
+    for piece in map(view_of_bytes, pieces):
+        is_large = piece.nbytes >= _PIECE_SIZE
+        if not is_large:
+            joined += piece.tobytes()
+        if is_large or len(joined) >= _PIECE_SIZE:
+            yield memoryview(joined)
+            joined = bytearray()
+        if is_large:
+            yield piece
+        # The source cannot resize a reused `bytearray` while a view of it exists.
+        piece.release()
+    yield memoryview(joined)
+
+
+def _not_content(given: object) -> WrongTypeError:
+    hint = "Pass bytes or another buffer, a binary file, or an iterable of bytes. Both may be asynchronous."
+    if isinstance(given, str):
+        hint += " Encode a text with text.encode()."
+    elif isinstance(given, os.PathLike):
+        hint += " Store a local file with put."
+    return WrongTypeError(
+        f"Only bytes, binary files and iterables of bytes can be stored, not {type(given).__name__}.", hint
+    )

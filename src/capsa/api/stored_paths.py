@@ -1,0 +1,37 @@
+"""Accept the stored paths that a program passes to a client, as strings or as `PurePath`s."""
+
+from __future__ import annotations
+
+import os
+from pathlib import PurePath
+from typing import TypeAlias
+
+from capsa.core.files.names import SEPARATOR
+from capsa.errors import WrongTypeError
+
+StoredPath: TypeAlias = str | os.PathLike[str]
+"""The path of a stored file or folder. The parts of a `PurePath` are joined with `/` on all systems."""
+
+
+def path_text(path: StoredPath) -> str:
+    """Return a stored path as a string. Raises `WrongTypeError` for anything that is not a `StoredPath`."""
+    given: object = path
+    if isinstance(given, str):
+        return given
+    if isinstance(given, PurePath):
+        # `Path("")` is written as `.`, which would select all files although a variable was merely empty.
+        return given.as_posix() if given.parts else ""
+    if isinstance(given, os.PathLike) and isinstance(text := os.fspath(given), str):
+        return path_text(PurePath(text))
+    raise WrongTypeError(f"A stored path must be a str or a PurePath, not {type(given).__name__}.")
+
+
+def optional_path_text(path: StoredPath | None) -> str | None:
+    """Return a stored path as a string, or None if it was left out."""
+    return None if path is None else path_text(path)
+
+
+def prefix_text(prefix: StoredPath) -> str:
+    """Return the prefix of a listing as a string. A `PurePath` means a folder, as it cannot end with a slash."""
+    text = path_text(prefix)
+    return text if isinstance(prefix, str) or not text else text.removesuffix(SEPARATOR) + SEPARATOR
