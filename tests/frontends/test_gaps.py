@@ -108,6 +108,11 @@ def test_a_mount_gives_known_files_but_no_shorter_listing_and_says_so_while_it_r
     assert mount.returncode == 6
 
 
+def test_an_access_key_is_created_with_a_warning(desktop):
+    outcome = run_well(desktop.home, "access", "add", "despite the gap", "--all-folders")
+    assert "from laptop" in outcome.stderr
+
+
 def test_webdav_gives_files_but_no_listing_and_no_404(desktop):
     drive = Drive(desktop.home, saved_address(desktop.home, "dav"), "--all-folders")
     assert drive.ask("PROPFIND", "/docs/", depth="1").status == drive.ask("GET", "/note").status == 503

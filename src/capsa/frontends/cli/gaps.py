@@ -16,6 +16,8 @@ from capsa.frontends.cli.output import Screen, safe_line, sentence
 
 _NOT_READERS: Final = frozenset({"put", "wait", "leave", "revoke", "unpublish"})
 """Commands that do not need the complete catalog. If a part is unreadable, they warn but keep their exit status."""
+_READING_ACTIONS: Final = {"bin": "list", "access": "remove"}
+"""Commands of which only one action needs the complete catalog, with that action."""
 _DIAGNOSTIC_COMMANDS: Final = frozenset({"status", "doctor", "support-bundle"})
 """Commands that report unreadable catalogs themselves, and so need no extra warning."""
 _QUERY_COMMANDS: Final = frozenset({"get", "ls", "info", "history", "find", "du", "diff", "snapshots"})
@@ -52,7 +54,9 @@ async def run_reporting_gaps(work: Coroutine[None, None, int | None], options: N
 
 
 def _reads(options: Namespace) -> bool:
-    return options.command not in _NOT_READERS and (options.command != "bin" or options.action == "list")
+    if options.command in _READING_ACTIONS:
+        return bool(options.action == _READING_ACTIONS[options.command])
+    return options.command not in _NOT_READERS
 
 
 def _incomplete_error(options: Namespace, *consequence: str) -> IncompleteError | None:
