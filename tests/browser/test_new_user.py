@@ -126,7 +126,9 @@ def test_a_phone_has_five_tabs_and_shows_photos_in_its_upper_half(tmp_path, open
     see(page, "Last stored")
     for name in ("Files", "Pictures"):
         page.get_by_role("link", name=name, exact=True).first.click()
-    for part in (".health", ".notes p", ".tiles img:visible"):
+    # While the backup is being counted, the banner can be two lines taller.
+    expect(page.locator(".health")).to_contain_text("Only on this computer: your 6 files.")
+    for part in (".notes p", ".tiles img:visible"):
         page.locator(part).first.wait_for()
     check_accessible(page)
     assert page.locator(".tiles .space").bounding_box()["y"] < PHONE["height"] / 2
