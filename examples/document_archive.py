@@ -20,7 +20,8 @@ async def lifespan(app):
 
 
 async def explain(request, error):
-    return JSONResponse({"detail": error.message}, {"usage": 400, "not_found": 404}.get(error.kind, 503))
+    status = {"usage": 400, "not_found": 404, "refused": 409}.get(error.kind, 503)
+    return JSONResponse({"detail": error.message}, status)
 
 
 app = FastAPI(lifespan=lifespan, exception_handlers={CapsaError: explain})

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import multiprocessing
 import os
+import selectors
 import signal
 import socket
 import sys
@@ -169,6 +170,27 @@ def exiting_child():
         assert DataDirectory.open(ROOT).is_held()
         assert [one.key for one in client.ls()] == ["file"]
     assert file_system.cat("large") == DATA * 5 + b"still in the buffer of the temporary file"
+
+
+def exiting_async_child():
+    def fork_and_wait():
+        if not (child := os.fork()):
+            # asyncio reports the errors with which the inherited tasks end.
+            os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stderr.fileno())
+            sys.exit()
+        os.waitpid(child, 0)
+
+    async def main():
+        async with capsa.AsyncClient() as client:
+            await client.write("file", DATA)
+            fork_and_wait()
+            async with capsa.AsyncClient() as other:
+                await other.write("later", b"x")
+            assert [await client.read(key) for key in ("file", "later")] == [DATA, b"x"]
+
+    # With epoll, the child would unregister asyncio's own descriptors for its parent, too.
+    with asyncio.Runner(loop_factory=lambda: asyncio.SelectorEventLoop(selectors.PollSelector())) as runner:
+        runner.run(main())
 
 
 def inherited_async():

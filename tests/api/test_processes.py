@@ -60,8 +60,9 @@ def test_a_worker_that_outlives_its_killed_parent_keeps_neither_the_lock_nor_the
 
 
 @pytest.mark.safety
-def test_a_child_that_exits_leaves_the_files_and_the_node_of_its_parent_alone(run):
-    run("exiting_child")
+@pytest.mark.parametrize("program", ["exiting_child", "exiting_async_child"])
+def test_a_child_that_exits_leaves_the_files_and_the_node_of_its_parent_alone(run, program):
+    run(program)
 
 
 @pytest.mark.steady

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import copy
 import inspect
 import pickle
 import subprocess
@@ -130,15 +131,16 @@ def test_each_stored_path_of_another_type_is_a_usage_error_and_a_type_error(root
 
 
 @pytest.mark.gate
-async def test_an_asynchronous_client_may_be_closed_early_and_repeatedly_by_any_task(tmp_path):
+async def test_an_asynchronous_client_may_be_closed_early_and_repeatedly_by_any_task(tmp_path, caplog):
     await asyncio.to_thread(capsa.create_home, tmp_path / "home", copies=0)
     async with capsa.AsyncClient(tmp_path / "home") as client:
         await client.write("file", b"x")
-        await asyncio.create_task(client.close())
+        await asyncio.gather(client.close(), client.close())
         assert not DataDirectory.open(tmp_path / "home").is_held()
         await client.close()
         with pytest.raises(UsageError, match="not open"):
             await client.read("file")
+    assert not caplog.records
 
 
 @pytest.mark.gate
@@ -208,6 +210,13 @@ def test_a_pickled_client_has_its_data_directory_but_no_passphrase(tmp_path, mon
     pickled = pickle.dumps(kind("home", passphrase=passphrase))
     assert pickled == pickle.dumps(kind(tmp_path / "home"))
     assert type(pickle.loads(pickled)) is kind
+
+
+@pytest.mark.gate
+def test_a_copy_of_a_client_keeps_the_passphrase(tmp_path):
+    capsa.create_home(tmp_path / "home", copies=0, passphrase="correct horse")
+    with copy.deepcopy(capsa.Client(tmp_path / "home", passphrase="correct horse")) as client:
+        assert not list(client.ls())
 
 
 @pytest.mark.parametrize(

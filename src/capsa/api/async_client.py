@@ -132,9 +132,9 @@ class AsyncClient(OpenHome):
     ) -> StoredFile:
         """Store a local file under the path `key`, which defaults to the file's name.
 
-        Repeating the call stores nothing twice. The options are `copies`, `retain`, `private`, `new_version` and
-        `wait`; see `PutArguments`. Raises `RefusedError` if the path already holds different content, unless
-        `new_version` is set.
+        Repeating the call stores nothing twice. The options are `copies`, `retain`, `private`, `new_version`, `wait`
+        and `needs_holder`; see `PutArguments`. Raises `RefusedError` if the path already holds different content,
+        unless `new_version` is set.
         """
         key = optional_path_text(key)
         connection = await self._unlocked()
@@ -157,8 +157,9 @@ class AsyncClient(OpenHome):
 
         - A buffer, such as `bytes`, a `bytearray` or an array.
         - A binary file, which is read from its position to its end, and is not closed. Its `read` may be a coroutine.
+          An `mmap` counts as a file.
         - A blocking or asynchronous iterable of buffers. It may reuse one buffer for all of its pieces. `Client` runs a
-          blocking iterable in the calling thread, and `AsyncClient` in other threads.
+          blocking iterable in the calling thread, and `AsyncClient` in one new thread.
 
         The options are the same as for `put`. `modified` is the file's modification time, by default the current time.
 
@@ -166,8 +167,9 @@ class AsyncClient(OpenHome):
         id of the path's current version, or with None if there is no version. If it returns false, nothing is stored
         and `SurpriseError` is raised. The function may be called more than once.
 
-        If the source fails or is cancelled, the write raises an error and stores nothing. A write that is itself
-        cancelled or interrupted stores nothing, unless its commit has already begun.
+        If the source fails or is cancelled, the write stores nothing. It raises the source's error, except that an
+        `OSError` becomes the cause of a `CapsaError`. A write that is itself cancelled or interrupted stores nothing,
+        unless its commit has already begun.
         """
         key = path_text(key)
         connection = await self._unlocked()

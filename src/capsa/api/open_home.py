@@ -88,6 +88,13 @@ class OpenHome:
         # A pickle may be written to a disk or sent to another computer, so it never contains the passphrase.
         return type(self), (self._root,)
 
+    def __copy__(self) -> Self:
+        """Return an unopened client with the same arguments, including the passphrase."""
+        return type(self)(self._root, passphrase=self._passphrase, on_incomplete=self.on_incomplete)
+
+    def __deepcopy__(self, memo: dict[int, Any]) -> Self:
+        return self.__copy__()
+
     async def __aenter__(self) -> Self:
         self._check_process()
         self._process = os.getpid()
@@ -105,7 +112,8 @@ class OpenHome:
         if self._held is not None:
             self._held.drop()
         self._connection = self._held = None
-        await self._stack.__aexit__(kind, error, trace)
+        # Taking the stack keeps a second task that closes the client from unwinding it out of order.
+        await self._stack.pop_all().__aexit__(kind, error, trace)
 
     async def close(self) -> None:
         """Shut the client down cleanly, and release the data directory. Further calls do nothing."""
@@ -276,7 +284,7 @@ class OpenHome:
         """Yield an event whenever files, nodes, copies or the health status change.
 
         `interval` is the polling interval in seconds. If `begin` is set, the first event reports the current health
-        status.
+        status. Like any asynchronous generator, that of `AsyncClient` ends if a step is cancelled, as by a timeout.
         """
         async for event in watch_events(self._open, interval, begin=begin):
             yield event

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import time
 from collections import deque
 from collections.abc import Callable, Iterator
@@ -12,6 +13,7 @@ from queue import SimpleQueue
 from threading import Thread
 from typing import Any, Final, ParamSpec, TypeVar
 
+from capsa.errors import UsageError
 from capsa.platform.entropy import SystemEntropy
 from capsa.platform.limits import usable_cores
 from capsa.runtime import Lane
@@ -41,8 +43,12 @@ class ThreadWorkers:
     def __init__(self, *started: Lane) -> None:
         self._lanes = {lane: _LaneThreads(lane) for lane in started}
         self._inline: Lane | None = None
+        self._process = os.getpid()
 
     async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+        # A forked child has none of the threads, and must not write to the files of its parent's node.
+        if self._process != os.getpid():
+            raise UsageError("This work began before the process was forked, and continues only in the parent.")
         if lane not in self._lanes:
             self._lanes[lane] = _LaneThreads(lane)
         if lane is self._inline and self._lanes[lane].is_idle:
@@ -72,10 +78,10 @@ class ThreadWorkers:
         finally:
             self._inline = before
 
-    def close(self) -> None:
-        """Wait for all submitted jobs, and stop the threads."""
+    def close(self, *, wait: bool = True) -> None:
+        """Stop the threads after all submitted jobs, and by default wait for that."""
         for lane in self._lanes.values():
-            lane.close()
+            lane.close(wait=wait)
         self._lanes.clear()
 
 
@@ -107,11 +113,11 @@ class _LaneThreads:
         self._submitted += 1
         self._jobs.put((done, work))
 
-    def close(self) -> None:
-        """Wait for all queued jobs, and stop the threads."""
+    def close(self, *, wait: bool) -> None:
+        """Stop the threads after all queued jobs."""
         for _ in self._threads:
             self._jobs.put(None)
-        for thread in self._threads:
+        for thread in self._threads if wait else ():
             thread.join()
 
     def _work(self) -> None:

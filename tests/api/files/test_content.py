@@ -10,6 +10,7 @@ import mmap
 import os
 import socket
 import sqlite3
+import tarfile
 import tempfile
 import threading
 from array import array
@@ -74,6 +75,13 @@ def mapped(data):
     return memory
 
 
+def member_of_streamed_tar(data):
+    header = tarfile.TarInfo("member")
+    header.size = len(data)
+    archive = tarfile.open(fileobj=io.BytesIO(header.tobuf() + data), mode="r|")  # noqa: SIM115 - it has no descriptor
+    return archive.extractfile(archive.next())
+
+
 class OnlyRead:
     """A file without any other method, which returns less than it is asked for."""
 
@@ -94,6 +102,7 @@ SOURCES = {
     "mmap": mapped,
     "file": io.BytesIO,
     "gzip": lambda data: gzip.open(io.BytesIO(gzip.compress(data, 1))),  # noqa: SIM115 - it has no descriptor
+    "streamed tar": member_of_streamed_tar,
     "only read": OnlyRead,
     "UploadFile": lambda data: UploadFile(io.BytesIO(data)),
     "list": lambda data: list(in_pieces(data)),
@@ -145,6 +154,11 @@ class AsyncTextReader:
         return ""
 
 
+class WholeReader:
+    def read(self):
+        return b"all at once"
+
+
 class AsyncWholeReader:
     async def read(self):
         return b"all at once"
@@ -174,6 +188,7 @@ NO_CONTENT = {
     "empty text file": io.StringIO,
     "spooled text file": spooled_text,
     "text reader": TextReader,
+    "reader without a size": WholeReader,
     "asynchronous text reader": AsyncTextReader,
     "asynchronous reader without a size": AsyncWholeReader,
     "asynchronous lines": async_lines,
@@ -265,13 +280,14 @@ async def test_a_pipe_that_is_silent_holds_up_neither_other_writes_nor_its_cance
             await async_client.write("other", io.BytesIO(LARGE))
             writing.cancel()
             await asyncio.wait([writing])
+            await loop.shutdown_default_executor()  # as `asyncio.run` does at its end
     finally:
         may_end.set()
     assert [file.key async for file in async_client.ls()] == ["other"]
 
 
 @pytest.mark.gate
-def test_an_archive_is_piped_from_a_client_into_the_same_client(client, key):
+def test_a_file_is_piped_from_a_client_into_the_same_client(client, key):
     client.write(f"{key}/source", LARGE)
     reading, writing = os.pipe()
 
@@ -283,6 +299,20 @@ def test_an_archive_is_piped_from_a_client_into_the_same_client(client, key):
         threads.submit(send)
         client.write(f"{key}/copy", pipe)
     assert client.read(f"{key}/copy") == LARGE
+
+
+@pytest.mark.gate
+async def test_the_asynchronous_client_runs_a_generator_in_one_other_thread(async_client):
+    def pieces():
+        for piece in in_pieces(LARGE):
+            threads.add(threading.current_thread())
+            yield piece
+
+    threads = set()
+    await async_client.write("file", pieces())
+    [thread] = threads
+    assert thread is not threading.current_thread()
+    await asyncio.to_thread(thread.join)
 
 
 @pytest.mark.gate

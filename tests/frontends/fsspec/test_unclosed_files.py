@@ -62,6 +62,16 @@ def test_a_script_that_ends_in_the_middle_of_a_file_stores_nothing_and_says_so(f
 
 
 @pytest.mark.safety
+@pytest.mark.parametrize("wrap", [io.BufferedWriter, lambda file: io.TextIOWrapper(file, "utf-8")])
+def test_a_file_is_not_stored_if_the_block_of_its_wrapper_fails(fs, wrap):
+    fs.pipe("report", b"whole")
+    with pytest.raises(ZeroDivisionError), fs.open("report", "wb") as file, wrap(file):
+        file.write(b"half")
+        raise ZeroDivisionError
+    assert fs.cat("report") == b"whole"
+
+
+@pytest.mark.safety
 def test_a_file_is_not_stored_after_one_of_its_writes_has_failed(fs, monkeypatch):
     def refuse(*_):
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
@@ -76,9 +86,20 @@ def test_a_file_is_not_stored_after_one_of_its_writes_has_failed(fs, monkeypatch
 
 
 @pytest.mark.safety
-def test_a_transaction_stores_all_text_of_a_file_that_is_still_open(fs):
-    with fs.transaction:
-        file = fs.open("open.txt", "w")
-        file.write("all of it")
-    file.close()
+def test_a_transaction_stores_all_text_of_a_file_that_is_still_open_and_warns(fs):
+    fs.start_transaction()
+    file = fs.open("open.txt", "w")
+    file.write("all of it")
+    with pytest.warns(RuntimeWarning, match="may be incomplete"):
+        fs.end_transaction()
+    assert file.closed
     assert fs.cat("open.txt") == b"all of it"
+
+
+@pytest.mark.safety
+def test_a_dropped_file_does_not_break_off_its_transaction(fs):
+    with fs.transaction:
+        with pytest.warns(RuntimeWarning, match="is not stored"):
+            fs.open("together/dropped", "w")
+        fs.pipe("together/later", b"x")
+    assert fs.find("together") == ["together/later"]

@@ -56,6 +56,13 @@ class Client(BlockingMethods):
         # A pickle may be written to a disk or sent to another computer, so it never contains the passphrase.
         return type(self), (home_folder(self._home),)
 
+    def __copy__(self) -> Self:
+        """Return an unopened client with the same arguments, including the passphrase."""
+        return type(self)(self._home, passphrase=self._passphrase, on_incomplete=self._on_incomplete)
+
+    def __deepcopy__(self, memo: dict[int, Any]) -> Self:
+        return self.__copy__()
+
     def __enter__(self) -> Self:
         self._opened()
         return self

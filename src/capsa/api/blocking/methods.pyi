@@ -79,9 +79,9 @@ class BlockingMethods:
     ) -> StoredFile:
         """Store a local file under the path `key`, which defaults to the file's name.
 
-        Repeating the call stores nothing twice. The options are `copies`, `retain`, `private`, `new_version` and
-        `wait`; see `PutArguments`. Raises `RefusedError` if the path already holds different content, unless
-        `new_version` is set.
+        Repeating the call stores nothing twice. The options are `copies`, `retain`, `private`, `new_version`, `wait`
+        and `needs_holder`; see `PutArguments`. Raises `RefusedError` if the path already holds different content,
+        unless `new_version` is set.
         """
 
     def write(
@@ -100,8 +100,9 @@ class BlockingMethods:
 
         - A buffer, such as `bytes`, a `bytearray` or an array.
         - A binary file, which is read from its position to its end, and is not closed. Its `read` may be a coroutine.
+          An `mmap` counts as a file.
         - A blocking or asynchronous iterable of buffers. It may reuse one buffer for all of its pieces. `Client` runs a
-          blocking iterable in the calling thread, and `AsyncClient` in other threads.
+          blocking iterable in the calling thread, and `AsyncClient` in one new thread.
 
         The options are the same as for `put`. `modified` is the file's modification time, by default the current time.
 
@@ -109,8 +110,9 @@ class BlockingMethods:
         id of the path's current version, or with None if there is no version. If it returns false, nothing is stored
         and `SurpriseError` is raised. The function may be called more than once.
 
-        If the source fails or is cancelled, the write raises an error and stores nothing. A write that is itself
-        cancelled or interrupted stores nothing, unless its commit has already begun.
+        If the source fails or is cancelled, the write stores nothing. It raises the source's error, except that an
+        `OSError` becomes the cause of a `CapsaError`. A write that is itself cancelled or interrupted stores nothing,
+        unless its commit has already begun.
         """
 
     def write_several(self, files: Iterable[NewFile], **options: Unpack[PutArguments]) -> list[StoredFile | FailedFile]:
@@ -694,7 +696,7 @@ class BlockingMethods:
         """Yield an event whenever files, nodes, copies or the health status change.
 
         `interval` is the polling interval in seconds. If `begin` is set, the first event reports the current health
-        status.
+        status. Like any asynchronous generator, that of `AsyncClient` ends if a step is cancelled, as by a timeout.
         """
 
     def rotate(self, *, finish: bool = False) -> Rotation:

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-import asyncio
 import inspect
 import io
 import os
 import sys
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
 from collections.abc import Set as AbstractSet
+from contextvars import copy_context
 from tempfile import SpooledTemporaryFile
 from typing import Any, Final, Protocol, TypeAlias
 
+from capsa.api.runtime import ThreadWorkers
 from capsa.client.scan.sources import Readable, StreamSource, view_of_bytes
 from capsa.errors import ChangedError, WrongTypeError
+from capsa.runtime import Lane
 
 _PIECE_SIZE: Final = 256 * 1024
 """The number of bytes to collect from a source before they are passed to another thread."""
@@ -43,17 +45,24 @@ class BlockingPieces:
     The iterator does not run in the client's workers. It may wait for a long time, and may use the client itself.
     """
 
-    def __init__(self, pieces: Iterator[memoryview], run_blocking: RunBlocking) -> None:
+    def __init__(self, pieces: Iterator[memoryview], run_blocking: RunBlocking | None) -> None:
+        """Prepare to run the iterator with `run_blocking`, or else in one new thread."""
         self._pieces = pieces
         self._run_blocking = run_blocking
 
     async def __aiter__(self) -> AsyncIterator[memoryview]:
-        while (piece := await self._run_blocking(lambda: next(self._pieces, None))) is not None:
-            yield piece
+        workers, context = ThreadWorkers(), copy_context()
+        run_blocking: RunBlocking = self._run_blocking or (lambda job: workers.run(Lane.READ, lambda: context.run(job)))
+        try:
+            while (piece := await run_blocking(lambda: next(self._pieces, None))) is not None:
+                yield piece
+        finally:
+            # A source that hangs must hold up neither a cancellation nor the end of the program.
+            workers.close(wait=False)
 
 
 def accept_content(
-    data: Content, run_blocking: RunBlocking = asyncio.to_thread
+    data: Content, run_blocking: RunBlocking | None = None
 ) -> bytes | Readable | AsyncIterable[BytesLike]:
     """Return content as bytes, a seekable blocking file or an asynchronous stream. No file or stream is read yet.
 
@@ -70,7 +79,7 @@ def accept_content(
         return _pieces_of_async_file(given)
     if isinstance(given, AsyncIterable):
         return given
-    if callable(read) and not inspect.iscoroutinefunction(read):
+    if isinstance(given, io.IOBase) or (callable(read) and _takes_size(read)):
         file: Readable = given
         return file if _is_seekable(file) else BlockingPieces(_pieces_of_file(file), run_blocking)
     if _has_buffer(given):
@@ -91,12 +100,16 @@ def _takes_size(read: Callable[..., object]) -> bool:
         inspect.signature(read).bind(_PIECE_SIZE)
     except TypeError:
         return False
+    except ValueError:  # Many functions that are written in C have no signature.
+        return True
     return True
 
 
-def _is_seekable(file: object) -> bool:
-    seekable = getattr(file, "seekable", None)
-    return callable(seekable) and bool(seekable())
+def _is_seekable(file: Any) -> bool:
+    try:
+        return bool(file.seekable())
+    except (AttributeError, OSError):  # A member of a streamed tar archive has the method, and raises in it.
+        return False
 
 
 def _has_buffer(given: Any) -> bool:
@@ -116,7 +129,7 @@ def _pieces_of_file(file: Readable) -> Iterator[memoryview]:
     source, buffer = StreamSource(file), memoryview(bytearray(_PIECE_SIZE))
     while (size := source.read_into(buffer)) == len(buffer):
         yield buffer
-    _check_response_is_whole(file)
+    _check_response_is_whole(getattr(file, "raw", file))
     yield buffer[:size]
 
 

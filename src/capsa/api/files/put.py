@@ -41,7 +41,7 @@ from capsa.core.files.names import check_new_path
 from capsa.core.files.pages import DEFAULT_SHAPE, INLINE_SIZE_MAX
 from capsa.core.members.statements import COPIES_MAX
 from capsa.core.snapshots.moments import parse_retention
-from capsa.errors import CapsaError, SurpriseError, UsageError
+from capsa.errors import CapsaError, SurpriseError, UsageError, WrongTypeError
 from capsa.platform.machine.paths import in_disk_case
 from capsa.runtime import Lane
 
@@ -310,6 +310,8 @@ async def write_several(
     jobs = []
     results: list[StoredFile | FailedFile] = []
     for file in files:
+        if not hasattr(file, "key"):
+            raise WrongTypeError(f"Each file must be a NewFile(key, data), not {type(file).__name__}.")
         stored_path = path_text(file.key)
         # The job reads its data later, when the caller may have reused the buffer for the next file.
         data = file.data if isinstance(file.data, bytes) else view_of_bytes(file.data).tobytes()

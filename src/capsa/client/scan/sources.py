@@ -339,7 +339,7 @@ class StreamSource(Source):
         try:
             return _fill(self._stream, buffer)
         except OSError as error:
-            raise from_os_error(error, "The input cannot be read") from error
+            raise from_os_error(error, f"{error.filename or 'The input'} cannot be read") from error
 
     def close(self) -> None:
         self._close()
@@ -347,12 +347,15 @@ class StreamSource(Source):
 
 def view_of_bytes(piece: Any) -> memoryview:
     """Return a view of a program's buffer. Raises `WrongTypeError` for anything else, such as a text."""
+    kind = type(piece).__name__
     with suppress(TypeError, ValueError):
         # The buffer of an array of objects contains their addresses, and that of numpy's string its code points.
-        if not isinstance(piece, str) and "O" not in _FIELD_NAMES.sub("", (view := memoryview(piece)).format):
-            return view
+        if not isinstance(piece, str):
+            if "O" not in _FIELD_NAMES.sub("", (view := memoryview(piece)).format):
+                return view
+            kind = "Python objects"
     raise WrongTypeError(
-        f"The data to be stored must consist of bytes, not of {type(piece).__name__}.",
+        f"The data to be stored must consist of bytes, not of {kind}.",
         "Open files in binary mode, and encode a text with text.encode().",
     )
 

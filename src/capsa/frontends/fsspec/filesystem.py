@@ -74,9 +74,11 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
       closed, a file over 8 MB is buffered, unencrypted, in a temporary file. Writing to an existing file adds a
       version, except that mode `x` and `mode="create"` refuse.
     - Unclosed files: A file that is dropped unclosed is not stored, and causes a `RuntimeWarning`. If a dropped wrapper
-      such as `io.TextIOWrapper` closes the file, it is stored, with a warning that it may be incomplete.
+      such as `io.TextIOWrapper` closes the file, or if its transaction ends while it is open, it is stored, with a
+      warning that it may be incomplete.
     - Processes: File systems, and files that are open for reading, can be pickled and work after a fork. Their pickles
-      never contain the passphrase. A file that is open for writing works only in the process that has opened it.
+      never contain the passphrase, but those of fsspec's caches contain all options that you give them. A file that is
+      open for writing works only in the process that has opened it.
     - Appending: Mode `a` reads the whole file, and adds a version with the same privacy and number of copies. If two
       programs append at the same time, one of them fails.
     - Reading: An open file keeps reading the same version, even after it has been pickled. `blockcache::` and fsspec's

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dis
 import io
 import os
 import sys
@@ -16,13 +17,15 @@ from typing import Any, BinaryIO, Final, cast
 from fsspec.spec import AbstractBufferedFile
 
 from capsa.api import Client
-from capsa.errors import UsageError
+from capsa.errors import CapsaError, UsageError
 from capsa.platform.forks import ProcessLock, stop_withholding, withhold_from_forks
 
 _BLOCK_SIZE: Final = 1024 * 1024
 """The default block size for fsspec's read caches, which is the size of one chunk."""
 _IN_MEMORY: Final = 8 * 1024 * 1024
 """The maximum size in bytes of a file that is buffered in memory for writing. Larger files use a temporary file."""
+_CALL_EXIT_WITH_ERROR: Final = dis.opmap.get("WITH_EXCEPT_START")
+"""The bytecode instruction by which a `with` statement passes an exception to `__exit__`."""
 
 
 class StoredFile(AbstractBufferedFile):  # type: ignore[misc] # fsspec has no types
@@ -93,7 +96,8 @@ class StoredFile(AbstractBufferedFile):  # type: ignore[misc] # fsspec has no ty
 class NewFile(io.BufferedIOBase):
     """A file that is stored when it is closed, or at `commit` in a transaction of fsspec.
 
-    Nothing is stored if a `with` block ends with an exception, or if the file is never closed.
+    Nothing is stored if a `with` block ends with an exception, or if the file is dropped unclosed. If a dropped wrapper
+    closes it, or its transaction ends first, it is stored as release 0.5.0 stored it, but with a warning.
     """
 
     def __init__(self, path: str, store: Callable[[BinaryIO], object], *, autocommit: bool) -> None:
@@ -163,10 +167,8 @@ class NewFile(io.BufferedIOBase):
             return
         try:
             self._close_and_store()
-        except Exception as error:  # noqa: BLE001 - the wrapper's finalizer would hide it
+        except (CapsaError, OSError) as error:  # The wrapper's finalizer would hide it.
             _warn(f"{self.path} was not closed, and is not stored: {error}")
-        else:
-            _warn(f"{self.path} was not closed. It is stored as far as it was written, and may be incomplete.")
 
     def _give_up(self) -> None:
         """Discard a file that the program has never closed, and say so."""
@@ -184,11 +186,16 @@ class NewFile(io.BufferedIOBase):
     def commit(self) -> None:
         """Store the buffered content, unless it has been discarded. Errors from storing are raised."""
         self._check_process()
+        # A closed buffer means that the content was discarded.
+        if self._content.closed:
+            return
+        was_open = not self.closed
+        super().close()
         with self._content:
-            # A closed buffer means that the content was discarded.
-            if not self._content.closed:
-                self._content.seek(0)
-                self._store(cast(BinaryIO, self._content))
+            self._content.seek(0)
+            self._store(cast(BinaryIO, self._content))
+        if was_open or self._is_dropped:
+            _warn(f"{self.path} was not closed. It is stored as far as it was written, and may be incomplete.")
 
     def discard(self) -> None:
         """Close the file and drop its content without storing it. Calling this again has no effect."""
@@ -201,14 +208,17 @@ class NewFile(io.BufferedIOBase):
     def _block_failed(self) -> bool:
         """Whether the file is being closed because an enclosing `with` block has raised an exception.
 
-        `fsspec.open` and pandas simply call `close` in that case, so this method searches the stack for an `__exit__`
-        that received the exception. An `except` clause that closes the file does not count.
+        `fsspec.open`, pandas and Python's wrappers simply call `close` in that case, so this method searches the stack
+        for an `__exit__` that received the exception. An `except` clause that closes the file does not count.
         """
         error = sys.exception()
         if error is None or error is self._known:
             return False
         frame = sys._getframe()
         while frame.f_code.co_name != "__exit__":
+            # An `__exit__` that is written in C, as that of `io.TextIOWrapper` is, has no frame of its own.
+            if frame.f_code.co_code[frame.f_lasti] == _CALL_EXIT_WITH_ERROR:
+                return True
             if frame.f_back is None:
                 return False
             frame = frame.f_back

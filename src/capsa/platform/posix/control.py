@@ -192,12 +192,14 @@ async def listen(path: Path, factory: ProtocolFactory) -> Callable[[], Awaitable
     """
     listening, real = _open(path)
     made = real.lstat().st_ino
+    process = os.getpid()
     # `create_unix_server` is avoided: since Python 3.13, it removes the file by the name that the socket was bound to,
     # which may be a temporary short name.
     server = await serve_socket(factory, listening, backlog=_BACKLOG)
 
     async def stop() -> None:
-        if not server.is_serving():
+        # A forked child that exits must not remove its parent's socket.
+        if not server.is_serving() or os.getpid() != process:
             return
         try:
             await stop_serving(server)
