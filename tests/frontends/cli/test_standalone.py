@@ -66,7 +66,7 @@ def test_a_schedule_calls_for_the_service(ann):
     ann.back_up("--daily", "03:00")
     for command in ("status", "doctor"):
         assert "capsa service install" in (shown := ann.text(command))
-        assert "capsa up" not in shown
+        assert "capsa up" not in shown.replace("If this computer has no service manager, run 'capsa up'", "")
         assert not re.search(r"\dT\d\d:", shown)
 
 
