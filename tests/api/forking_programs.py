@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import multiprocessing
 import os
 import selectors
@@ -117,6 +118,8 @@ def closed_parent():
             asyncio.run(capsa.run_node(listen=[]))
 
     def work_before_and_after():
+        # The client warns if the node is gone before it has renewed the published folders after this write.
+        logging.disable(logging.WARNING)
         client.write("early", b"x")
         has_written.set()
         is_closed.wait()

@@ -6,6 +6,7 @@ import asyncio
 import copy
 import inspect
 import pickle
+import re
 import subprocess
 import sys
 from contextlib import aclosing, closing
@@ -226,3 +227,32 @@ def test_a_copy_of_a_client_keeps_the_passphrase(tmp_path):
 def test_an_error_arrives_unchanged_from_another_process(error):
     again = pickle.loads(pickle.dumps(error))
     assert (type(again), str(again), vars(again)) == (type(error), str(error), vars(error))
+
+
+TYPED_PROGRAM = """
+import array, gzip, io, pathlib
+import capsa
+from capsa.api import NewFile
+
+async def store(client: capsa.Client, other: capsa.AsyncClient, path: pathlib.PurePath) -> None:
+    client.write(path, gzip.open("file.gz"))
+    client.write(path, open("file", "rb"))
+    client.write(path, bytearray())
+    client.write(path, array.array("I"))
+    client.write(path, (line.encode() for line in ["text"]))
+    client.write_several(NewFile(path, memoryview(b"")) for _ in range(3))
+    await other.write(path, await other.open(path))
+    size: int = next(client.ls(path)).size
+    client.write(path, "text")  # refused
+    client.write(path, io.StringIO())  # refused
+    client.read(7)  # refused
+"""
+
+
+@pytest.mark.full
+def test_a_type_checker_accepts_and_refuses_what_the_clients_do(tmp_path):
+    (tmp_path / "program.py").write_text(TYPED_PROGRAM, "utf-8")
+    command = [sys.executable, "-m", "mypy", "--strict", "program.py"]
+    report = subprocess.run(command, capture_output=True, text=True, check=False, cwd=tmp_path).stdout
+    refused = [str(number) for number, line in enumerate(TYPED_PROGRAM.splitlines(), 1) if "# refused" in line]
+    assert re.findall(r"program\.py:(\d+): error", report) == refused, report
