@@ -179,7 +179,9 @@ def test_a_narrow_terminal(network: Network, room: Path) -> None:
         window.until(drawn)
         assert matches(window.end(), rf"narrow: {COPIED}")
         for command in ("peers", "status", "doctor", "--help", "put --dry-run film.mkv"):
-            whole(window.run(f"capsa {command}"))
+            # An id, a path or a command gets no line break, so that it can be copied. Nothing else may be too long.
+            wrapped = window.run(f"capsa {command}").wrapped
+            assert not [line for line in wrapped if not re.fullmatch(r" +(node +\w{52}|/\S+|'capsa [^']+'[,.]?)", line)]
             assert window.code == 0
 
 
