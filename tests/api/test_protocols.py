@@ -52,7 +52,6 @@ def test_completion_offers_the_public_names_of_a_package(package):
 
 def test_both_clients_have_the_same_methods_with_the_same_parameters():
     blocking, asynchronous = methods_of(capsa.Client), methods_of(capsa.AsyncClient)
-    assert asynchronous.pop("aclose") is asynchronous["close"]
     assert blocking.keys() == asynchronous.keys()
     for name, method in blocking.items():
         assert inspect.signature(method).parameters == inspect.signature(asynchronous[name]).parameters

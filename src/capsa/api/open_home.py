@@ -119,9 +119,6 @@ class OpenHome:
         """Shut the client down cleanly, and release the data directory. Further calls do nothing."""
         await self.__aexit__(None, None, None)
 
-    aclose = close
-    """The name under which `contextlib.aclosing` calls `close`."""
-
     @property
     def _open(self) -> CommandContext:
         self._check_process()
