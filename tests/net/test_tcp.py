@@ -22,9 +22,10 @@ class Line(asyncio.Transport):
 
     def __init__(self) -> None:
         self.options: dict[int, int] = {}
-        super().__init__(
-            {"socket": SimpleNamespace(setsockopt=lambda _, name, value: self.options.update({name: value}))}
+        fake_socket = SimpleNamespace(
+            setsockopt=lambda _, name, value: self.options.update({name: value}), fileno=lambda: -1
         )
+        super().__init__({"socket": fake_socket})
 
     def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None: ...
 
