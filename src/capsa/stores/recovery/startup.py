@@ -211,7 +211,7 @@ def recover(
     recovery.discards.apply(disk, folder, index)
     if now is not None:
         index.restart_grace_periods(now)
-    for ask_first in (partial(index.stats, None), index.damaged, index.loads):
+    for ask_first in (partial(index.stats, None), index.damaged, index.loads, lambda: index.network):
         # These queries reveal damage in the index while it can still be rebuilt.
         ask_first()
     log.resume(next_number, current)
