@@ -83,10 +83,14 @@ class ObjectCompaction:
             await self._upkeep.relocate(contents, [*moving, *contents.others], bytes(data), 0)
             await self._uploader.flush(self._context.disk.spooled)
             is_partial = await self._context.run(Lane.CARE, self._table.is_partial, stored.number)
-            if len(moving) == len(contents.blocks) and not is_partial:
+            if len(moving) < len(contents.blocks):
+                return False
+            # Even if the object stays, it must not be reported and replaced again.
+            self._inspection.forget_failure(stored.number)
+            if not is_partial:
                 with suppress_and_log(BucketError, reason="Nothing needs the object, and compaction tries again."):
                     await self._delete([(stored, stored.name.size)])
-            return len(moving) == len(contents.blocks)
+            return True
 
     def _choose(self, passed_over: set[int]) -> tuple[list[SegmentUsage], bool]:
         loads = self._segments.readers[Lane.CARE].index.loads()

@@ -96,6 +96,10 @@ class Inspection:
         """Record that a byte range of an object could not be read, so that `check_suspects` retries it."""
         self._failed.setdefault(number, _FailedRead(start, stop, loop_time()))
 
+    def forget_failure(self, number: int) -> None:
+        """Discard the recorded read failure of an object that nothing needs any more."""
+        self._failed.pop(number, None)
+
     def forget_failures(self) -> None:
         """Discard the recorded read failures. Call this when the whole bucket is down, so no object is at fault."""
         self._failed.clear()
