@@ -25,7 +25,8 @@ def examples(page: str) -> list[str]:
 
 def run(code: str, folder: Path) -> str:
     """Return what a program prints in a folder, with its home below it; it must end well, and without a warning."""
-    command = [sys.executable, "-W", "error", "-c", code]
+    (folder / "program.py").write_text(code, "utf-8")  # the workers of a pool import it
+    command = [sys.executable, "-W", "error", "program.py"]
     environment = {**os.environ, "CAPSA_HOME": str(folder / "home"), "CAPSA_PASSPHRASE": ""}
     result = subprocess.run(
         command, check=False, capture_output=True, text=True, timeout=120, cwd=folder, env=environment
@@ -49,6 +50,8 @@ OUTPUTS = {
     example("run a node"): "alone",
     example("kill a node"): "b'Salve!'",
     example("conformance tests"): "",
+    example("streams and folders"): "tables/squares.csv 1642641",
+    example("a pool of processes"): "['squares/0', 'squares/1', 'squares/2']",
 }
 
 
