@@ -11,7 +11,7 @@ import pytest
 from capsa.api.health.warnings import KINDS, check_warnings, find_unreadable_records
 from tests.frontends.cli.commands.backing import write
 from tests.homes import stop_all
-from tests.releases.capsas import BEFORE_PACKS, COMMITS, TODAY, released
+from tests.releases.capsas import BEFORE_PACKS, COMMITS, TODAY, released, until
 
 pytestmark = pytest.mark.full
 
@@ -64,7 +64,8 @@ def test_a_running_release_and_a_new_command_share_one_mass_change(tmp_path, rel
     old.ask(home, "init", "--name", "Ann", "--copies", "0")
     back_up(old, "good")
     back_up(old, "garbled")
-    assert is_reported(old)
+    # Release 0.3.0 does not compare the files if its node is still busy with its start.
+    until(lambda: is_reported(old), "the release to notice the mass change")
     node = old.up(home)
     try:
         assert is_reported(TODAY) and is_reported(old)
