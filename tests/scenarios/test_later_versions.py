@@ -33,7 +33,7 @@ class NewerNode(Node):
     """A node of a later version: what it says of itself has further fields, and there are kinds unheard of."""
 
     def _make_session(self, channel: Callable[[ChannelOwner], Channel], codec: Codec, handler: Handler) -> Session:
-        return _NewerSession(self._config, channel, codec, handler)
+        return _NewerSession(self.config, channel, codec, handler)
 
 
 class _NewerSession(Session):
