@@ -17,7 +17,7 @@ from capsa.frontends.cli.output import Screen, safe_line, sentence
 _NOT_READERS: Final = frozenset({"put", "wait", "leave", "revoke", "unpublish"})
 """Commands that do not need the complete catalog. If a part is unreadable, they warn but keep their exit status."""
 _READING_ACTIONS: Final = {"bin": "list", "access": "remove"}
-"""Commands of which only one action needs the complete catalog, with that action."""
+"""For each of these commands, the only action that needs the complete catalog."""
 _DIAGNOSTIC_COMMANDS: Final = frozenset({"status", "doctor", "support-bundle"})
 """Commands that report unreadable catalogs themselves, and so need no extra warning."""
 _QUERY_COMMANDS: Final = frozenset({"get", "ls", "info", "history", "find", "du", "diff", "snapshots"})

@@ -97,7 +97,7 @@ class NewFile(io.BufferedIOBase):
     """A file that is stored when it is closed, or at `commit` in a transaction of fsspec.
 
     Nothing is stored if a `with` block ends with an exception, or if the file is dropped unclosed. If a dropped wrapper
-    closes it, or its transaction ends first, it is stored as release 0.5.0 stored it, but with a warning.
+    closes it, or its transaction ends first, it is stored with a warning that it may be incomplete.
     """
 
     def __init__(self, path: str, store: Callable[[BinaryIO], object], *, autocommit: bool) -> None:
