@@ -7,7 +7,7 @@ import pytest
 import capsa
 from capsa.frontends.dav.locks import SHARED_MAX
 from tests.frontends.cli.inprocess import run_well
-from tests.frontends.dav.conftest import ALL, LOCK, Drive, patch
+from tests.frontends.dav.conftest import ALL, LOCK, Drive, patch, up
 
 pytestmark = pytest.mark.steady
 
@@ -56,6 +56,35 @@ def test_a_condition_without_a_url_is_about_the_source_and_one_with_a_url_can_gu
     drive.move(204, "draft", "doc", **drive.lock(200, "draft"))
     assert drive.history("doc")[1] == b"old" and drive.read("doc") == b"newest"
     drive(201, "PUT", "draft", b"its lock did not stay")
+
+
+@pytest.mark.safety
+def test_a_client_whose_lock_was_lost_in_a_restart_overwrites_nothing(tmp_path):
+    capsa.create_home(home := tmp_path / "ann", name="Ann", copies=0)
+    with up(home) as node:
+        drive = Drive(home, node.dav, "--folder", "docs", *ALL, folder="docs")
+        lost = drive.lock(201, "doc")["if_"]
+    with up(home) as node:
+        drive.url = node.dav
+        drive(204, "PUT", "doc", b"newer")
+        held = drive.lock(201, "draft")["if_"]
+        for header in (lost, f"{lost} (Not <DAV:no-lock>)", f"<{drive.path('draft')}> {held} {lost}"):
+            for method, body in (("PUT", b"stale"), ("DELETE", None), ("PROPPATCH", patch("<Z:a/>"))):
+                assert b"restarted" in drive(412, method, "doc", body, if_=header).body
+        drive.move(412, "draft", "doc", if_=f"{held} {lost}")
+        assert drive.read("doc") == b"newer"
+        drive(204, "PUT", "doc", b"with a new lock", if_=f"{lost} {drive.lock(200, 'doc')['if_']}")
+
+
+@pytest.mark.safety
+def test_neither_a_discarded_body_nor_the_conditional_deletion_of_a_missing_file_succeeds(drive):
+    tag = drive(201, "PUT", "job", b"work").headers["etag"]
+    drive(204, "DELETE", "job", if_match=tag)
+    for condition in ({"if_match": tag}, {"if_match": "*"}, {"if_": f"([{tag}])"}):
+        drive(404, "DELETE", "job", **condition)
+    drive(415, "MKCOL", "d", b"content")
+    drive(201, "MKCOL", "d")
+    drive(405, "PUT", "d/", b"content")
 
 
 def test_a_locked_draft_does_not_replace_a_document_whose_lock_has_ended(drive):

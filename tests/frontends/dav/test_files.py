@@ -211,14 +211,13 @@ def test_a_copy_onto_equal_bytes_brings_its_time(drive):
     assert drive.properties("b")["getlastmodified"] == drive.properties("a")["getlastmodified"]
 
 
-def test_a_file_that_is_moved_to_the_name_of_finders_own_is_stored(drive):
-    drive(201, "PUT", ".DS_Store", b"in memory")
-    drive(201, "PUT", "a", b"stored")
-    drive.move(204, "a", ".DS_Store")
-    assert drive.read(".DS_Store") == b"stored"
-    drive(204, "PUT", ".DS_Store", b"in memory")
-    drive(204, "DELETE", ".DS_Store")
-    drive(404, "GET", ".DS_Store")
+@pytest.mark.safety
+@pytest.mark.parametrize("name", [".DS_Store", "._photo.jpg"])
+def test_the_files_in_which_macos_keeps_metadata_are_stored_like_any_other(drive, name):
+    drive(201, "MKCOL", "d")
+    drive(201, "PUT", f"d/{name}", data := noise(MIB + 1))
+    drive.move(201, "d", "moved")
+    assert drive.history(f"moved/{name}") == {1: data}
 
 
 def test_a_condition_without_a_date_is_ignored(drive):

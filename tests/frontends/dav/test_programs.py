@@ -32,7 +32,7 @@ def test_finder_connects_and_copies_a_folder(drive):
     files = {"a.jpg": noise(200_000), "._a.jpg": noise(4096), ".DS_Store": noise(6148)}
     for name, data in files.items():
         copy_as_finder(drive, f"Trip/{name}", data)
-    assert (drive.names("Trip"), drive.binned()) == (["._a.jpg", "a.jpg"], [])
+    assert (drive.names("Trip"), drive.binned()) == ([".DS_Store", "._a.jpg", "a.jpg"], [])
     assert [drive.history(f"Trip/{name}") for name in ("a.jpg", "._a.jpg")] == [
         {1: files["a.jpg"]},
         {1: files["._a.jpg"]},

@@ -5,5 +5,4 @@
 - `call` resolves a request's paths, and checks its preconditions (`if_header`) and its `locks`.
 - `requests` parses paths, times and checksums, and `documents` parses XML bodies.
 - `properties` writes the XML of responses.
-- `scratch` keeps Finder's `.DS_Store` files in memory.
 """

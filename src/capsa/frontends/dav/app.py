@@ -26,7 +26,6 @@ from capsa.frontends.dav.locks import Locks
 from capsa.frontends.dav.methods import METHODS
 from capsa.frontends.dav.properties import XML, document
 from capsa.frontends.dav.requests import DavError
-from capsa.frontends.dav.scratch import Scratch
 from capsa.frontends.http.access import find_key
 from capsa.frontends.http.serving import answer
 from capsa.frontends.request_metrics import OPERATION, OTHER, requests_of_node
@@ -77,7 +76,7 @@ class DavApp:
 
     def __init__(self, gateway: GatewayClient, hosts: Collection[str] = ()) -> None:
         locks = Locks(loop_time, SystemEntropy())
-        self._share = ServerState(gateway, hosts, int(gateway.clock.now()), locks, Scratch())
+        self._share = ServerState(gateway, hosts, int(gateway.clock.now()), locks)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request = Request(scope, receive)

@@ -6,19 +6,16 @@ import re
 from collections.abc import Collection
 from typing import Final
 
-from blake3 import blake3
 from msgspec import Struct
 from starlette.requests import Request
 
 from capsa.api.view.drive import DriveView, ExpectedVersion, expect_unchanged
 from capsa.api.view.gateway_client import GatewayClient
-from capsa.api.view.tree import Item
 from capsa.core.files.names import SEPARATOR
 from capsa.frontends.dav.if_header import ConditionList, parse_if
 from capsa.frontends.dav.locks import Lock, Locks
-from capsa.frontends.dav.properties import ResourceInfo, etag_of
+from capsa.frontends.dav.properties import ResourceInfo
 from capsa.frontends.dav.requests import DavError, path_in, path_of
-from capsa.frontends.dav.scratch import Scratch
 from capsa.frontends.http.conditions import Conditions, Validators
 from capsa.frontends.http.strictness import joined_headers
 
@@ -37,7 +34,6 @@ class ServerState(Struct, frozen=True):
     opened: int
     """The Unix time at which the server started. It is reported for folders that have no modification time."""
     locks: Locks
-    scratch: Scratch
 
 
 class Call:
@@ -83,15 +79,9 @@ class Call:
 
     async def look_up(self, path: bytes) -> tuple[str, ResourceInfo | None]:
         """Resolve a URL path to its stored path and the resource's metadata, which is None if nothing exists there."""
-        stored_path, opened = await self.drive.stored_path_of(path), self.share.opened
-        if (data := self.share.scratch.files.get(stored_path)) is not None and self.drive.guard.key.reaches(
-            stored_path
-        ):
-            return stored_path, ResourceInfo(
-                Item(stored_path), False, opened, len(data), etag=etag_of(blake3(data).digest())
-            )
+        stored_path = await self.drive.stored_path_of(path)
         item = await self.drive.find(stored_path)
-        return stored_path, None if item is None else ResourceInfo.of(item, opened)
+        return stored_path, None if item is None else ResourceInfo.of(item, self.share.opened)
 
     @property
     def existing(self) -> ResourceInfo:
@@ -99,11 +89,6 @@ class Call:
         if self.facts is None:
             raise DavError(404, "There is no such file or folder.")
         return self.facts
-
-    @property
-    def is_scratch(self) -> bool:
-        """Whether the requested file is kept only in memory, as Finder's `.DS_Store` is."""
-        return self.stored_path in self.share.scratch.files
 
     def check_readable(self, *, inside: bool) -> None:
         """Raise an error unless the access key may see the requested resource, and with `inside` read its contents."""
@@ -137,6 +122,7 @@ class Call:
         if self.conditions:
             self._conditional_paths.add(self.stored_path)
         if not holds or (self._lists and not await self._any_list_holds()):
+            self._check_lock_not_ended(self.stored_path)
             raise DavError(412, "The file or its lock is not as this request expects.")
 
     async def _any_list_holds(self, only_about: str | None = None) -> bool:
@@ -159,6 +145,7 @@ class Call:
         """
         subjects = [await self._subject_of(one) for one in self._lists]
         if any(subject == stored_path for subject, _ in subjects) and not await self._any_list_holds(stored_path):
+            self._check_lock_not_ended(stored_path)
             raise DavError(412, "The destination or its lock is not as this request expects.")
 
     async def _subject_of(self, one: ConditionList) -> tuple[str, ResourceInfo | None]:
@@ -181,7 +168,7 @@ class Call:
         return [lock for lock in locks if lock.principal == principal and lock.token in self._tokens]
 
     def check_unlocked(self, stored_path: str, *, changes_name: bool) -> None:
-        """Raise a 423 error if a path is locked and the request lacks the lock's token.
+        """Raise a 423 error if a path is locked and the request lacks the lock's token, and 412 if its lock has ended.
 
         `changes_name` means that the path is created or deleted, so the locks on its parent and its contents apply too.
         """
@@ -189,6 +176,21 @@ class Call:
         locks.check(stored_path, principal, self._tokens, inside=changes_name)
         if changes_name:
             locks.check(_folder_of(stored_path), principal, self._tokens)
+        self._check_lock_not_ended(stored_path)
+
+    def _check_lock_not_ended(self, stored_path: str) -> None:
+        """Raise a 412 error if the request relies on a lock that has ended, and has no other lock on the path.
+
+        The `If` header may hold all the same, as with `(<token>) (Not <DAV:no-lock>)`. But the client believes that
+        nobody else can have changed the file, and would overwrite newer work.
+        """
+        submitted = {one.token for each in self._lists for one in each.conditions if not one.negated}
+        if self.share.locks.has_any_ended(submitted) and not self.own_locks(stored_path):
+            raise DavError(
+                412,
+                "The lock of this request has ended, because it was released, it expired or the node restarted.",
+                "Others may have changed the file since. Open it again, or save it under another name.",
+            )
 
 
 def _folder_of(stored_path: str) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from contextlib import contextmanager
 from typing import Final
 from uuid import UUID
@@ -19,6 +19,7 @@ SHARED_MAX: Final = 32
 """The maximum number of shared locks on one resource, including inherited locks. Each listing repeats them all."""
 SECONDS_MAX: Final = 3600
 """The maximum time for which a lock lasts without being refreshed, since its client may have crashed."""
+_TOKEN_PREFIX: Final = "urn:uuid:"
 
 
 class Lock(Struct):
@@ -66,6 +67,11 @@ class Locks:
         live = {path: [lock for lock in locks if lock.ends > now] for path, locks in self._by_path.items()}
         self._by_path = {path: locks for path, locks in live.items() if locks}
         return [lock for locks in self._by_path.values() for lock in locks]
+
+    def has_any_ended(self, tokens: Iterable[str]) -> bool:
+        """Whether any token has the form of this server's lock tokens, but belongs to no active lock."""
+        own = {token for token in tokens if token.startswith(_TOKEN_PREFIX)}
+        return bool(own) and not own <= {lock.token for lock in self._all()}
 
     def acquire(self, lock: Lock, seconds: int) -> None:
         """Register a new lock and assign its token. Raises a 423 error on a conflict, and 507 for too many locks."""

@@ -15,7 +15,7 @@ from starlette.responses import PlainTextResponse, Response, StreamingResponse
 from capsa.api.view.drive import expect_unchanged, properties_of
 from capsa.core.files.names import is_under
 from capsa.errors import ChangedError, NotFoundError, SurpriseError
-from capsa.frontends.dav.call import Call, ServerState
+from capsa.frontends.dav.call import Call
 from capsa.frontends.dav.documents import parse_lock, parse_patch, parse_propfind, read_body
 from capsa.frontends.dav.locks import Lock
 from capsa.frontends.dav.properties import (
@@ -40,7 +40,6 @@ from capsa.frontends.dav.requests import (
     lock_timeout_of,
     mtime_of,
 )
-from capsa.frontends.dav.scratch import FILE_SIZE_MAX, is_scratch
 from capsa.frontends.http.routes.files import LARGE_SIZE, content_headers, content_of, send_content
 
 
@@ -50,13 +49,12 @@ async def get(call: Call) -> Response:
         return PlainTextResponse("This is a folder of capsa. Open its address in a program that speaks WebDAV.\n")
     await call.check_conditions()
     current = await call.validators()
-    assert current is not None and facts.etag is not None
+    version = facts.item.version
+    assert current is not None and facts.etag is not None and version is not None
     known = {"etag": facts.etag, "last-modified": formatdate(facts.modified, usegmt=True)}
     if call.conditions.is_known(current):
         return Response(status_code=304, headers=known)
     headers = content_headers(facts.item.name.decode(errors="replace"), facts.media_type, download=False) | known
-    if (version := facts.item.version) is None:
-        return Response(call.share.scratch.files.get(call.stored_path, b""), headers=headers)
     return await send_content(call.request, facts.size, current, headers, partial(call.drive.open, version))
 
 
@@ -100,7 +98,7 @@ async def patch_properties(call: Call) -> Response:
     patch, facts = parse_patch(await read_body(call.request)), call.existing
     await call.check_conditions()
     call.check_unlocked(call.stored_path, changes_name=False)
-    if not patch.refused and (patch.changes or patch.mtime_ns is not None) and not call.is_scratch:
+    if not patch.refused and (patch.changes or patch.mtime_ns is not None):
         properties = {name: xml for name, xml in (properties_of(facts.item) | patch.changes).items() if xml is not None}
         await call.drive.describe(facts.item, patch.mtime_ns, properties)
     response = describe_patch(facts, href_of(call.path), patch.names, patch.refused)
@@ -121,12 +119,6 @@ async def put(call: Call) -> Response:
         await call.share.gateway.check_room(promise.length or 0)
     await _check_storing(call)
     answer, pieces = Response(status_code=201 if call.facts is None else 204), content_of(request, cut_off())
-    if is_scratch(call.stored_path):
-        data = bytearray()
-        async for piece in pieces:
-            data += piece if len(data) <= FILE_SIZE_MAX else b""
-        call.share.scratch.keep(call.stored_path, bytes(data) if len(data) <= FILE_SIZE_MAX else b"")
-        return answer
     expected = call.expected(call.stored_path, call.facts)
     with call.share.locks.writing(call.stored_path):
         version = await call.drive.write(
@@ -169,10 +161,9 @@ async def delete(call: Call) -> Response:
         choice_of(call.request, "depth", "infinity")
     await call.check_conditions()
     call.check_unlocked(call.stored_path, changes_name=True)
-    if (stored := await call.drive.find(call.stored_path) if call.is_scratch else facts.item) is not None:
-        async with _not_found_if_removed(call):
-            await call.drive.delete(stored, None if call.is_scratch else call.expected(call.stored_path, facts))
-    _forget(call.share, call.stored_path)
+    async with _not_found_if_removed(call):
+        await call.drive.delete(facts.item, call.expected(call.stored_path, facts))
+    call.share.locks.release_under(call.stored_path)
     return Response(status_code=204)
 
 
@@ -199,22 +190,17 @@ async def copy_or_move(call: Call) -> Response:
     call.check_unlocked(target, changes_name=found is None or found.is_folder or facts.is_folder)
     if move:
         call.check_unlocked(call.stored_path, changes_name=True)
-    there = None if found is None or target in call.share.scratch.files else found.item
+    there = None if found is None else found.item
     exact_name = call.exact_name(destination)
-    if call.is_scratch:
-        if not is_scratch(target):
-            raise DavError(403, "A .DS_Store is not stored, and so cannot get another name.")
-        call.share.scratch.keep(target, call.share.scratch.files.get(call.stored_path, b""))
-    elif is_shallow:
+    if is_shallow:
         await drive.copy_empty(facts.item, target, there, exact_name=exact_name)
     else:
         expected = call.expected(target, found) if may_overwrite else expect_unchanged(None)
         async with _not_found_if_removed(call):
             await drive.carry(facts.item, target, there, move=move, expected=expected, exact_name=exact_name)
-        call.share.scratch.files.pop(target, None)
     call.share.locks.release_inside(target)
     if move:
-        _forget(call.share, call.stored_path)
+        call.share.locks.release_under(call.stored_path)
     return Response(status_code=201 if found is None else 204)
 
 
@@ -228,9 +214,7 @@ async def lock(call: Call) -> Response:
     await (_check_storing(call) if call.facts is None else call.check_conditions())
     new = Lock(call.stored_path, call.drive.guard.key.id, is_exclusive, is_deep, is_folder, owner)
     locks.acquire(new, lock_timeout_of(call.request))
-    if call.facts is None and is_scratch(call.stored_path):
-        call.share.scratch.keep(call.stored_path, b"")
-    elif call.facts is None:
+    if call.facts is None:
         # Locking a path that does not exist creates an empty file there (RFC 4918, 7.3).
         try:
             with suppress(SurpriseError):
@@ -298,13 +282,6 @@ async def _not_found_if_removed(call: Call) -> AsyncIterator[None]:
         if await call.drive.is_gone(call.stored_path):
             raise DavError(404, "This was moved or deleted meanwhile.") from None
         raise
-
-
-def _forget(share: ServerState, path: str) -> None:
-    """Discard the locks and in-memory files at and below a path that was deleted or moved."""
-    share.locks.release_under(path)
-    for one in [one for one in share.scratch.files if f"{one}/".startswith(f"{path}/")]:
-        del share.scratch.files[one]
 
 
 async def _empty_body() -> AsyncIterator[bytes]:
