@@ -34,6 +34,8 @@ class CatalogContext:
         self.contents = contents
         self.rules: dict[str, FolderRules] = {}
         """A cache of the bucket settings of top-level folders, by name."""
+        self.missing_buckets: set[str] = set()
+        """A cache of names that no top-level folder has."""
         self._shared_keys_read: set[str | None] = set()
 
     @cached_property

@@ -330,13 +330,16 @@ class ObjectView:
     async def delete(self, name: str, version: str | None, condition: Condition | None) -> Edit:
         """Delete an object according to the bucket's versioning and the access key's rights, or one version by its id.
 
-        Deleting a missing object is not an error. Raises `RetainedError` for a version that is still locked.
+        Deleting a missing object is not an error, unless `condition` refuses it. Raises `RetainedError` for a version
+        that is still locked.
         """
         rules, keeping, is_folder = await self.rules(name), await self._keeping(name), _is_folder(name)
         try:
             path = path_of_name(name)
         except UsageError:
             # An object with an invalid name cannot have been stored.
+            if condition is not None:
+                condition(None)
             return Edit()
         right = self.guard.removal_right() if version is None else Right.DELETE
         await self.guard.check_change(self.sight, path, right, as_folder=is_folder)
@@ -346,8 +349,8 @@ class ObjectView:
         def decide(view: PathView) -> Edit:
             layers = _layers(view, is_folder)
             selected = layers[:1] if version is None else [one for one in layers if id_of(one) == version][:1]
-            if condition is not None and selected and isinstance(selected[0], VersionEntry):
-                condition(selected[0])
+            if condition is not None:
+                condition(selected[0] if selected and isinstance(selected[0], VersionEntry) else None)
             if version is not None:
                 is_null = any(isinstance(one, VersionEntry) and is_replaceable(one) for one in selected)
                 return Edit((*selected, *(overtaken_versions(view, is_folder) if is_null else ())))

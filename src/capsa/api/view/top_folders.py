@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
+from typing import Final
 
 from msgspec import Struct
 
@@ -23,6 +24,8 @@ from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import Kind
 from capsa.errors import CapsaError, ChangedError, RefusedError
 from capsa.suppression import suppress_and_log
+
+_MISSING_CACHED_MAX: Final = 64
 
 
 class TopFolder(Struct, frozen=True):
@@ -67,6 +70,22 @@ async def is_unused(view: ObjectView, name: str) -> bool:
     path, contents = path_of_name(name), view.sight.contents
     is_own = path == view.guard.key.folder
     return is_own and (await contents.look_up(path)).current is None and not await contents.is_folder(path)
+
+
+async def has_top_folder(view: ObjectView, name: str) -> bool:
+    """Whether a top-level folder (S3 bucket) is in the readable catalog, and the access key may use any of it."""
+    program, sight, path = view.guard.key, view.sight, stored_form(name)
+    if program.folder:
+        return program.leads_to_folder(path + SEPARATOR)
+    if path in sight.rules:
+        return True
+    if path in sight.missing_buckets:
+        return False
+    if _is_folder((await sight.contents.look_up(path)).current) or await sight.contents.is_folder(path):
+        return True
+    if len(sight.missing_buckets) < _MISSING_CACHED_MAX:
+        sight.missing_buckets.add(path)
+    return False
 
 
 async def cors_rules_of(sight: CatalogContext, name: str) -> tuple[CorsRule, ...]:

@@ -5,6 +5,7 @@
   `operations`.
 - `signatures` authenticates requests, `bodies` and `checksums` verify their content, and `conditions` checks their
   preconditions.
+- `addressing` refuses requests whose bucket is in an unknown host name.
 - `messages`, `metadata` and `documents` read and write headers and XML.
 - `errors` maps capsa's errors to S3's.
 - `metrics_route` serves the node's metrics on the same port.

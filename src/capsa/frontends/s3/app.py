@@ -27,6 +27,7 @@ from capsa.frontends.http.readiness import READINESS_PATH, readiness_response
 from capsa.frontends.http.serving import answer
 from capsa.frontends.request_metrics import OPERATION, OTHER, requests_of_node
 from capsa.frontends.s3 import buckets, cors, listings, locks, multipart, objects, tags
+from capsa.frontends.s3.addressing import HostCheck
 from capsa.frontends.s3.documents import DECLARATION, error_document
 from capsa.frontends.s3.errors import S3Error, as_s3_error
 from capsa.frontends.s3.messages import Request, Response
@@ -58,6 +59,7 @@ class S3App:
     def __init__(self, gateway: GatewayClient, hosts: Collection[str] = ()) -> None:
         self._gateway = gateway
         self._hosts = frozenset(("localhost", *hosts))
+        self._host_check = HostCheck(self._hosts)
         self._signatures = Signatures(gateway.access_keys)
         self._numbers = count(1)
         self._date = 0, ""
@@ -103,13 +105,14 @@ class S3App:
             operation = _TABLE.find(request)
             request.scope[OPERATION] = operation.name_for(request)
             view = await self._gateway.objects(key)
+            await self._host_check.check(request, view)
         except (S3Error, DeniedError):
             # Without these headers, a web page could not tell an expired link from a broken connection.
             further |= cors.refusal_headers(request, await self._cors_rules(request))
             raise
         if "origin" in request.headers or request.method in ("GET", "HEAD"):
             further |= cors.response_headers(request, await cors_rules_of(view.sight, request.bucket))
-        response = await operation.handler(Call(request, view, self._gateway.uploads, signer))
+        response = await operation.run(Call(request, view, self._gateway.uploads, signer))
         self._signatures.note_done(request, now)
         return response
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import re
 from base64 import b64decode
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncGenerator, Iterator
+from contextlib import aclosing
 from hashlib import sha256
 from typing import Final
 
@@ -60,7 +61,7 @@ class Body:
         self._sums = Sums(self.algorithm)
         self._count = 0
 
-    async def pieces(self, size_max: int = SIZE_MAX) -> AsyncIterator[Buffer]:
+    async def pieces(self, size_max: int = SIZE_MAX) -> AsyncGenerator[Buffer, None]:
         """Yield the decoded content of the body; raise `S3Error` if it exceeds `size_max` bytes or stops arriving."""
         request = self._request
         _check_size(self.size or 0, size_max)
@@ -100,6 +101,16 @@ class Body:
             if announced != {show(labels.checksum)}:
                 raise S3Error("BadDigest", f"The bytes do not have the {self.algorithm.upper()} that was announced.")
         return labels
+
+    async def is_empty(self) -> bool:
+        """Whether the body has no content. It is read only as far as is necessary to know that."""
+        if self.size:
+            return False
+        async with aclosing(self.pieces()) as pieces:
+            async for piece in pieces:
+                if piece:
+                    return False
+        return True
 
     async def read(self) -> bytes:
         """Read and verify a whole small body, such as an XML document."""

@@ -8,8 +8,9 @@ from msgspec.structs import replace
 
 from capsa.api.view.top_folders import change_rules, is_unused, list_top_folders, make_top_folder, remove_top_folder
 from capsa.core.catalog.labels import FolderRules, Versioning
+from capsa.frontends.s3.addressing import ADDRESSING_HINT
 from capsa.frontends.s3.bodies import Body
-from capsa.frontends.s3.documents import element, fields, malformed, show_time
+from capsa.frontends.s3.documents import element, fields, malformed, parse, show_time
 from capsa.frontends.s3.errors import S3Error, not_implemented
 from capsa.frontends.s3.messages import Response, xml_response
 from capsa.frontends.s3.operations import Call, Level, Operations
@@ -40,9 +41,7 @@ async def list_buckets(call: Call) -> Response:
 async def create_bucket(call: Call) -> Response:
     """Create a bucket. As in AWS's region us-east-1, an existing bucket is no error: clients do this before uploads."""
     request, view = call.request, call.view
-    # Apart from tags, the body only names a region, which is ignored.
-    if b"<Tag" in await Body(request, call.signer).read():
-        raise not_implemented("tags of buckets")
+    await _check_configuration(call)
     lockable = request.headers.get("x-amz-bucket-object-lock-enabled", "").lower() == "true"
     if await is_unused(view, request.bucket):
         if not view.guard.key.folder and not is_bucket_name(request.bucket):
@@ -52,6 +51,21 @@ async def create_bucket(call: Call) -> Response:
     elif lockable and not (await view.rules(request.bucket)).lockable:
         raise S3Error("BucketAlreadyOwnedByYou", "This bucket exists, without Object Lock.")
     return Response(headers={"location": request.raw_path.decode("latin-1")})
+
+
+async def _check_configuration(call: Call) -> None:
+    """Raise an error unless the body of a `CreateBucket` is empty, or only names a region, which is ignored."""
+    if not (body := await Body(call.request, call.signer).read()):
+        return
+    try:
+        configuration = parse(body, "CreateBucketConfiguration")
+    except S3Error:
+        raise S3Error(
+            "MalformedXML",
+            f"This address names only a bucket, but the body is no CreateBucketConfiguration. {ADDRESSING_HINT}",
+        ) from None
+    if configuration.child("Tags") is not None:
+        raise not_implemented("tags of buckets")
 
 
 @operations.add("HeadBucket", "HEAD", Level.BUCKET)

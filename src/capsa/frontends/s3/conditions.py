@@ -46,10 +46,15 @@ def write_condition(headers: Mapping[str, str]) -> Condition | None:
 
 
 def delete_condition(etag: str | None, modified: float | None, size: str | None) -> Condition | None:
-    """Return a function that checks an object's ETag, time and size before it is deleted; None if none is required."""
+    """Return a function that checks an object's ETag, time and size before it is deleted; None if none is required.
+
+    As at AWS, an ETag requires that the object exists, whereas a time or a size does not.
+    """
     wanted_size = None if size is None else parse_number(size, "The size")
 
     def check(version: VersionEntry | None) -> None:
+        if version is None and etag is not None:
+            raise S3Error("NoSuchKey", "There is no such object.")
         if version is not None:
             _require(Conditions(parse_tags(etag)).with_quotes().is_expected(validators_of(version)))
             _require(

@@ -39,8 +39,9 @@ class Request:
             self.headers[name] = f"{self.headers[name]},{value}" if name in self.headers else value
         self.query = _parameters(scope["query_string"]) if scope["query_string"] else {}
         self.path = _decoded(self.raw_path)
-        label, _, host = self.headers.get("host", "").partition(":")[0].lower().partition(".")
-        self.is_virtual = host in hosts and f"{label}.{host}" not in hosts
+        self.host = self.headers.get("host", "").partition(":")[0].lower()
+        label, _, domain = self.host.partition(".")
+        self.is_virtual = domain in hosts and self.host not in hosts
         name = read_name(f"{label}{self.path}" if self.is_virtual else self.path[1:])
         self.bucket, _, self.key = name.partition("/")
 
@@ -48,6 +49,11 @@ class Request:
     def name(self) -> str:
         """Return the full name of the requested object, as `BUCKET/KEY`."""
         return f"{self.bucket}/{self.key}"
+
+    @property
+    def may_have_body(self) -> bool:
+        """Whether the headers announce a body, which may still turn out to be empty."""
+        return self.headers.get("content-length", "0") != "0" or "transfer-encoding" in self.headers
 
     def number(self, parameter: str, default: int) -> int:
         """Return a query parameter as a non-negative integer, or the default if it is missing or empty."""

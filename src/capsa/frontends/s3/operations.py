@@ -13,6 +13,7 @@ from capsa.api.view.uploads import Uploads
 from capsa.core.files.names import PATH_SIZE_MAX
 from capsa.core.xml_reader import Element
 from capsa.frontends.s3 import documents
+from capsa.frontends.s3.addressing import ADDRESSING_HINT
 from capsa.frontends.s3.bodies import Body
 from capsa.frontends.s3.errors import S3Error, not_implemented
 from capsa.frontends.s3.messages import Request, Response
@@ -37,6 +38,21 @@ _USUAL_VALUES: Final = {
 }
 """Headers of unsupported features, each with the values that are accepted because they match capsa's behaviour."""
 _COPYING: Final = {"PutObject": "CopyObject", "UploadPart": "UploadPartCopy"}
+_WITH_BODY: Final = frozenset(
+    (
+        "CompleteMultipartUpload",
+        "CreateBucket",
+        "DeleteObjects",
+        "PutBucketCors",
+        "PutBucketVersioning",
+        "PutObject",
+        "PutObjectLockConfiguration",
+        "PutObjectRetention",
+        "PutObjectTagging",
+        "UploadPart",
+    )
+)
+"""The operations that use a request's body. All others refuse one, so that no discarded body is acknowledged."""
 
 
 class Level(Enum):
@@ -92,6 +108,15 @@ class Operation(Struct, frozen=True):
     def name_for(self, request: Request) -> str:
         """Return the name of the operation that a matching request asks for. A header turns an upload into a copy."""
         return _COPYING.get(self.name, self.name) if "x-amz-copy-source" in request.headers else self.name
+
+    async def run(self, call: Call) -> Response:
+        """Call the handler, unless the request has content, in its body or as a copy source, that would be ignored."""
+        request, name = call.request, self.name_for(call.request)
+        if "x-amz-copy-source" in request.headers and self.name not in _COPYING:
+            raise S3Error("InvalidRequest", f"This request is a {name}, which copies nothing. {ADDRESSING_HINT}")
+        if name not in _WITH_BODY and request.may_have_body and not await Body(request, call.signer).is_empty():
+            raise S3Error("UnexpectedContent", f"This request is a {name}, which can have no body.")
+        return await self.handler(call)
 
 
 class Operations(list[Operation]):

@@ -128,3 +128,13 @@ def test_a_stored_program_is_no_part_of_the_page(site: Site) -> None:
     site.file("PUT", "run.js", b"alert(1)")
     for used_as, status in (("script", 403), ("serviceworker", 403), ("style", 403), ("empty", 200), ("document", 200)):
         assert site.file("GET", "run.js", Sec_Fetch_Dest=used_as).status == status
+
+
+@pytest.mark.safety
+def test_neither_a_discarded_body_nor_the_conditional_deletion_of_a_missing_file_succeeds(site: Site) -> None:
+    etag = site.file("PUT", "jobs/one", b"work").headers["etag"]
+    assert site.file("DELETE", "jobs/one", If_Match=etag).status == 200
+    for query in ("", "?recursive=true"):
+        assert [site.file("DELETE", "jobs/one", query=query, If_Match=one).status for one in (etag, "*")] == [412, 412]
+    site.file("PUT", "jobs/two", b"work")
+    assert [site.file("PUT", path, b"content").status >= 400 for path in ("", "jobs", "jobs/")] == [True] * 3

@@ -1,0 +1,61 @@
+"""Refuse requests that seem to name their bucket in a host name that the node does not know.
+
+Read in path style, such a request would take the first part of its key for the bucket, and so act on another bucket.
+"""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Collection
+from typing import Final
+
+from capsa.api.view.objects import ObjectView
+from capsa.api.view.top_folders import has_top_folder
+from capsa.frontends.s3.errors import S3Error
+from capsa.frontends.s3.messages import Request
+from capsa.frontends.s3.setup import is_bucket_name
+
+ADDRESSING_HINT: Final = (
+    "If the host name contains the bucket, use path-style addressing, or add the endpoint's name to http_hosts in the "
+    "node's capsa.toml."
+)
+_HOST_LENGTH_MAX: Final = 253
+
+
+class HostCheck:
+    """Checks the host names of requests. `hosts` are the names that are known to mean the server itself."""
+
+    def __init__(self, hosts: Collection[str]) -> None:
+        own = socket.gethostname().lower().removesuffix(".local")
+        self._known = frozenset((*hosts, own, f"{own}.local"))
+
+    async def check(self, request: Request, view: ObjectView) -> None:
+        """Raise `InvalidRequest` if the host name begins with an existing bucket other than the one in the path.
+
+        If both name the same bucket, as in `backup.example.net/backup`, the request stays in that bucket either way.
+        """
+        if request.is_virtual or request.host in self._known:
+            return
+        for bucket in _possible_buckets(request.host):
+            if bucket != request.bucket and await has_top_folder(view, bucket):
+                raise S3Error("InvalidRequest", self._explain(request.host, bucket))
+
+    def _explain(self, host: str, bucket: str) -> str:
+        remedy = "use path-style addressing"
+        # A bucket with a dot in its name is never taken from a host name.
+        if "." not in bucket:
+            remedy += f", or add {host.removeprefix(f'{bucket}.')} to http_hosts in the node's capsa.toml"
+        return (
+            f"The host name {host} begins with the bucket {bucket}, so it is not clear which bucket is meant. "
+            f"If the client puts the bucket into the host name, {remedy}. "
+            f"If {host} is the server's own name, add that name to http_hosts."
+        )
+
+
+def _possible_buckets(host: str) -> list[str]:
+    """Return the beginnings of a host name that a client could have added as a bucket; none for an IP address."""
+    labels = host[:_HOST_LENGTH_MAX].split(".")
+    if labels[-1].isdecimal():
+        return []
+    beginnings = (".".join(labels[:count]) for count in range(1, len(labels)))
+    return [one for one in beginnings if is_bucket_name(one)]
