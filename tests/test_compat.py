@@ -83,6 +83,9 @@ def fields_of(schema, part=None, prefix=""):
         ("0.5.0", "capsa.core.schedule", "RunOrder", RunOrder),
         ("0.5.0", "capsa.core.backup.history", "Run", Run),
         ("0.5.0", "capsa.api.health.alerts", "Destinations", Destinations),
+        ("0.6.0", "capsa.core.schedule", "RunOrder", RunOrder),
+        ("0.6.0", "capsa.core.backup.history", "Run", Run),
+        ("0.6.0", "capsa.api.health.alerts", "Destinations", Destinations),
     ],
 )
 def test_a_child_process_has_the_fields_that_a_released_node_exchanges_with_it(release, module, name, current):

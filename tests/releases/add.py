@@ -45,7 +45,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any, Final
 
-from capsa.frontends.cli.demo.processes import NodeProcess, command
+from capsa.frontends.cli.demo.processes import NodeProcess
 from tests.frontends.s3.conftest import Bucket, Program, far_from_aws
 from tests.frontends.s3.uploads import Upload
 from tests.homes import stop_all
@@ -109,8 +109,7 @@ class _Homes:
 
     def put_in_small_chunks(self, name: str, *words: str | Path) -> None:
         """Store something by a process that knows nothing of the usual size of a chunk."""
-        _, _, _, *rest = command(self.root(name), "put", *map(str, words))
-        self.run_python(name, _SMALL_CHUNKS, *rest)
+        self.run_python(name, _SMALL_CHUNKS, "--home", self.root(name), "--json", "put", *words)
 
     def run_python(self, name: str, code: str, *arguments: str | Path) -> bytes:
         """Return the output of a program that imports the release, and has the passphrase of a home."""

@@ -3,7 +3,8 @@
 Ann has no other members, and has never run a node. Her `laptop` and her `desktop` each back up one folder, with a local
 copy, to the target `shared`. In a separate network, her `netbook` backs up without a local copy to the target `sole`.
 Each folder is backed up twice, and in between one file is changed, one is removed and one is added.
-From 0.5.0 on, both targets have parity.
+From 0.5.0 on, all targets have parity. From 0.6.0 on, her `tablet` has backed up to the target `moved`, and has then
+joined Ben's network, so that its data directory and that target have the formats of a changed network.
 
 The data directories and the targets go into `targets/VERSION.tar.xz`. `targets/VERSION.json` has these fields:
 
@@ -26,11 +27,11 @@ from typing import Any, Final
 
 from tests.releases.add import pack
 from tests.releases.capsas import COMMITS, Capsa, install
-from tests.releases.homes import DESKTOP, FOLDERS, LAPTOP, NETBOOK, SHARED, SOLE, TARGETS, tree
+from tests.releases.homes import BEN, DESKTOP, FOLDERS, LAPTOP, MOVED, NETBOOK, SHARED, SOLE, TABLET, TARGETS, tree
 
 _SETTINGS: Final = 'preallocation = 0\nsegment_size = "64KiB"\n'
 _SMALL_SIZE: Final = 10_000
-_SCAN_SIZE: Final = {LAPTOP: _SMALL_SIZE, DESKTOP: _SMALL_SIZE, NETBOOK: 140_000}
+_SCAN_SIZE: Final = {LAPTOP: _SMALL_SIZE, DESKTOP: _SMALL_SIZE, TABLET: _SMALL_SIZE, NETBOOK: 140_000}
 """Small blocks stay in the data directory even without a local copy."""
 
 
@@ -49,16 +50,25 @@ def _back_up_twice(capsa: Capsa, home: Path, work: Path, *options: str | Path) -
     return snapshots
 
 
+def _join_friend(capsa: Capsa, home: Path, friend: Path) -> None:
+    """Move a computer and its target into the network of a new friend, whose data directory is not kept."""
+    capsa.ask(friend, "init", "--name", "Ben", "--copies", "1", "--no-passphrase")
+    with capsa.up(friend, "--http", "off", listen="tcp://127.83.2.1:0"):
+        capsa.ask(home, "join", "--yes", stdin=capsa.ask(friend, "invite")["invite"])
+    capsa.ask(home, "target", "sync")
+
+
 def make(capsa: Capsa, folder: Path, work: Path, disks: Path) -> dict[str, Any]:
     """Make the data directories and the targets in a folder; return what must come out of them."""
     phrases, snapshots = {}, {}
-    for target, computer, local_copy in ((SHARED, LAPTOP, "yes"), (SOLE, NETBOOK, "no")):
+    for target, computer, local_copy in ((SHARED, LAPTOP, "yes"), (SOLE, NETBOOK, "no"), (MOVED, TABLET, "yes")):
         (disks / target).mkdir()
         home = folder / computer
         phrases[target] = capsa.ask(home, "init", "--name", "Ann", "--copies", "1", "--no-passphrase")["phrase"]
         snapshots[computer] = _back_up_twice(capsa, home, work, "--to", disks / target, "--local-copy", local_copy)
     [sole] = capsa.ask(folder / NETBOOK, "status")["targets"]
     assert sole["only_there"] >= _SCAN_SIZE[NETBOOK], sole
+    _join_friend(capsa, folder / TABLET, work / BEN)
 
     (words := work / "words").write_text(phrases[SHARED])
     recovery = ("--from", disks / SHARED, "--phrase-file", words, "--name", DESKTOP, "--no-passphrase")

@@ -27,6 +27,7 @@ COMMITS: Final = {
     "0.3.0": "db8906df2965cd275ea4639ac234c35d32f55b3e",
     "0.4.0": "1e13d71b042743c68d73561f6c5a86283b9136bc",
     "0.5.0": "b49ea53a4459a2c51c5affd50e6b625273864bb4",
+    "0.6.0": "c8448c0e6219f11a1c7ee7050fb89736cf2706e4",
 }
 """The releases: every later capsa opens their homes, and works in one network with their nodes."""
 FIRST: Final = "0.1.0"

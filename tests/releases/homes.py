@@ -21,14 +21,19 @@ RELEASES_WITH_TARGETS: Final = sorted(path.stem for path in TARGETS.glob("*.json
 SHARED, SOLE = "shared", "sole"
 """The target of the laptop and the desktop, and the target that has the only copy of the netbook's files."""
 NETBOOK: Final = "netbook"
-FOLDERS: Final = {LAPTOP: "letters", DESKTOP: "music", NETBOOK: "scans"}
+MOVED: Final = "moved"
+"""The target of the tablet, which has changed networks. Only releases from 0.6.0 on have these two."""
+TABLET: Final = "tablet"
+FOLDERS: Final = {LAPTOP: "letters", DESKTOP: "music", NETBOOK: "scans", TABLET: "sketches"}
 """The folder that each computer has backed up to its target."""
 
 CLUSTERS: Final = Path(__file__).with_name("clusters")
 RELEASES_WITH_CLUSTERS: Final = sorted(path.stem for path in CLUSTERS.glob("*.json"))
 FIRST_HOST: Final = "store1"
-"""The host of a cluster that has served S3, and therefore has the access key."""
+"""The host of a cluster that has the local access key."""
 SECOND_HOST: Final = "store2"
+THIRD_HOST: Final = "store3"
+"""The cluster of release 0.5.0 lacks this host."""
 CLUSTER_BUCKET: Final = "reports"
 
 

@@ -17,7 +17,7 @@ from tests.releases.capsas import COMMITS, FIRST, TODAY, Capsa, released
 from tests.releases.homes import BEN, lay_out
 
 _LATER: Final = 99
-_WITH_CURRENT_FORMATS: Final = ("0.5.0",)
+_WITH_CURRENT_FORMATS: Final = ("0.5.0", "0.6.0")
 """The releases whose data directories today's capsa uses without migrating them."""
 
 

@@ -33,7 +33,7 @@ def fields_of_bundle(capsa, home, bundle):
     return {field for name, document in documents.items() for field in fields_of(document, name)}
 
 
-@pytest.mark.parametrize("release", few(["0.4.0", "0.5.0"]))
+@pytest.mark.parametrize("release", few(["0.4.0", "0.5.0", "0.6.0"]))
 def test_the_bundle_of_a_new_data_directory_has_all_fields_that_it_had_in_a_release(tmp_path, release):
     old = released(release)
     home = tmp_path / "home"

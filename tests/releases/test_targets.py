@@ -19,10 +19,23 @@ from capsa.core.targets.record import RecordedTarget, TargetsRecord
 from capsa.frontends.cli.exits import Exit
 from tests.frontends.cli.inprocess import run, run_well
 from tests.releases.capsas import BEFORE_PARITY, released, unpack
-from tests.releases.homes import DESKTOP, FOLDERS, LAPTOP, NETBOOK, RELEASES_WITH_TARGETS, SHARED, SOLE, TARGETS, tree
+from tests.releases.homes import (
+    DESKTOP,
+    FOLDERS,
+    LAPTOP,
+    MOVED,
+    NETBOOK,
+    RELEASES_WITH_TARGETS,
+    SHARED,
+    SOLE,
+    TABLET,
+    TARGETS,
+    tree,
+)
 from tests.stores.targets.read_errors import invert
 
 RELEASES_WITH_PARITY = [release for release in RELEASES_WITH_TARGETS if release not in BEFORE_PARITY]
+RELEASES_WITH_MOVES = [release for release in RELEASES_WITH_PARITY if release != "0.5.0"]
 SECTOR_SIZE = 4096
 USERS = {SHARED: (LAPTOP, DESKTOP), SOLE: (NETBOOK,)}
 
@@ -69,7 +82,8 @@ def release(request):
 
 @pytest.fixture
 def frozen(release, tmp_path, monkeypatch):
-    monkeypatch.setattr("capsa.api.targets.addresses.disk_of", lambda path: not USERS.keys().isdisjoint(path.parts))
+    targets = {SHARED, SOLE, MOVED}
+    monkeypatch.setattr("capsa.api.targets.addresses.disk_of", lambda path: not targets.isdisjoint(path.parts))
     return Frozen(release, tmp_path)
 
 
@@ -106,6 +120,16 @@ def test_the_spare_states_of_a_release_replace_damaged_states(frozen):
     frozen.ask("new", *frozen.recovery(SOLE))
 
     frozen.check_snapshots("new", [NETBOOK])
+
+
+@pytest.mark.gate
+@pytest.mark.parametrize("release", RELEASES_WITH_MOVES)
+def test_a_computer_and_a_target_that_changed_networks_in_a_release_restore_every_snapshot(frozen):
+    frozen.check_snapshots(TABLET, [TABLET])
+
+    frozen.ask("new", *frozen.recovery(MOVED))
+
+    frozen.check_snapshots("new", [TABLET])
 
 
 @pytest.mark.full
