@@ -2,4 +2,4 @@
 
 from __future__ import annotations
 
-__version__ = "0.6.0.dev0"
+__version__ = "0.7.0.dev0"
