@@ -149,3 +149,47 @@ def test_the_former_name_of_acknowledge_works_and_is_not_listed(typed: str) -> N
 @pytest.mark.parametrize("words", [["schedule"], ["help", "schedule"]])
 def test_the_word_schedule_leads_to_the_option_of_backup(tmp_path, words):
     assert "'capsa backup FOLDER --daily 03:00'" in run(tmp_path, *words).stderr
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize(
+    ("words", "option"),
+    [
+        ("access add app --folder one --folder two", "--folder"),
+        ("access --folder one add app --folder=two", "--folder"),
+        ("--home one ls --home two", "--home"),
+        ("--home one bin --home one list --home two", "--home"),
+        ("get x -o one --output two", "--output"),
+        ("get x -rotwo -o one", "--output"),
+        ("forget --keep-last 100 --keep-last 1", "--keep-last"),
+        ("rm x --version 1 --version 2", "--version"),
+        ("unlock --for 8h --for 30d", "--for"),
+        ("backup x --before one --before=", "--before"),
+        ("up --lan on --lan off", "--lan"),
+    ],
+)
+def test_an_option_that_is_given_twice_with_different_values_is_refused(words: str, option: str) -> None:
+    with pytest.raises(UsageError) as refused:
+        parse(words.split())
+    assert refused.value.message == f"{option} takes one value, but was given different values."
+
+
+@pytest.mark.parametrize(
+    ("words", "same"),
+    [
+        ("--home h ls --home=h", "ls --home h"),
+        ("get x -o one --output one -r -r", "get x -o one -r"),
+        ("--json ls --json", "ls --json"),
+    ],
+)
+def test_an_option_may_be_repeated_with_the_same_value(words: str, same: str) -> None:
+    assert parse(words.split()) == parse(same.split())
+
+
+def test_a_repeatable_option_collects_its_values() -> None:
+    assert parse(["backup", "x", "--exclude", "a", "--exclude", "b"]).exclude == ["a", "b"]
+
+
+def test_an_abbreviation_is_no_way_to_repeat_an_option() -> None:
+    with pytest.raises(UsageError, match="'--fold' is not understood"):
+        parse(["access", "add", "app", "--folder", "one", "--fold", "two"])

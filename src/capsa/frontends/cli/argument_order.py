@@ -27,7 +27,7 @@ def reorder_arguments(parser: argparse.ArgumentParser, words: Sequence[str]) -> 
     Each option is moved after the subcommand that defines it, and the positional arguments are made contiguous. Returns
     None if the parser has subcommands and the arguments do not clearly select one.
     """
-    commands, known = _commands(parser), parser._option_string_actions
+    commands, known = subcommands(parser), parser._option_string_actions
     if not commands:
         options, operands, _ = _split_arguments(parser, known, words)
         spread = [word for option in options for word in option]
@@ -47,14 +47,15 @@ def reorder_arguments(parser: argparse.ArgumentParser, words: Sequence[str]) -> 
     return None
 
 
-def _commands(parser: argparse.ArgumentParser) -> Mapping[str, argparse.ArgumentParser]:
+def subcommands(parser: argparse.ArgumentParser) -> Mapping[str, argparse.ArgumentParser]:
+    """Return the parsers of a parser's direct subcommands, by name."""
     return next((each.choices for each in parser._actions if isinstance(each, argparse._SubParsersAction)), {})
 
 
 def known_options(parser: argparse.ArgumentParser) -> _OptionTable:
     """Return the options of a parser and of its direct subcommands, by option string."""
     known: dict[str, argparse.Action] = {}
-    for child in _commands(parser).values():
+    for child in subcommands(parser).values():
         known |= child._option_string_actions
     return known | parser._option_string_actions
 

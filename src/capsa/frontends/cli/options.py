@@ -25,7 +25,21 @@ class VersionAsked(Exception):  # noqa: N818 - a question, not an error
     """Raised during parsing for `--version`, so that capsa's version is printed and the other arguments are ignored."""
 
 
-class _Version(argparse.Action):
+class SingleValue(argparse.Action):
+    """The argparse action of an argument that takes one value. It records each value, so that repeats can be found."""
+
+    def __init__(self, *arguments: Any, **keywords: Any) -> None:
+        super().__init__(*arguments, **keywords)
+        self.given: list[object] = []
+
+    def __call__(
+        self, parser: argparse.ArgumentParser, namespace: argparse.Namespace, values: object, option: Any = None
+    ) -> None:
+        self.given.append(values)
+        setattr(namespace, self.dest, values)
+
+
+class _Version(SingleValue):
     """The argparse action of `--version`.
 
     Without a value it asks for capsa's version, and with a value it selects a file's version.
@@ -43,7 +57,7 @@ class _Version(argparse.Action):
                     "--version needs the number or id of a version.", f"'capsa {listing} {typed}' lists them."
                 )
             raise VersionAsked
-        namespace.version = values
+        super().__call__(parser, namespace, values, option)
 
 
 class TakesCommand(argparse.Action):

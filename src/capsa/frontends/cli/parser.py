@@ -9,14 +9,14 @@ from __future__ import annotations
 import argparse
 import re
 import sys
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from typing import Any, Final, NoReturn
 
 from capsa.errors import UsageError
-from capsa.frontends.cli.argument_order import known_options, reorder_arguments
+from capsa.frontends.cli.argument_order import known_options, reorder_arguments, subcommands
 from capsa.frontends.cli.commands import FORMER_NAMES, OPTION_POINTERS, POINTERS, SUMMARIES, USUAL_OPTIONS
 from capsa.frontends.cli.loader import load
-from capsa.frontends.cli.options import add_common
+from capsa.frontends.cli.options import SingleValue, add_common
 
 _UNKNOWN_COMMAND: Final = re.compile(r"argument COMMAND: invalid choice: ('[^']*'|\"[^\"]*\")")
 _EXPLICIT: Final = re.compile(r"ignored explicit argument .*", re.DOTALL)
@@ -30,6 +30,10 @@ class NoCommandError(UsageError):
 
 class Parser(argparse.ArgumentParser):
     """An argument parser that raises `UsageError` instead of ending the process."""
+
+    def __init__(self, *arguments: Any, **keywords: Any) -> None:
+        super().__init__(*arguments, **keywords)
+        self.register("action", None, SingleValue)
 
     def error(self, message: str) -> NoReturn:
         # argparse's own message would list no choices, because only the selected command is ever registered.
@@ -105,7 +109,28 @@ def parse(argv: Sequence[str]) -> argparse.Namespace:
         raise _not_understood(unknown if unknown in rest else rest[0], options.command)
     if options.command is None:
         raise NoCommandError("No command was given.", "See 'capsa --help'.")
+    _check_repeats(parser)
     return options
+
+
+def _check_repeats(parser: argparse.ArgumentParser) -> None:
+    """Raise `UsageError` if an option that takes one value got different values. argparse would keep the last one."""
+    first: dict[str, object] = {}
+    for action in _single_value_options(parser):
+        for value in action.given:
+            if first.setdefault(action.dest, value) != value:
+                # The values are not quoted, because they may be secrets.
+                raise UsageError(
+                    f"{max(action.option_strings, key=len)} takes one value, but was given different values.",
+                    "Give it only once.",
+                )
+
+
+def _single_value_options(parser: argparse.ArgumentParser) -> Iterator[SingleValue]:
+    """Yield these options of a parser and of all its subcommands. A common option has an action on each level."""
+    yield from (action for action in parser._actions if isinstance(action, SingleValue) and action.option_strings)
+    for child in subcommands(parser).values():
+        yield from _single_value_options(child)
 
 
 def _unknown_option(command: str, argv: Sequence[str]) -> str | None:

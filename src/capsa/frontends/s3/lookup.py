@@ -38,7 +38,10 @@ async def find_source(call: Call) -> tuple[VersionEntry, dict[str, str]]:
         name = ""
     if not all(name.partition("/")):
         raise S3Error("InvalidArgument", "x-amz-copy-source is not BUCKET/KEY, encoded as in a URL.")
-    version = await find_version(call, name, parse_qs(query).get("versionId", [None])[0])
+    wanted = set(parse_qs(query).get("versionId", ()))
+    if len(wanted) > 1:
+        raise S3Error("InvalidArgument", "x-amz-copy-source names several versions.")
+    version = await find_version(call, name, next(iter(wanted), None))
     check_source(call.request.headers, version)
     is_named = version_headers(version, await call.view.rules(name))
     return version, {"x-amz-copy-source-version-id": id_of(version)} if is_named else {}

@@ -70,7 +70,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     if seconds > OPEN_SECONDS_MAX:
         raise UsageError(f"--for takes at most {OPEN_SECONDS_MAX // 86400}d.", "Give a shorter time.")
     if options.unattended and options.keychain:
-        screen.warn("--keychain has no effect together with --unattended: the keys are not stored in the keychain.")
+        raise UsageError("--keychain and --unattended cannot be combined.", "Leave out one of them.")
     unlocker = CommandUnlocker(options)
     if isinstance(DataDirectory.open(home_root(options)).keystore(), OpenKeystore):
         screen.document({"unlocked": True, "until": None})
