@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from capsa.api.backup.arguments import default_settings
 from capsa.api.backup.jobs.editing import continue_backup, read_schedules, save_schedule
 from capsa.api.backup.jobs.listing import list_backups
-from capsa.api.backup.jobs.retention import RetentionPreview, preview_retention
+from capsa.api.backup.jobs.retention import RetentionPreview, preview_retention, settle_retention
 from capsa.api.backup.jobs.status import is_requested, read_records, request_run
 from capsa.api.backup.mass_changes import check_changes
 from capsa.api.backup.overlaps import check_backup_folder
@@ -187,17 +187,23 @@ def _describe_keeping(rules: KeepRules | None, bin_days: int) -> str:
     return f"Deleted files stay for at least {bin_days} days, and longer in earlier backups. capsa keeps {kept}."
 
 
-async def add_backup(connection: CommandContext, folder: str, *, keep_all: bool = False) -> str:
+async def add_backup(connection: CommandContext, folder: str, *, keep_all: bool | None = None) -> str:
     """Schedule an hourly backup of a folder, starting now, and return its stored path.
 
-    If the folder has a stopped backup, that backup is resumed. If `keep_all` is set, a new schedule never deletes
-    snapshots. Raises `RefusedError` if the folder is part of another backup or has yet to be restored, and
-    `NoUnlockMethodError` if the node could not unlock the keys.
+    If the folder has a stopped backup, that backup is resumed. `keep_all` is the user's choice between keeping all
+    snapshots and the default rules. Without a choice, the rules apply only if they forget no existing snapshot. Raises
+    `RefusedError` if the folder is part of another backup or has yet to be restored, and `NoUnlockMethodError` if the
+    node could not unlock the keys.
     """
     job, is_new = await _find_rule(connection, folder)
     if not is_new:
         return (await continue_backup(connection, job.folder)).key
-    await save_schedule(connection, replace(job, forget=KEEP_EVERYTHING) if keep_all else job, is_new=True)
+    if keep_all:
+        job = replace(job, forget=KEEP_EVERYTHING)
+    elif keep_all is None:
+        preview = await preview_retention(connection, job, are_named=False)
+        job, _ = settle_retention(job, preview, are_named=False, answer=None)
+    await save_schedule(connection, job, is_new=True)
     return job.key
 
 
@@ -207,7 +213,7 @@ async def preview_backup(connection: CommandContext, folder: str) -> RetentionPr
     Refuses the same folders as `add_backup`.
     """
     job, is_new = await _find_rule(connection, folder)
-    return await preview_retention(connection, job) if is_new else RetentionPreview()
+    return await preview_retention(connection, job, are_named=False) if is_new else RetentionPreview()
 
 
 async def _find_rule(connection: CommandContext, folder: str) -> tuple[BackupSettings, bool]:

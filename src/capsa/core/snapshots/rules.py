@@ -83,6 +83,16 @@ def default_rules(interval_seconds: int) -> KeepRules:
     return replace(USUAL_RULES, hourly=24) if interval_seconds < _DAY_SECONDS else USUAL_RULES
 
 
+def are_default_rules(rules: KeepRules | None) -> bool:
+    """Whether these are the rules that a schedule gets if the user names none."""
+    return rules in (default_rules(_DAY_SECONDS), default_rules(_DAY_SECONDS - 1))
+
+
+def lasting_rules(rules: KeepRules) -> KeepRules:
+    """Return the unlimited rules. Only they keep a snapshot however many newer snapshots follow."""
+    return KeepRules(**{name: count for name, count in asdict(rules).items() if count == KEEP_ALL and name != "within"})
+
+
 def describe_rules(rules: KeepRules) -> str:
     """Say which snapshots are kept: `30 daily and all yearly snapshots`."""
     if rules.last == KEEP_ALL:

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final, TypeVar
 
 from msgspec import Struct
-from msgspec.structs import replace
+from msgspec.structs import astuple, replace
 
 from capsa.advice import Advice, Hint, advise, at_terminal
 from capsa.api.backup.jobs.listing import (
@@ -25,6 +25,7 @@ from capsa.api.backup.jobs.listing import (
     store_settings,
 )
 from capsa.api.backup.jobs.restored import note_restored
+from capsa.api.backup.jobs.retention import keeping_all
 from capsa.api.backup.jobs.status import job_histories, read_records, write_records
 from capsa.api.backup.overlaps import find_overlaps
 from capsa.api.backup.targets import store_targets
@@ -57,7 +58,7 @@ from capsa.api.results import Backup, FailedFile, Restoration, Resumption, momen
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.late import note_continued_from
-from capsa.api.snapshots.listing import Snapshot, find_unreadable
+from capsa.api.snapshots.listing import Snapshot, find_snapshots, find_unreadable
 from capsa.api.snapshots.notes import named_lock
 from capsa.api.snapshots.restores import (
     UnfinishedRestore,
@@ -74,7 +75,7 @@ from capsa.client.files.disk_paths import is_unfinished, status_of
 from capsa.client.gets.order import RestoreOptions, selected
 from capsa.client.listings.snapshots import StoredSnapshot, open_snapshot
 from capsa.client.scan.exclude_files import MISSING_HINT
-from capsa.core.backup.records import describe_pinned, describe_schedule, mark_of, restored_mark_of
+from capsa.core.backup.records import FolderRecord, describe_pinned, describe_schedule, mark_of, restored_mark_of
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.gaps import Gap, incomplete
 from capsa.core.catalog.notes import read_attributes
@@ -85,7 +86,7 @@ from capsa.core.files.restore_paths import UNFINISHED, Selection
 from capsa.core.files.windows_names import describe_renamed
 from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX
-from capsa.core.snapshots.rules import KeepRules
+from capsa.core.snapshots.rules import KEEP_EVERYTHING, KeepRules, are_default_rules
 from capsa.core.snapshots.selector import ID_SHOWN, OUTSIDE_BACKUP
 from capsa.core.text.quantities import count_of, join
 from capsa.core.text.times import show_moment
@@ -199,6 +200,17 @@ async def restore_backup(
     return _with_notes(done, notes)
 
 
+async def _would_forget_own_snapshots(connection: CommandContext, job: FolderRecord) -> bool:
+    """Whether a lost computer's schedule has default keep rules, and this computer has snapshots from before it.
+
+    The lost computer's own snapshots do not count, because that schedule has applied its rules to them all along.
+    """
+    if not are_default_rules(KeepRules(*job.forget or ())):
+        return False
+    here = connection.home.node
+    return any((one.prefix, one.maker, one.name) == (job.key, here, "") for one in await find_snapshots(connection))
+
+
 def _with_notes(result: _Result, notes: Sequence[Hint]) -> _Result:
     """Return a result with further notes, both as text and as advice."""
     advice = (*result.advice, *map(Advice.of, notes))
@@ -274,9 +286,14 @@ async def resume_backup(
     dropped = [one for one in backup.folder.exclude_file if not _may_read(local(one), place, root)]
     files = tuple(one for one in backup.folder.exclude_file if one not in dropped)
     job, rules = replace(backup.folder, folder=str(place), exclude_file=files), KeepRules(*backup.record.forget)
+    keeps_all = not backup.is_unscheduled and await _would_forget_own_snapshots(connection, job)
+    if keeps_all:
+        job = replace(job, forget=astuple(KEEP_EVERYTHING))
     if not backup.is_unscheduled:
         add_folder(root, job, rules, dry_run=True)
     notes = await _drop_lost(connection, later)
+    if keeps_all:
+        notes.append(keeping_all(stored_path))
     for path in dropped:
         notes.append(
             f"The exclude file {path} is not used." + at_terminal("Give it to `capsa backup` with the schedule again.")

@@ -41,8 +41,11 @@ class LocalPath(Struct, frozen=True):
 class NewBackup(LocalPath, frozen=True):
     """A request to back up a local folder every hour."""
 
-    keep_all: bool = False
-    """Whether to keep all snapshots, instead of those that the default keep rules choose."""
+    keep_all: bool | None = None
+    """Whether to keep all snapshots, instead of those that the default keep rules choose.
+
+    If it is left out, all are kept if these rules would ever forget a snapshot that the folder has already.
+    """
 
 
 class BegunBackup(Folder, frozen=True):
