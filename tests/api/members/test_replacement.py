@@ -104,7 +104,7 @@ async def test_nothing_is_replaced_while_no_member_answers_or_the_name_is_unclea
         twin, new = await house.recover("twin", name="Ann"), await house.recover("new")
         await house.lose("ann")
         await house.lose("twin")
-        with pytest.raises(UsageError, match="Several") as unclear:
+        with pytest.raises(UsageError, match="matches several") as unclear:
             await replace_computer(new, "ann")
         assert id_of(twin)[:12] in unclear.value.hint
         for name in ("bob", "new", ""):

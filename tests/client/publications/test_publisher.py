@@ -18,7 +18,7 @@ from capsa.client.scan.jobs import PutOptions
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.files.caps import Cap
 from capsa.core.files.pages import Kind
-from capsa.core.ids import BlockId, ClaimId, NodeId, OwnerId
+from capsa.core.ids import BlockId, ClaimId, NodeId, OwnerId, format_id
 from capsa.core.publications import Folder, Mark, Published, combine
 from capsa.core.snapshots.listing import LISTING, ListingWriter, pages_of
 from capsa.errors import FormatError, NotFoundError, UnreachableError, UsageError
@@ -170,14 +170,16 @@ async def test_a_listing_with_files_from_elsewhere_is_refused(path: str) -> None
         _ = [view async for view in contents.scan()]
 
 
+@pytest.mark.safety
 def test_a_name_that_two_members_have_takes_an_id() -> None:
     one, other = OwnerId(bytes(32)), OwnerId(bytes([1]) * 32)
     members = {one: "Ann", other: "ann", OwnerId(bytes([2]) * 32): "Ann/Ben"}
     folders = (Folder("films", "films", Mark(bytes(32), 1), 1, None),)
     both = [PublishingMember(owner, members[owner], Published(folders)) for owner in (one, other)]
-    assert find_folder("@Ann/films/x", both, members).member.owner == one
-    with pytest.raises(UsageError, match="Several members"):
-        find_folder("@ANN/films", both, members)
+    for publishers in (both, both[:1]):
+        with pytest.raises(UsageError, match="several members") as refused:
+            find_folder("@Ann/films", publishers, members)
+        assert all(format_id(owner)[:12] in refused.value.hint for owner in (one, other))
     path = path_of(both[1], members.values())
     assert find_folder(f"{path}/films", both, members).member.owner == other
     with pytest.raises(NotFoundError, match="publishes nothing"):

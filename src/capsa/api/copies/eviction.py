@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 
 from capsa.advice import Advice, advise
 from capsa.api.home.connection import CommandContext
@@ -15,9 +16,10 @@ from capsa.client.members import read_roster
 from capsa.core.control.copies import Evict, Evicted
 from capsa.core.ids import OwnerId, format_id, parse_id
 from capsa.core.members.member_list import list_members
+from capsa.core.members.names import Named, check_one_member, find_named
 from capsa.core.members.revocation import may_revoke, owner_of
 from capsa.core.members.roster import Roster
-from capsa.errors import NotFoundError, UsageError
+from capsa.errors import NotFoundError
 
 
 async def evict(connection: CommandContext, names: Sequence[str], *, undo: bool = False) -> list[EvictedOwner]:
@@ -75,15 +77,9 @@ def _find_owners(name: str, peers: Sequence[PeerLine], roster: Roster, held: Seq
 
     `held` has the owners whose data this node holds. Those from a former network are known only by their ids.
     """
-    try:
-        return {peer.owner for peer in find_nodes(name, peers, roster.name_of)}
-    except NotFoundError:
-        wanted = name.strip().casefold()
-    owners = {owner for owner in held if len(wanted) >= ID_SHOWN and format_id(owner).startswith(wanted)}
-    if not owners:
-        subjects = find_subjects(name, list_members(roster, revoked=True), {})
-        owners = {owner for subject in subjects if (owner := owner_of(roster, subject)) is not None}
-    if len(owners) > 1:
-        ids = ", ".join(format_id(owner)[:ID_SHOWN] for owner in sorted(owners))
-        raise UsageError(f"{name!r} could mean different members.", f"Give the ids of those that you mean: {ids}.")
-    return owners
+    with suppress(NotFoundError):
+        return {peer.owner for peer in find_nodes(name, peers, list_members(roster))}
+    found = find_named(name, [Named(owner, "", owner) for owner in held])
+    check_one_member(name, found)
+    subjects = [one.id for one in found] or find_subjects(name, list_members(roster, revoked=True), {})
+    return {owner_of(roster, subject) or subject for subject in subjects}

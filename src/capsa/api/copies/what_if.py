@@ -12,6 +12,7 @@ from capsa.api.members.roster import find_nodes
 from capsa.api.results import Loss
 from capsa.client.members import read_roster
 from capsa.core.ids import NodeId
+from capsa.core.members.member_list import list_members
 from capsa.errors import UsageError
 
 
@@ -21,7 +22,7 @@ async def predict(connection: CommandContext, names: Iterable[str]) -> Loss:
     Raises `NotFoundError` and `UsageError` as `find_nodes`.
     """
     peers, roster = await ask_peers(connection.link), await read_roster(connection.link, connection.home.network)
-    lost = {NodeId(peer.node) for name in names for peer in find_nodes(name, peers, roster.name_of)}
+    lost = {NodeId(peer.node) for name in names for peer in find_nodes(name, peers, list_members(roster))}
     if not lost:
         raise UsageError("No node was named.", advise("Name a node, an owner or a zone, as `capsa peers` lists them."))
     return await predict_loss(connection, lost)

@@ -16,9 +16,9 @@ from capsa.api.catalog.lookup import find_paths
 from capsa.api.files.expired_past import find_expired
 from capsa.api.files.put_run import StoredDetails, result_of
 from capsa.api.home.connection import CommandContext
-from capsa.api.home.node_status import ask_peers
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.members.loss import predict_bin_loss
+from capsa.api.members.roster import find_computer
 from capsa.api.results import FailedFile, Loss, RemovedFile, SkippedFile, TrashEntry, removal_result
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import Snapshot, find_backed_up
@@ -38,7 +38,7 @@ from capsa.core.control.claims import BinShares, DescribeBin
 from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.files.names import Spellings, check_new_path, check_path, overlap
 from capsa.core.files.restore_paths import Selection
-from capsa.core.ids import NodeId, format_id
+from capsa.core.ids import format_id
 from capsa.core.snapshots.moments import EXAMPLES, parse_moment
 from capsa.core.text.times import moment
 from capsa.errors import CapsaError, NotFoundError, RefusedError, UnreachableError, UsageError
@@ -224,9 +224,7 @@ async def restore_at(
     before = at.timestamp() + 1 if isinstance(at, datetime) else parse_moment(at, connection.clock.now())
     if before is None:
         raise UsageError(f"{at!r} is not a day or a time.", f"Write it like {EXAMPLES}.")
-    nodes = [NodeId(one.node) for one in await ask_peers(connection.link) if one.name == holder] if holder else []
-    if holder and not nodes:
-        raise NotFoundError(f"No computer is called {holder!r}.", at_terminal("`capsa peers` lists them."))
+    nodes = [await find_computer(connection, holder)] if holder else []
     past, lacking = await read_past(connection.link, connection.owner(), before, nodes)
     for device in lacking:
         what = "No computer that answers has its catalog from that time. An earlier catalog is used if possible."

@@ -17,16 +17,17 @@ from capsa.api.members.inheritance import drop_large_local_copies
 from capsa.api.members.loss import try_predict_loss
 from capsa.api.members.lost_catalogs import find_lost_catalogs
 from capsa.api.members.revoke import Revocation, revoke
-from capsa.api.members.roster import ID_SHOWN, MemberDevice, ask_members, matches_name_or_id
+from capsa.api.members.roster import ID_SHOWN, MemberDevice, ask_members
 from capsa.client.members import publish
 from capsa.core.control.catalog import MembersSynced, SyncWithMembers
 from capsa.core.health.lost_catalogs import warn_of_lost_catalogs
 from capsa.core.ids import NodeId, format_id, parse_id
 from capsa.core.members.former import former_computers
+from capsa.core.members.names import Named, ambiguous_name, find_named
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import replace_device
 from capsa.core.text.times import moment, show_day
-from capsa.errors import CapsaError, NotFoundError, RefusedError, UnreachableError, UsageError
+from capsa.errors import CapsaError, NotFoundError, RefusedError, UnreachableError
 from capsa.suppression import suppress_and_log
 
 NO_MEMBER_KNOWN: Final = advise(
@@ -185,16 +186,14 @@ async def _newest_roster(connection: CommandContext) -> Roster:
 
 def _find(word: str, devices: Mapping[NodeId, MemberDevice], roster: Roster) -> NodeId:
     """Return the computer with a given name or id. If it was replaced under the same name, return the latest."""
-    wanted = word.strip().casefold()
-    matching = [node for node, one in devices.items() if wanted and matches_name_or_id(wanted, node, one.name)]
-    if len({roster.successor_of(node) for node in matching}) == 1:
-        return max(matching, key=lambda node: len(roster.predecessors(node)))
-    listed = ", ".join(
-        f"{_label(node, roster)}{f' last seen {show_day(seen.timestamp())}' if (seen := devices[node].seen) else ''}"
-        for node in matching or devices
-    )
+    last_seen = {node: f"last seen {show_day(one.seen.timestamp())}" for node, one in devices.items() if one.seen}
+    found = find_named(word, [Named(node, one.name, b"", last_seen.get(node, "")) for node, one in devices.items()])
+    matching = [NodeId(one.id) for one in found]
+    if len({roster.successor_of(node) for node in matching}) > 1:
+        raise ambiguous_name(word, found)
     if matching:
-        raise UsageError(f"Several computers of yours are called {word!r}.", f"Give the id of one: {listed}.")
+        return max(matching, key=lambda node: len(roster.predecessors(node)))
+    listed = ", ".join(f"{_label(node, roster)} {last_seen.get(node, '')}".strip() for node in devices)
     raise NotFoundError(f"No other computer of yours is called {word!r}.", f"You have {listed or 'no other'}.")
 
 

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 from difflib import get_close_matches
 from typing import Final, TypeVar
@@ -18,16 +17,17 @@ from capsa.api.results import Peer
 from capsa.client.catalog.current import ask_heads
 from capsa.client.members import read_roster
 from capsa.core.catalog.heads import Head
-from capsa.core.ids import OwnerId, format_id
+from capsa.core.ids import NodeId, format_id
+from capsa.core.members import names as typed_names
 from capsa.core.members.member_list import DeviceEntry, MemberEntry, list_members
+from capsa.core.members.names import Named, ambiguous_name, check_one_computer, check_one_member, find_named
 from capsa.core.members.roster import Roster
-from capsa.core.text.times import moment
-from capsa.errors import NotFoundError, UsageError
+from capsa.core.text.times import moment, show_day
+from capsa.errors import NotFoundError
 
 _SUGGESTIONS_MAX: Final = 3
 """The maximum number of similar names to suggest for an unknown name."""
-ID_SHOWN: Final = 12
-"""The length of an abbreviated id, as `capsa peers` prints it and as commands accept it."""
+ID_SHOWN: Final = typed_names.ID_SHOWN
 
 
 class MemberDevice(Struct, frozen=True):
@@ -97,39 +97,39 @@ def last_seen(computer: _Seen, stored: Mapping[str, datetime]) -> _Seen:
 
 
 def find_subjects(word: str, entries: Sequence[MemberEntry], peers: Mapping[bytes, PeerLine]) -> list[bytes]:
-    """Return the ids of the members and devices that match a name or id, ignoring case.
+    """Return the ids of the member and the devices that match a name or id, ignoring case. All have one owner.
 
-    Revoked members and devices are returned only if no current one matches. Raises `NotFoundError` if nothing matches.
+    Revoked members and devices are returned only if no current one matches. Raises `NotFoundError` if nothing matches,
+    and `UsageError` if the word fits several members or their devices.
     """
-    wanted = word.strip().casefold()
-    for subject in (one for entry in entries for one in (entry.owner, *(device.node for device in entry.devices))):
-        # A full id takes precedence, even if somebody else has chosen that id as their name.
-        if format_id(subject) == wanted:
-            return [subject]
-    present, past = list[bytes](), list[bytes]()
-    for entry in entries if wanted else ():
-        if matches_name_or_id(wanted, entry.owner, entry.name):
-            (past if entry.revoked else present).append(entry.owner)
-        for device in entry.devices:
-            name = device.name or (peers[device.node].name if device.node in peers else "")
-            if matches_name_or_id(wanted, device.node, name):
-                (past if device.revoked else present).append(device.node)
-    if not present and not past:
-        called = [name for each in entries for name in (each.name, *(device.name for device in each.devices))]
-        names = {name.casefold(): name for name in called if name}
+    known = list_named(entries, peers)
+    if not (found := find_named(word, known)):
+        wanted, names = word.strip().casefold(), {one.name.casefold(): one.name for one in known if one.name}
         near = [name for name in names if wanted and wanted in name.split()] or get_close_matches(wanted, names)
         hint = " or ".join(f"'{names[name]}'" for name in near[:_SUGGESTIONS_MAX])
         raise NotFoundError(
             f"No member or device is called {word!r}.",
             f"Did you mean {hint}?" if hint else at_terminal("`capsa members` lists them."),
         )
-    return present or past
+    revoked: set[bytes] = {entry.owner for entry in entries if entry.revoked}
+    revoked |= {device.node for entry in entries for device in entry.devices if device.revoked}
+    found = [one for one in found if one.id not in revoked] or found
+    check_one_member(word, found)
+    return [one.id for one in found]
 
 
-def matches_name_or_id(wanted: str, identifier: bytes, name: str) -> bool:
-    """Whether a word in lower case is this name, or the beginning of this id."""
-    by_id = len(wanted) >= ID_SHOWN and format_id(identifier).startswith(wanted)
-    return by_id or name.casefold() == wanted
+def list_named(entries: Sequence[MemberEntry], peers: Mapping[bytes, PeerLine]) -> list[Named]:
+    """Return members and their devices in the form in which typed names are looked up."""
+    names, known = {entry.owner: entry.name for entry in entries}, list[Named]()
+    for entry in entries:
+        inviter = entry.inviter and names.get(entry.inviter)
+        detail = f"{f'invited by {inviter}' if inviter else 'joined'} on {show_day(entry.since)}"
+        known.append(Named(entry.owner, entry.name, entry.owner, detail))
+        for device in entry.devices:
+            name = device.name or (peers[device.node].name if device.node in peers else "")
+            detail = f"added by {entry.name or 'its owner'} on {show_day(device.since)}"
+            known.append(Named(device.node, name, entry.owner, detail))
+    return known
 
 
 def member_of(entry: MemberEntry, peers: Mapping[bytes, PeerLine], now: float, roster: Roster) -> Member:
@@ -158,34 +158,37 @@ def device_of(device: DeviceEntry, peers: Mapping[bytes, PeerLine], now: float) 
     return MemberDevice(format_id(device.node), name, moment(device.since), seen, state, successor)
 
 
-def find_nodes(
-    word: str, peers: Sequence[PeerLine], name_of: Callable[[OwnerId], str] = lambda _: ""
-) -> list[PeerLine]:
+def find_nodes(word: str, peers: Sequence[PeerLine], entries: Sequence[MemberEntry] = ()) -> list[PeerLine]:
     """Return the nodes that match the name or id of a node, a zone or an owner, ignoring case.
 
-    `name_of` gives an owner's name, which is tried only if no node or zone has that name. Raises `NotFoundError` if
-    nothing matches, and `UsageError` if the name is ambiguous.
+    `entries` has the current members. A member's name means all their nodes, unless some of these have that name too.
+    Raises `NotFoundError` if no node matches, and `UsageError` if the word is ambiguous.
     """
-    wanted = word.strip().casefold()
-    meanings: defaultdict[tuple[str, bytes], set[bytes]] = defaultdict(set)
-    owners = {peer.node: name_of(OwnerId(peer.owner)) for peer in peers}
-    is_taken = any(wanted in (peer.name.casefold(), peer.zone.casefold()) for peer in peers)
-    for peer in peers if wanted else ():
-        if (peer.name if is_taken else owners[peer.node]).casefold() == wanted:
-            meanings["name", peer.owner].add(peer.node)
-        if peer.zone.casefold() == wanted:
-            meanings["zone", b""].add(peer.node)
-        for kind, identifier in (("node", peer.node), ("owner", peer.owner)):
-            if len(wanted) >= ID_SHOWN and format_id(identifier).startswith(wanted):
-                meanings[kind, identifier].add(peer.node)
-    different = {frozenset(nodes) for nodes in meanings.values()}
-    if not different:
-        known = {name.casefold(): name for peer in peers for name in (peer.name, peer.zone, owners[peer.node]) if name}
-        near = " or ".join(f"'{known[name]}'" for name in get_close_matches(wanted, known))
+    known = {peer.owner: Named(peer.owner, "", peer.owner) for peer in peers}
+    known |= {one.id: one for one in list_named(entries, {})}
+    for peer in peers:
+        detail = known[peer.node].detail if peer.node in known else ""
+        known[peer.node] = Named(peer.node, peer.name, peer.owner, detail)
+    found, wanted = find_named(word, list(known.values())), word.strip().casefold()
+    check_one_member(word, found)
+    ids = {one.id for one in found}
+    named = [peer for peer in peers if peer.node in ids] or [peer for peer in peers if peer.owner in ids]
+    in_zone = [peer for peer in peers if wanted and peer.zone.casefold() == wanted]
+    if found and in_zone and named != in_zone:
+        raise ambiguous_name(word, dict.fromkeys((*found, *(known[peer.node] for peer in in_zone))))
+    if not named and not in_zone:
+        called = (name for peer in peers for name in (peer.name, peer.zone, known[peer.owner].name))
+        names = {name.casefold(): name for name in called if name}
+        near = " or ".join(f"'{names[name]}'" for name in get_close_matches(wanted, names))
         hint = f"Did you mean {near}?" if near else at_terminal("`capsa peers` lists them.")
         raise NotFoundError(f"No node, owner or zone is called {word!r}.", hint)
-    nodes = [peer for peer in peers if any(peer.node in meaning for meaning in different)]
-    if len(different) > 1:
-        ids = ", ".join(f"{format_id(peer.node)[:ID_SHOWN]} ({peer.name})" for peer in nodes)
-        raise UsageError(f"{word!r} could mean different nodes.", f"Give the ids of those that you mean: {ids}.")
-    return nodes
+    return named or in_zone
+
+
+async def find_computer(connection: CommandContext, word: str) -> NodeId:
+    """Return the one node with this name or id. Raises `NotFoundError`, and `UsageError` if several match."""
+    found = find_named(word, [Named(peer.node, peer.name, peer.owner) for peer in await ask_peers(connection.link)])
+    if not found:
+        raise NotFoundError(f"No computer is called {word!r}.", at_terminal("`capsa peers` lists them."))
+    check_one_computer(word, found)
+    return NodeId(found[0].id)

@@ -6,7 +6,6 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.advice import at_terminal
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers
 from capsa.api.home.running_node import attempts
@@ -15,11 +14,12 @@ from capsa.client.members import publish, read_roster
 from capsa.core.ids import OwnerId, format_id
 from capsa.core.members.features import SUCCESSION, latest_features, nodes_without
 from capsa.core.members.member_list import list_members
+from capsa.core.members.revocation import owner_of
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import KEEPS_MAX, name_follower, take_over
 from capsa.core.members.succession import choose_witnesses, witnesses_needed, witnesses_of
 from capsa.core.signatures import Signed
-from capsa.errors import NotFoundError, RefusedError, UsageError
+from capsa.errors import RefusedError, UsageError
 
 CONFIRM_SECONDS: Final = 10.0
 """How long a takeover of the leadership waits for the witnesses. Online nodes confirm immediately."""
@@ -128,16 +128,8 @@ def _takeover(connection: CommandContext, roster: Roster) -> Signed:
 
 def _find_member(roster: Roster, name: str) -> OwnerId:
     """Return the member of this name or id, or whose device has it."""
-    entries = list_members(roster)
-    subjects = find_subjects(name, entries, {})
-    found = {entry.owner for entry in entries if entry.owner in subjects}
-    found = found or {entry.owner for entry in entries if any(one.node in subjects for one in entry.devices)}
-    if not found:
-        raise NotFoundError(f"No member is called {name!r}.", at_terminal("`capsa members` lists them."))
-    if len(found) > 1:
-        ids = ", ".join(sorted(format_id(owner)[:ID_SHOWN] for owner in found))
-        raise UsageError(f"{name!r} matches several members.", f"Give the id of one: {ids}.")
-    return found.pop()
+    subject = find_subjects(name, list_members(roster), {})[0]
+    return owner_of(roster, subject) or OwnerId(subject)
 
 
 def _successors(roster: Roster) -> Successors:

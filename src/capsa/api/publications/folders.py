@@ -18,7 +18,8 @@ from capsa.client.publications.reader import (
     OthersContents,
     PublishingMember,
     find_folder,
-    find_publishers,
+    find_publisher,
+    match_publishers,
     path_of,
 )
 from capsa.core.catalog.moves import Route
@@ -119,15 +120,15 @@ async def list_published(connection: CommandContext) -> list[PublishedFolder]:
 async def list_folders(connection: CommandContext, path: str) -> list[PublishedFolder] | None:
     """List all published folders for the path `@`, or one member's for `@Ann`. Return None for a deeper path.
 
-    Raises `NotFoundError` if no member has this name.
+    Raises `NotFoundError` if no member has this name, and `UsageError` if several have it.
     """
     members, publishers = await _read(connection)
     path, selected = path.removesuffix(SEPARATOR), set(members)
     if path != SIGN:
-        named, owners = find_publishers(path, members)
+        named, owner = find_publisher(path, members)
         if path != named:
             return None
-        selected = set(owners)
+        selected = {owner}
     return [
         PublishedFolder(
             f"{path_of(one, members.values())}{SEPARATOR}{folder.name}",
@@ -163,11 +164,8 @@ async def leads_into_album(connection: CommandContext, path: str) -> bool:
     if not path.startswith(SIGN):
         return False
     roster = await connection.roster()
-    try:
-        member, _ = find_publishers(path, {owner: roster.given_name(owner) for owner in roster.members})
-    except NotFoundError:
-        return False
-    return path.removesuffix(SEPARATOR) != member
+    word, found = match_publishers(path, {owner: roster.given_name(owner) for owner in roster.members})
+    return bool(found) and path.removesuffix(SEPARATOR) != SIGN + word
 
 
 async def means_published(connection: CommandContext, stored_path: str) -> bool:

@@ -23,7 +23,7 @@ from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.target_kinds import FOLDER_KIND, ORIGINAL_KINDS, TargetKind, kind_of
 from capsa.core.targets.typed_places import looks_remote
 from capsa.core.text.times import moment
-from capsa.errors import CapsaError, NotFoundError, RefusedError, UnknownKindError
+from capsa.errors import CapsaError, NotFoundError, RefusedError, UnknownKindError, UsageError
 from capsa.suppression import suppress_and_log
 
 if TYPE_CHECKING:
@@ -233,10 +233,17 @@ def overdue_days(connection: CommandContext) -> int:
 
 
 def find_target(lines: Sequence[_Named], word: str) -> _Named | None:
-    """Find a target by its name or by a unique prefix of its id; return None if there is no match."""
+    """Find a target by its name or the beginning of its id; None if none matches, `UsageError` if several do."""
     typed = word.strip().casefold()
-    by_id = [line for line in lines if len(typed) >= _ID_SIZE_MIN and line.id.startswith(typed)]
-    return next((line for line in lines if line.name.casefold() == typed), by_id[0] if len(by_id) == 1 else None)
+    found = {line.id: line for line in reversed(lines) if line.id == typed} or {
+        line.id: line
+        for line in reversed(lines)
+        if line.name.casefold() == typed or (len(typed) >= _ID_SIZE_MIN and line.id.startswith(typed))
+    }
+    if len(found) > 1:
+        ids = ", ".join(f"{line.id} ({line.name})" for line in found.values())
+        raise UsageError(f"{word!r} matches several targets.", f"Give the id of the one that you mean: {ids}.")
+    return next(iter(found.values()), None)
 
 
 def named_target(lines: Sequence[TargetLine], word: str) -> TargetLine:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import math
 import os
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Final, Generic, TypeVar
@@ -106,14 +106,23 @@ class AccessKeys:
             check_is_new(key, keys := self.all())
             write([*keys, key])
 
-    def remove(self, name: str) -> AccessKey:
-        """Remove the own key with this name or id, durably, and return it; `NotFoundError`."""
+    def has_name(self, name: str) -> bool:
+        """Whether an own key has this name, which unlike an id a shared key may have too."""
+        return any(key.name.casefold() == name.casefold() for key in self.all())
+
+    def remove(self, name: str, shared: Collection[AccessKey] = ()) -> AccessKey:
+        """Remove the own key with this name or id, durably, and return it.
+
+        Raises `NotFoundError`, and `UsageError` if the name also fits another own key, or one of the `shared` keys.
+        """
         with self._own.changing() as write:
-            for key in (keys := self.all()):
-                if key.is_called(name):
-                    write([one for one in keys if one != key])
-                    return key
-            raise no_such_key()
+            keys = self.all()
+            if not any(key.is_called(name) for key in keys):
+                raise no_such_key()
+            named = [key for key in (*keys, *shared) if key.is_called(name)]
+            key = only_key([key for key in named if key.id.casefold() == name.casefold()] or named)
+            write([one for one in keys if one != key])
+            return key
 
     def learn(self, shared: SharedKey) -> None:
         """Let `find` return a shared key that was read from the catalog, unless any catalog has shown it as removed."""
@@ -144,6 +153,16 @@ def check_is_new(key: AccessKey, others: Collection[AccessKey]) -> None:
         raise RefusedError(f"There is a key called {key.name} already.", "Remove it, or choose another name.")
     if len(others) >= KEYS_MAX:
         raise RefusedError(f"This computer already has {KEYS_MAX:,} access keys.", "Remove some.")
+
+
+def only_key(named: Sequence[AccessKey]) -> AccessKey:
+    """Return the one key that has a typed name. Raises `UsageError` if several have it."""
+    if len(named) > 1:
+        ids = ", ".join(f"{key.id} ({'shared' if key.is_shared else 'local'})" for key in named)
+        raise UsageError(
+            f"Several access keys are called {named[0].name}.", f"Give the id of the one that you mean: {ids}."
+        )
+    return named[0]
 
 
 def no_such_key() -> NotFoundError:

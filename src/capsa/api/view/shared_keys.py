@@ -6,13 +6,11 @@ import asyncio
 
 from msgspec import Struct
 
-from capsa.advice import at_terminal
 from capsa.api.backup.overlaps import check_new_access_key
 from capsa.api.home.connection import CommandContext
-from capsa.api.view.access_keys import AccessKeys, check_is_new, no_such_key
+from capsa.api.view.access_keys import AccessKeys, check_is_new, no_such_key, only_key
 from capsa.client.shared_keys import read_shared_keys, record_key, record_removal, sync_with_hosts
 from capsa.core.access import AccessKey
-from capsa.errors import UsageError
 
 
 class Spread(Struct, frozen=True):
@@ -56,12 +54,7 @@ async def remove_shared_key(connection: CommandContext, name: str) -> Spread:
     if not named:
         raise no_such_key()
     valid = [one.key for one in named if not one.is_removed]
-    if len(valid) > 1:
-        raise UsageError(
-            f"Several shared access keys are called {valid[0].name}: {', '.join(key.id for key in valid)}.",
-            at_terminal("Give the id instead of the name."),
-        )
-    key = valid[0] if valid else named[-1].key
+    key = only_key(valid) if valid else named[-1].key
     if valid:
         await record_removal(connection.files().recorder, key.id)
     await asyncio.to_thread(AccessKeys(connection.home.root).note_removed, [key.id])

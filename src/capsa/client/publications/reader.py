@@ -11,7 +11,7 @@ from typing import Final, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.advice import advise, at_terminal
+from capsa.advice import at_terminal
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.gets.reader import FileReader
 from capsa.client.link import ControlClient
@@ -21,10 +21,11 @@ from capsa.core.files.caps import Cap
 from capsa.core.files.names import SEPARATOR, is_valid_path, last_part
 from capsa.core.files.pages import MEDIA_TYPE_SNAPSHOT
 from capsa.core.ids import OwnerId, format_id
+from capsa.core.members.names import Named, check_one_member, find_named, is_id_prefix
 from capsa.core.publications import Folder, Published
 from capsa.core.snapshots.listing import LISTING
 from capsa.core.snapshots.record import SnapshotRecord
-from capsa.errors import FormatError, NotFoundError, RefusedError, UsageError
+from capsa.errors import FormatError, NotFoundError, RefusedError
 
 SIGN: Final = "@"
 """The first character of a published folder's path."""
@@ -56,24 +57,28 @@ def path_of(publisher: PublishingMember, names: Iterable[str]) -> str:
     return SIGN + (publisher.name if wanted and is_unique else format_id(publisher.owner)[:_ID_SHOWN])
 
 
-def find_publishers(asked: str, members: Mapping[OwnerId, str]) -> tuple[str, list[OwnerId]]:
-    """Parse the member at the start of a path such as `@Ann/films`; return that prefix and the matching members.
+def find_publisher(asked: str, members: Mapping[OwnerId, str]) -> tuple[str, OwnerId]:
+    """Parse the member at the start of a path such as `@Ann/films`; return that prefix and the member.
 
-    Raises `NotFoundError` if no member matches.
+    Raises `NotFoundError` if no member matches, and `UsageError` if several do, whatever they publish.
     """
-    rest = asked.removeprefix(SIGN)
+    word, found = match_publishers(asked, members)
+    if not found:
+        raise NotFoundError(f"No member is called {word!r}.", at_terminal("`capsa ls @` lists who publishes what."))
+    check_one_member(word, found)
+    return SIGN + word, OwnerId(found[0].id)
+
+
+def match_publishers(asked: str, members: Mapping[OwnerId, str]) -> tuple[str, list[Named]]:
+    """Return the name or id at the start of a path such as `@Ann/films`, and all members that it fits."""
+    rest, known = asked.removeprefix(SIGN), [Named(owner, name, owner) for owner, name in members.items()]
     first = rest.partition(SEPARATOR)[0]
-    by_id = [owner for owner in members if len(first) >= _ID_SHOWN and format_id(owner).startswith(first.lower())]
-    if by_id:
-        return SIGN + first, by_id
-    called = [name for name in members.values() if name and _begins(rest, name)]
-    if not called:
-        raise NotFoundError(f"No member is called {first!r}.", at_terminal("`capsa ls @` lists who publishes what."))
+    # An id goes before a name, because `path_of` builds paths from ids.
+    if by_id := [one for one in known if is_id_prefix(first, one.id)]:
+        return first, by_id
     # A member's name may contain a slash, so the longest matching name is taken.
-    length = max(map(len, called))
-    exact = [owner for owner, name in members.items() if name == rest[:length]]
-    alike = [owner for owner, name in members.items() if len(name) == length and _begins(rest, name)]
-    return SIGN + rest[:length], exact or alike
+    word = max((rest[: len(name)] for name in members.values() if name and _begins(rest, name)), key=len, default="")
+    return word or first, find_named(word, known)
 
 
 def _begins(path: str, name: str) -> bool:
@@ -82,17 +87,11 @@ def _begins(path: str, name: str) -> bool:
 
 def find_folder(asked: str, publishers: Iterable[PublishingMember], members: Mapping[OwnerId, str]) -> FoundFolder:
     """Return the published folder that a path leads into; raises `NotFoundError`, and `UsageError` for two members."""
-    member, owners = find_publishers(asked, members)
-    there = [one for one in publishers if one.owner in owners and one.published.folders]
+    member, owner = find_publisher(asked, members)
+    there = [one for one in publishers if one.owner == owner and one.published.folders]
     rest = asked[len(member) :].removeprefix(SEPARATOR)
     name = rest.partition(SEPARATOR)[0]
     found = [(one, folder) for one in there for folder in one.published.folders if folder.name == name]
-    if len({one.owner for one in there}) > 1 and (len(found) > 1 or not name):
-        ids = " or ".join(f"{SIGN}{format_id(one.owner)[:_ID_SHOWN]}" for one in there)
-        raise UsageError(
-            f"Several members are called {member[1:]}.",
-            advise("Write {ids}, as `capsa members` shows their ids.", ids=ids),
-        )
     if not there:
         raise NotFoundError(f"{member[1:]} publishes nothing.", at_terminal("`capsa ls @` lists who publishes what."))
     if not found:

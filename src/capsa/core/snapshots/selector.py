@@ -83,7 +83,7 @@ def select_snapshots(text: str, snapshots: Sequence[S], asked: str, now: float, 
     A date means the last snapshot up to the end of that day, a time the last up to then: the one that shows all that is
     asked for, and newer ones of folders in it. A name means the newest snapshot that is called so; an exact match wins.
     If nothing is `asked` for, a name means all that its snapshot shows. Raises `NotFoundError` if there is none,
-    `UsageError` if the text may mean two days.
+    `UsageError` if the text may mean two days, or is the beginning of several ids.
     """
     if not snapshots:
         raise NotFoundError("There are no snapshots yet.", at_terminal("`capsa backup` or `capsa snapshot` makes one."))
@@ -91,6 +91,7 @@ def select_snapshots(text: str, snapshots: Sequence[S], asked: str, now: float, 
     # A word such as `latest` means the newest snapshot, even if an older one has that name.
     latest = means_latest(name)
     names = text, name, _RENAMED.get(name)
+    _check_one(text, list({one.id: one for one in with_id(name, snapshots)}.values()), zone)
     named = with_id(name, snapshots) or [one for one in snapshots if name and not latest and one.name in names]
     until = None if named or latest else parse_moment(text, now, zone)
     if not named and until is None and not latest:
@@ -140,6 +141,11 @@ def find_exactly(text: str, snapshots: Sequence[S], now: float, zone: tzinfo | N
         found = [one for one in snapshots if period.is_time_of(one.created)]
     if not found:
         raise NotFoundError(f"No snapshot is called {text!r}, or was made at that time.", _near(text, snapshots))
+    _check_one(text, found, zone)
+    return found[0]
+
+
+def _check_one(text: str, found: Sequence[SnapshotLike], zone: tzinfo | None) -> None:
     if len(found) > 1:
         ids = ", ".join(
             f"{one.id[:ID_SHOWN]} ({show_moment(one.created, zone, with_seconds=True)})" for one in found[:_SHOWN]
@@ -147,7 +153,6 @@ def find_exactly(text: str, snapshots: Sequence[S], now: float, zone: tzinfo | N
         raise UsageError(
             f"{text!r} means {len(found)} snapshots.", at_terminal("Add --prefix, or write the id: {ids}.", ids=ids)
         )
-    return found[0]
 
 
 def shows(snapshot: SnapshotLike, asked: str) -> bool:

@@ -152,8 +152,10 @@ async def _unlocked_if_possible(connection: CommandContext) -> CommandContext:
 
 
 async def _remove(home: DataDirectory, options: Namespace, screen: Screen) -> Exit:
+    keys = AccessKeys(home.root)
+    shared = await _read_shared(home, screen) if keys.has_name(options.name) else None
     try:
-        removal = Spread(AccessKeys(home.root).remove(options.name), unconfirmed=())
+        removal = Spread(keys.remove(options.name, shared or ()), unconfirmed=())
     except NotFoundError:
         removal = await _remove_shared(options)
     screen.document({**_as_json(removal.key), "unconfirmed": removal.unconfirmed})
@@ -161,9 +163,6 @@ async def _remove(home: DataDirectory, options: Namespace, screen: Screen) -> Ex
     if removal.unconfirmed:
         screen.warn(safe_line(f"{describe_unconfirmed(removal)} Repeat this command to ask them again."))
         return Exit.FEWER_COPIES
-    shared = None if removal.key.is_shared else await _read_shared(home, screen)
-    if any(key.is_called(options.name) for key in shared or ()):
-        screen.warn("A shared access key has the same name, and is still valid. Repeat this command to remove it too.")
     return Exit.DONE
 
 

@@ -21,12 +21,13 @@ from capsa.api.desktop.preferences import NewPreferences, Preferences, change_pr
 from capsa.api.health.alerts import send_test
 from capsa.api.members.choices import CopyPolicy
 from capsa.api.view.access_keys import AccessKeys, add_access_key, new_access_key
-from capsa.api.view.shared_keys import describe_unconfirmed, remove_shared_key
+from capsa.api.view.shared_keys import describe_unconfirmed, list_shared_keys, remove_shared_key
 from capsa.api.web.endpoint import saved_address
-from capsa.core.access import KeyFacts, Right
+from capsa.core.access import AccessKey, KeyFacts, Right
 from capsa.core.health.alerts import Service
-from capsa.errors import LockedError, NotFoundError, UnreachableError, UsageError
+from capsa.errors import CapsaError, LockedError, NotFoundError, UnreachableError, UsageError
 from capsa.frontends.http.operations import Call, Confidential, Routes
+from capsa.suppression import suppress_and_log
 
 _SETTINGS: Final = "/api/v1/settings"
 
@@ -204,8 +205,12 @@ async def remove_program_key(call: Call) -> KeyFacts:
     If a host has not confirmed the removal of a shared key, the status is 503. The key is removed nevertheless.
     """
     name = call.request.path_params["name"]
+    keys, shared = AccessKeys(call.root), list[AccessKey]()
+    if await asyncio.to_thread(keys.has_name, name):
+        with suppress_and_log(CapsaError, reason="A local key can be removed while the catalog cannot be read."):
+            shared = await list_shared_keys(await call.connection())
     with suppress(NotFoundError):
-        return KeyFacts.of(await asyncio.to_thread(AccessKeys(call.root).remove, name))
+        return KeyFacts.of(await asyncio.to_thread(keys.remove, name, shared))
     removal = await remove_shared_key(await call.connection(), name)
     if removal.unconfirmed:
         raise UnreachableError(f"The access key {removal.key.name} is removed. {describe_unconfirmed(removal)}")
