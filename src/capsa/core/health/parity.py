@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from capsa.advice import Advice, advise, at_terminal
+from capsa.advice import Advice, advise, join_advice
 from capsa.core.control.targets import TargetLine
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.text.quantities import count_of
@@ -74,21 +74,32 @@ def describe_parity(line: TargetLine) -> list[str]:
     return remarks
 
 
-def advise_on_missing_parity(line: TargetLine) -> Advice:
-    """Say how to add the parity that a target lacks; the advice is empty if it lacks none.
+def check_parity(line: TargetLine) -> list[Finding]:
+    """Return a finding if data on a target should have parity, and has none.
 
-    This is not a finding, because no target has parity after an upgrade, and an upgrade must not change the health
-    status that scripts and monitors see.
+    Only a lack of space causes an alert, because the node's daily check adds the parity in all other cases.
     """
     if not line.parity.unprotected:
-        return Advice()
-    if line.parity.lacks_space:
-        return at_terminal(
-            "Some or all data on {name} has no parity against bad sectors, because capsa deletes parity when a backup "
-            "needs the space. To add it, free some space on {name}, and run: `capsa target sync --check {name}`",
-            name=line.name,
+        return []
+    if not line.parity.lacks_space:
+        remedy = advise(
+            "To add it, run: `capsa target sync --check {name}`", web="To add it, check the disk.", name=line.name
         )
-    return at_terminal(
-        "Some data on {name} has no parity against bad sectors. To add it, run: `capsa target sync --check {name}`",
-        name=line.name,
+        return [Finding("parity", Level.NOTE, f"Some data on {line.name} has no parity against bad sectors.", remedy)]
+    message = (
+        f"Some or all data on {line.name} has no parity against bad sectors, because capsa deletes parity when a "
+        "backup needs the space."
     )
+    remedy = advise(
+        "To add it, free some space on {name}, and run `capsa target sync --check {name}`. To do without parity, run: "
+        "`capsa target add {place} --parity off`",
+        web="To add it, free some space on {name}, and check the disk. Or replace it with a larger disk.",
+        name=line.name,
+        place=line.address.location.decode(errors="replace"),
+    )
+    return [Finding("target", Level.WARNING, message, remedy)]
+
+
+def advise_on_missing_parity(line: TargetLine) -> Advice:
+    """Say that a target lacks parity, and how to add it; the advice is empty if it lacks none."""
+    return join_advice(*(finding.message + Advice.of(finding.advice) for finding in check_parity(line)))

@@ -15,7 +15,7 @@ from capsa.core.control.targets import Condition, TargetLine
 from capsa.core.copies.grades import Grade, GradeSummary, effective_grade
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.fat32 import FOLDER_IS_FULL, USE_EXFAT
-from capsa.core.health.parity import check_corrections, describe_parity
+from capsa.core.health.parity import check_corrections, check_parity, describe_parity
 from capsa.core.health.space import SEE_USAGE, is_out_of_space
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.targets.layout import FOLDER
@@ -228,7 +228,7 @@ def check_place(line: TargetLine) -> list[Finding]:
 
 
 def check_targets(lines: Sequence[TargetLine], now: datetime, days: int, *, has_members: bool) -> list[Finding]:
-    """Return findings on the targets whose last update failed, that have a fault or bad sectors, or are overdue.
+    """Return findings on the targets whose last update failed, that have a fault, lack parity, or are overdue.
 
     A refused write is an error if no other place takes new data: neither a member, nor a target on another disk.
     """
@@ -238,7 +238,7 @@ def check_targets(lines: Sequence[TargetLine], now: datetime, days: int, *, has_
         if finding := _check_fault(line) or check_overdue(line, now, days):
             is_error = _refuses_writes(line) and not has_other_place
             findings.append(replace(finding, level=Level.ERROR) if is_error else finding)
-        findings += _check_reads(line) + check_place(line)
+        findings += _check_reads(line) + check_place(line) + check_parity(line)
     return findings + check_corrections(lines)
 
 

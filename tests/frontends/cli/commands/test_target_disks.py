@@ -19,11 +19,13 @@ from capsa.core.health.fat32 import FAT32_CAPACITY, warn_of_fat32
 from capsa.errors import UsageError
 from capsa.frontends.cli import main
 from capsa.frontends.cli.exits import Exit
+from capsa.frontends.http.routes import remedies
 from capsa.platform.space import DiskSpace
 from capsa.stores.targets import directory
 from tests.frontends.cli.commands.backing import read, write
 from tests.frontends.cli.commands.small_target import Owner
 from tests.frontends.cli.commands.target_owner import ann, files_of, film, objects_of  # noqa: F401
+from tests.frontends.http.handlers import call_from_page
 from tests.stores.bucket.service import s3_service
 from tests.stores.targets.read_errors import invert
 
@@ -50,8 +52,9 @@ def test_the_choice_of_parity_stays_and_the_advice_adds_what_is_missing(ann, mon
 
     advice = ann("target", "add", ann.usb, "--parity", "on").last["update"]["parity_advice"]
     assert listed(ann, "parity", "objects_without_parity") == (True, len(objects_of(ann.usb)))
-    assert ann("status").last["health"] == "ok"
+    assert ann("status").last["reasons"] == [advice]
     ann(*shlex.split(advice.partition("run: capsa ")[2]))
+    assert ann("status").last["health"] == "ok"
     assert sidecars_of(ann.usb) == {path.name for path in objects_of(ann.usb)}
     assert listed(ann, "objects_without_parity", "parity_advice", "corrected_sectors") == (0, "", 0)
 
@@ -108,6 +111,39 @@ def test_damage_beyond_parity_warns_of_the_disk_and_names_its_cure(ann, local_co
 def test_a_backup_that_does_not_fit_says_that_parity_was_deleted(tmp_path, monkeypatch):
     owner = Owner(tmp_path, monkeypatch)
     assert "capsa deletes parity" in owner.fill_disk().stderr
+
+
+def lose_parity(tmp_path, monkeypatch):
+    """Return an owner whose disk has a complete backup, which fitted only in place of its parity."""
+    owner = Owner(tmp_path, monkeypatch)
+    owner.make("large", 3_000_000)
+    owner.backup("--to", owner.usb)
+    owner.capacity = owner.used + 1_100_000
+    owner.make("new", 1_000_000)
+    owner.backup()
+    return owner
+
+
+@pytest.mark.safety
+def test_a_target_that_is_too_full_for_parity_lowers_the_health_status_until_it_has_parity_again(tmp_path, monkeypatch):
+    owner = lose_parity(tmp_path, monkeypatch)
+    owner("target", "sync", "--check")
+    status = owner("status").last
+    assert status["health"] == "degraded" and "has no parity" in status["reasons"][0]
+    [message] = [one for one in call_from_page(owner.home, remedies.get_banner).messages if "parity" in one.text]
+    owner.capacity = None
+    [check] = [button.remedy for button in message.buttons if button.remedy]
+    owner(*check.words)
+    assert owner("status").last["health"] == "ok"
+
+
+def test_doing_without_parity_ends_the_warning_about_a_full_target(tmp_path, monkeypatch):
+    owner = lose_parity(tmp_path, monkeypatch)
+    with Client(owner.home, passphrase="") as client:
+        health = client.health()
+    assert health.safety == "working"
+    owner(*shlex.split(health.advice.rpartition("run: capsa ")[2]))
+    assert owner("status").last["health"] == "ok"
 
 
 def test_a_name_in_place_of_a_location_is_explained_and_the_list_says_that_parity_is_off(ann, capsys):

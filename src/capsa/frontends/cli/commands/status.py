@@ -154,7 +154,6 @@ def status_lines(report: StatusReport, width: int, *, with_network: bool = True)
         ("copied", describe_copies(joining=status.copied.joining, joined=joined, now=status.as_of.timestamp())),
         ("listens", ", ".join(map(safe_line, status.listening)) or "nowhere"),
         *(("target", safe_line(f"{target.name}: {target.sentence}")) for target in status.targets),
-        *(("parity", safe_line(target.parity_advice)) for target in status.targets),
         *(("target", safe_line(f"{one.sentence} {one.advice}")) for one in status.targets_left_behind),
         ("S3", safe_line(status.s3 or "")),
         ("WebDAV", safe_line(status.dav or "")),

@@ -92,7 +92,7 @@ async def follow_remedy(call: Call, body: ChosenRemedy) -> RemedyOutcome:
             return await _acknowledge_late_backups(call, body.confirmed)
         case ["target", "sync"]:
             return await _sync_targets(call, check=False)
-        case ["target", "sync", "--check"]:
+        case ["target", "sync", "--check", *_]:
             return await _sync_targets(call, check=True)
         case ["acknowledge"]:
             return await _acknowledge(call, Topic.CHANGES, "", body.confirmed)
