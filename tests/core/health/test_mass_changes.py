@@ -12,12 +12,13 @@ from capsa.core.catalog.notes import as_entries
 from capsa.core.catalog.removals import Tombstone
 from capsa.core.catalog.view import PathView
 from capsa.core.files.pages import Kind
-from capsa.core.health.mass_changes import ChangeTally, ChangeWatch, FolderChange
+from capsa.core.health.mass_changes import ChangeTally, ChangeWatch, FolderChange, OwnChange
 from tests.core.catalog.samples import removal, version
 from tests.fuzz.targets.notes import vectors_of
 
 DAY = 86400
 NOW = 20_000 * DAY
+HERE = b"d" * 32
 WATCH = ChangeWatch(since=2, then=2, at=NOW)
 
 
@@ -25,7 +26,7 @@ def view(path, history):
     """A history has a character for each Lamport time from 1: a content, - to remove, > to move, . for nothing."""
     entries, dots = [], []
     for lamport, what in enumerate(history, start=1):
-        dot, digest = Dot(b"d" * 32, lamport, 0), what.encode() * 32
+        dot, digest = Dot(HERE, lamport, 0), what.encode() * 32
         if what in "->":
             entries.append(Tombstone(path, dot, lamport, tuple(dots), moved=what == ">").as_entry())
         elif what != ".":
@@ -83,11 +84,39 @@ def test_a_problem_lasts_until_it_was_acknowledged():
     assert not after(histories, watch.accepting("", 9)).hit
 
 
+@pytest.mark.safety
+@pytest.mark.parametrize(
+    ("history", "own", "hit"),
+    [
+        pytest.param("a..-", OwnChange("f0", HERE, 4, 4), 0, id="removed by the command"),
+        pytest.param("a.bc", OwnChange("f0", HERE, 4, 5), 0, id="changed by the command"),
+        pytest.param("a.b", OwnChange("f0", HERE, 4, 4), 30, id="changed before it"),
+        pytest.param("a...-", OwnChange("f0", HERE, 4, 4), 30, id="removed after it"),
+        pytest.param("a..bc", OwnChange("f0", HERE, 4, 4), 30, id="changed again after it"),
+        pytest.param("a.bb", OwnChange("f0", HERE, 4, 4), 30, id="only stored again by it"),
+        pytest.param("a..-", OwnChange("f0", b"e" * 32, 4, 4), 30, id="by another computer meanwhile"),
+        pytest.param("a..-", OwnChange("f", HERE, 4, 4), 30, id="in another folder meanwhile"),
+    ],
+)
+def test_a_confirmed_command_excuses_only_the_changes_that_it_made(history, own, hit):
+    assert after({history: 30}, WATCH.accepting_own([own])).hit == hit
+
+
+def test_a_confirmed_command_is_remembered_until_the_baseline_has_passed_it():
+    watch, remembered = WATCH.accepting_own([OwnChange("f0", HERE, 4, 4)]), []
+    for day in range(1, 4):
+        watch = after({"a..-": 30}, watch, NOW + day * DAY)
+        remembered.append((len(watch.own_changes), watch.hit))
+    assert remembered == [(1, 0), (0, 0), (0, 0)]
+
+
 def test_the_note_is_frozen():
     vectors = vectors_of("way_back")
     watch = mass_changes.WATCH.parse(vectors["changes"].encode())
     assert watch == ChangeWatch(1, 2, 3, 4, 5, 6, {"photos": 7})
-    assert msgspec.json.encode(watch).decode() == vectors["changes"]
+    watch = ChangeWatch(1, 2, 3, 4, 5, 6, {}, (OwnChange("photos", HERE, 7, 8),))
+    assert mass_changes.WATCH.parse(vectors["changes_with_own"].encode()) == watch
+    assert msgspec.json.encode(watch).decode() == vectors["changes_with_own"]
     assert {mass_changes.WATCH.parse(text.encode()) for text in vectors["changes_must_fail"]} == {None}
 
 

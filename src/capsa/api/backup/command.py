@@ -31,7 +31,6 @@ from capsa.api.backup.jobs.retention import RetentionPreview, preview_retention
 from capsa.api.backup.jobs.runs import check_first_run, run_of
 from capsa.api.backup.jobs.status import known_backups, read_records, write_records
 from capsa.api.backup.jobs.targets import use_target
-from capsa.api.backup.mass_changes import accept_changes
 from capsa.api.backup.overlaps import check_backup_folder
 from capsa.api.backup.ownership import find_clash, path_in_use_error
 from capsa.api.backup.request import BackupRequest, BackupSummary
@@ -158,9 +157,6 @@ async def backup(
     # The choice is saved after the backup, because the disk may have been too full for that before.
     if "local_copy" in options and not dry_run:
         done.warnings += await choose_local_copy(connection, stored_path, options["local_copy"])
-    if request.acknowledged and not dry_run:
-        # Pinned snapshots stay pinned, because an earlier change may have been unintended.
-        await accept_changes(connection, stored_path)
     done.schedule = describe_schedule(FolderRecord.of(settings)) if is_scheduled else ""
     is_as_scheduled = is_scheduled or is_moved or (saved and saved.folder == settings.folder)
     # Record this backup as a run of the schedule, so that the node does not repeat it.

@@ -7,6 +7,7 @@ can report it without the keys.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Final
 
@@ -16,7 +17,7 @@ from capsa.client.catalog.current import CurrentContents
 from capsa.core.catalog.heads import Head
 from capsa.core.control.catalog import FindOldHeads
 from capsa.core.health.diagnosis.findings import Finding
-from capsa.core.health.mass_changes import ChangeTally, ChangeWatch, FolderChange
+from capsa.core.health.mass_changes import ChangeTally, ChangeWatch, FolderChange, OwnChange
 from capsa.core.messages import OldHeads
 from capsa.errors import CapsaError, DiskError, IntegrityError, UnknownKindError
 from capsa.runtime import Lane
@@ -103,11 +104,26 @@ async def accept_changes(connection: CommandContext, stored_path: str) -> int:
 
     Returns how many files in other folders still count as a mass change.
     """
-    contents, root = await connection.contents(), connection.home.root
+    contents = await connection.contents()
+    return (await _accept(connection, contents, lambda watch: watch.accepting(stored_path, contents.lamport))).hit
+
+
+async def accept_own_changes(connection: CommandContext, changes: Iterable[OwnChange]) -> None:
+    """Acknowledge the changes that a command has just made with the owner's consent.
+
+    All other changes, also earlier ones in the same folder, still count towards a mass change.
+    """
+    await _accept(connection, await connection.contents(), lambda watch: watch.accepting_own(changes))
+
+
+async def _accept(
+    connection: CommandContext, contents: CurrentContents, accepting: Callable[[ChangeWatch], ChangeWatch]
+) -> ChangeWatch:
+    root = connection.home.root
     watch = WATCH.get(root) or await _first_watch(connection, contents)
-    watch = await _compare(connection, contents, watch.accepting(stored_path, contents.lamport))
+    watch = await _compare(connection, contents, accepting(watch))
     await connection.workers.run(Lane.DISK, WATCH.put, root, watch)
-    return watch.hit
+    return watch
 
 
 async def _compare(connection: CommandContext, contents: CurrentContents, watch: ChangeWatch) -> ChangeWatch:

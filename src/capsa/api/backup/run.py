@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from contextlib import AsyncExitStack
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
 from typing import Final
 
@@ -10,6 +11,7 @@ from msgspec.structs import replace
 
 from capsa.api.backup.hooks import run_hook, warn_of_hidden_pipelines
 from capsa.api.backup.losses import read_cached_losses
+from capsa.api.backup.mass_changes import accept_own_changes
 from capsa.api.backup.pipeline import DAMAGED, run_pipeline
 from capsa.api.backup.progress import ProgressNotes
 from capsa.api.backup.request import BackupRequest, BackupSummary, ignore_stage
@@ -29,6 +31,7 @@ from capsa.api.snapshots.restores import read_all_unfinished
 from capsa.api.targets.listing import ask_coverage, ask_targets, warn_of_overdue_targets
 from capsa.api.targets.tasks import note_shared_disks
 from capsa.client.scan.jobs import ignore_progress
+from capsa.core.health.mass_changes import OwnChange
 from capsa.core.ids import NodeId
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.advice import BORROWED_HINT, BORROWED_PLACE
@@ -97,7 +100,8 @@ async def _run(connection: CommandContext, request: BackupRequest) -> BackupSumm
     )
     sources = replace(sources, replaces=settings.mirror is not None or not request.policy.is_limited_by_schedule)
     sources = await with_unfinished_restores(connection, settings, sources)
-    done = await run_pipeline(connection, request, sources)
+    async with _accepting_changes(connection, request):
+        done = await run_pipeline(connection, request, sources)
     done.unmatched, done.warnings = tuple(sources.exclusions.idle), (*done.warnings, *sources.exclusions.warnings)
     done.warnings += tuple(warn_of_hidden_pipelines(settings))
     if sources.unfinished:
@@ -110,6 +114,21 @@ async def _run(connection: CommandContext, request: BackupRequest) -> BackupSumm
         failed = findings.failed if findings and not has_history else ()
         note_file_warnings(root, settings.key, done.changing, failed, done.not_backed_up)
     return done
+
+
+@asynccontextmanager
+async def _accepting_changes(connection: CommandContext, request: BackupRequest) -> AsyncIterator[None]:
+    """Keep the changes of an acknowledged backup from counting as a mass change.
+
+    The changes of earlier backups still count, and their pinned snapshots stay, because they may have been unintended.
+    """
+    if not request.acknowledged or request.dry_run:
+        yield
+        return
+    first = (await connection.contents()).lamport + 1
+    yield
+    last = (await connection.contents()).lamport
+    await accept_own_changes(connection, [OwnChange(request.settings.key, connection.home.node, first, last)])
 
 
 async def _find_late_damage(connection: CommandContext, done: BackupSummary) -> bool:

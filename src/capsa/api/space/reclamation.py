@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Collection, Sequence
+from collections.abc import AsyncIterator, Collection, Container, Sequence
 from contextlib import asynccontextmanager
 
 from msgspec import Struct
 
 from capsa.advice import advise
 from capsa.api.backup.jobs.editing import choose_local_copy
-from capsa.api.backup.mass_changes import accept_changes, look_for_changes
+from capsa.api.backup.mass_changes import accept_own_changes
 from capsa.api.backup.targets import is_safe_to_delete
 from capsa.api.copies.local_copy import drop_local_copy, find_other_places
 from capsa.api.home.connection import CommandContext
@@ -26,6 +26,7 @@ from capsa.client.snapshots.earlier_versions import EarlierVersions
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.scan import PathRange
 from capsa.core.files.restore_paths import Selection
+from capsa.core.health.mass_changes import OwnChange
 from capsa.core.health.space import SEE_USAGE, Use
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import CapsaError, ChangedError, NoSpaceError, NotFoundError, RefusedError
@@ -167,9 +168,7 @@ async def reclaim(connection: CommandContext, plan: Reclamation) -> int:
         if await _plan(survey, folder, plan.use, group, forgets=plan.forgets) != plan:
             raise _outdated(plan)
         await _remove_from_snapshots(connection, plan)
-        await _remove_from_catalog(connection, plan.use, group.versions)
-        if plan.use is Use.EXCLUDED:
-            await _acknowledge_own_removal(connection, plan.path)
+        await _remove_from_catalog(connection, plan, group.versions)
     await count_needed(connection)
     return await _count_remaining(connection, plan.versions)
 
@@ -187,7 +186,7 @@ async def _remove_from_snapshots(connection: CommandContext, plan: Reclamation) 
         await service.remove_paths(_ranges_of(plan.versions), showing)
 
 
-async def _remove_from_catalog(connection: CommandContext, use: Use, versions: Sequence[VersionEntry]) -> None:
+async def _remove_from_catalog(connection: CommandContext, plan: Reclamation, versions: Sequence[VersionEntry]) -> None:
     """Remove versions from the catalog, unless a snapshot still shows them or their file has changed meanwhile."""
     async with snapshot_service(connection):
         needed, ranges = await NeededData.open(connection.link, await connection.contents()), _ranges_of(versions)
@@ -195,26 +194,27 @@ async def _remove_from_catalog(connection: CommandContext, use: Use, versions: S
         going -= {(one.key, one.digest) async for one, _ in needed.pages.versions(ranges)}
         views = await needed.contents.look_up_all(sorted({path for path, _ in going}))
         listed = [one for view in views.values() for one in view.versions if (one.key, one.digest) in going]
-        if use is Use.OLDER:
+        if plan.use is Use.OLDER:
             earlier = EarlierVersions(connection.files().recorder, StateFiles(connection.home.root), needed)
             await earlier.remove(sorted(listed, key=lambda one: one.key), by_rules=True)
-        elif use is Use.EXCLUDED:
+        elif plan.use is Use.EXCLUDED:
             paths, ids = sorted({one.key for one in listed}), {version_id(one) for one in versions}
-            async for removed in connection.files().remover.remove(paths, None, ids.__contains__):
-                if removed.error is not None:
-                    raise removed.error
+            await _remove_excluded(connection, plan.path, paths, ids)
 
 
-async def _acknowledge_own_removal(connection: CommandContext, path: str) -> None:
-    """Acknowledge the changes in a folder if the removal that the owner has just confirmed counts as a mass change.
-
-    There was no mass change before the removal. Otherwise nothing is acknowledged, so that the folder's other changes
-    still count towards a later mass change.
-    """
+async def _remove_excluded(connection: CommandContext, folder: str, paths: Sequence[str], ids: Container[str]) -> None:
+    """Remove the files whose current versions have the given ids, and keep that from counting as a mass change."""
+    outcomes = [one async for one in connection.files().remover.remove(paths, None, ids.__contains__)]
     with suppress_and_log(CapsaError, reason="The health status then asks the owner to acknowledge the removal."):
-        watch = await look_for_changes(connection, await connection.contents())
-        if watch is not None and watch.hit:
-            await accept_changes(connection, path)
+        here, contents = connection.home.node, await connection.contents()
+        views = await contents.look_up_all(one.path for one in outcomes if one.error is None)
+        newest = (view.removals[0] for view in views.values() if view.removals and view.current is None)
+        # The commits are named one by one, because another command may have changed the folder between two of them.
+        times = sorted({removal.lamport for removal in newest if removal.dot.device == here})
+        await accept_own_changes(connection, [OwnChange(folder, here, time, time) for time in times])
+    for outcome in outcomes:
+        if outcome.error is not None:
+            raise outcome.error
 
 
 async def _count_remaining(connection: CommandContext, versions: Sequence[VersionEntry]) -> int:

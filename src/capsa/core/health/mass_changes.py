@@ -5,22 +5,46 @@ Entries are only added to a catalog, so today's also shows what was stored at an
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Annotated, Final
 
 from msgspec import Meta, Struct, field
 from msgspec.structs import replace
 
 from capsa.advice import advise
-from capsa.core.catalog.entries import Count, VersionEntry
+from capsa.core.catalog.entries import Count, Device, VersionEntry
 from capsa.core.catalog.labels import NO_LABELS, labels_of
-from capsa.core.catalog.removals import removed_by
+from capsa.core.catalog.removals import Tombstone, removed_by
 from capsa.core.catalog.view import PathView
-from capsa.core.files.names import SEPARATOR
+from capsa.core.files.names import SEPARATOR, is_under
 from capsa.core.health.diagnosis.findings import Finding, Level
 
 _FEW: Final = 20
 """The number of changed files up to which no mass change is reported, even if these are all the files."""
 _STEP_SECONDS: Final = 86400
+_OWN_CHANGES_MAX: Final = 1000
+
+
+class OwnChange(Struct, frozen=True, array_like=True):
+    """The commits of one command whose changes the owner has confirmed, such as the removals of `free excluded`."""
+
+    folder: str
+    """The stored path of the folder that the command changed."""
+    device: Device
+    """The computer on which the command ran."""
+    first: Count
+    """The Lamport time of the command's first commit."""
+    last: Count
+    """The Lamport time of the command's last commit."""
+
+    def has_changed(self, view: PathView) -> bool:
+        """Whether the command removed a path's file, or gave it other content."""
+        entries: tuple[VersionEntry | Tombstone, ...] = (*view.versions, *view.removed, *view.removals)
+        writers = {one.dot.device for one in entries if self.first <= one.lamport <= self.last}
+        if writers != {self.device} or not is_under(view.path, self.folder):
+            return False
+        # Compaction and keep rules also write entries for a path, but leave its content as it is.
+        return _content_at(view, self.first - 1) != _content_at(view, self.last)
 
 
 class ChangeWatch(Struct, frozen=True):
@@ -43,6 +67,12 @@ class ChangeWatch(Struct, frozen=True):
     """The number of files that were compared; 0 unless there was a mass change."""
     acknowledged: Annotated[dict[str, Count], Meta(max_length=1000)] = field(default_factory=dict, name="meant")
     """For each folder whose changes the owner has acknowledged, the Lamport time up to which that applies."""
+    own_changes: Annotated[tuple[OwnChange, ...], Meta(max_length=_OWN_CHANGES_MAX)] = ()
+    """The commands whose changes do not count. Other changes in their folders still do."""
+
+    def accepting_own(self, changes: Iterable[OwnChange]) -> ChangeWatch:
+        """Return the state after the owner has confirmed the changes of one command, and nothing else."""
+        return replace(self, own_changes=(*self.own_changes, *changes)[-_OWN_CHANGES_MAX:])
 
     def accepting(self, folder: str, lamport: int) -> ChangeWatch:
         """Return the state after the owner has acknowledged all changes so far in a folder, or in all if it is ""."""
@@ -110,7 +140,8 @@ class ChangeTally:
         acknowledged = (
             at for path, at in self._watch.acknowledged.items() if (view.path + SEPARATOR).startswith(path + SEPARATOR)
         )
-        since = max((self._watch.since, *acknowledged))
+        confirmed = (one.last for one in self._watch.own_changes if one.has_changed(view))
+        since = max((self._watch.since, *acknowledged, *confirmed))
         ended = removed_by(removal for removal in view.removals if removal.lamport <= since)
         removed = [one for one in view.removed if one.dot not in ended and not view.has_moved(one)]
         if not (known := sorted((*view.versions, *removed), key=lambda one: one.lamport)):
@@ -139,9 +170,18 @@ class ChangeTally:
                 return replace(watch, hit=hit, files=files)
         if not 0 <= now - watch.at < _STEP_SECONDS:
             acknowledged = {path: at for path, at in watch.acknowledged.items() if at > watch.then}
-            watch = replace(watch, since=watch.then, then=lamport, at=max(0, int(now)), acknowledged=acknowledged)
+            own_changes = tuple(one for one in watch.own_changes if one.last > watch.then)
+            watch = replace(watch, acknowledged=acknowledged, own_changes=own_changes)
+            watch = replace(watch, since=watch.then, then=lamport, at=max(0, int(now)))
         return replace(watch, keys=self._paths, hit=0, files=0)
 
 
 def _content(version: VersionEntry) -> tuple[int, bytes]:
     return version.kind, version.digest
+
+
+def _content_at(view: PathView, lamport: int) -> tuple[int, bytes] | None:
+    """Return the content that a path had at a Lamport time; None if it had no file."""
+    ended = removed_by(removal for removal in view.removals if removal.lamport <= lamport)
+    held = [one for one in (*view.versions, *view.removed) if one.lamport <= lamport and one.dot not in ended]
+    return _content(max(held, key=lambda one: (one.lamport, one.dot))) if held else None

@@ -302,6 +302,23 @@ def test_freeing_a_few_excluded_files_does_not_acknowledge_other_changes(ann, te
     assert "removed or changed" in terminal("status")
 
 
+@pytest.mark.safety
+def test_freeing_enough_files_for_a_mass_change_does_not_acknowledge_other_changes(ann, terminal):
+    store_many_files(ann, "letters", 40)
+    store_many_files(ann, "cache", 10)
+    for number in range(20):
+        ann.make(f"letters/{number}", 10)
+    ann.backup()
+    ann.backup("--exclude", "cache", "--daily", "03:00")
+    terminal("free", "excluded", "docs", "--keep-bin")
+    assert "removed or changed" not in str(ann("status").last["reasons"])
+    for number in range(20, 40):
+        ann.make(f"letters/{number}", 10)
+    ann.backup()
+    assert "40 of 42 files were removed or changed" in str(ann("status").last["reasons"])
+    ann("free", "older", "docs", "--yes", code=Exit.REFUSED)
+
+
 def test_outdated_metadata_is_not_called_removed_files(ann, terminal):
     ann.backup("--to", ann.usb)
     ann.backup()

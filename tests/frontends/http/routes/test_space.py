@@ -354,6 +354,29 @@ def test_confirming_exclusions_acknowledges_no_file_that_was_deleted_after_the_p
 
 
 @pytest.mark.safety
+def test_confirming_exclusions_and_freeing_their_files_acknowledges_no_earlier_change(ann, web):
+    def spoil(numbers, size):
+        for number in numbers:
+            ann.make(f"letter {number}", size)
+
+    spoil(range(24), 100)
+    (ann.docs / "cache").mkdir()
+    for number in range(520):
+        ann.make(f"cache/{number}", 10)
+    ann.backup("--to", ann.usb, *SCHEDULE)
+    spoil(range(12), 10)
+    ann.backup()
+    web.exclude("cache")
+    preview = web(space.preview_confirming_exclusions, Folder("docs"))
+    web(space.confirm_exclusions, space.ConfirmedShrinkage("docs", preview.fingerprint))
+    web.free_files("excluded", web.preview_files("excluded"))
+    assert "removed or changed" not in str(ann("status").last["reasons"])
+    spoil(range(12, 24), 10)
+    ann.backup()
+    assert "24 of 26 files were removed or changed" in str(ann("status").last["reasons"])
+
+
+@pytest.mark.safety
 def test_a_folder_that_has_lost_its_files_cannot_be_confirmed_as_excluded(ann, web):
     back_up_with_cache(ann)
     with pytest.raises(RefusedError, match="need no confirmation"):
