@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from capsa.advice import Advice, at_terminal
 from capsa.api.backup.jobs.listing import list_backups
+from capsa.api.catalog.gaps import OnIncomplete
 from capsa.api.home.create import RecoverySource, is_home_of, recovering, run_in_thread
 from capsa.api.home.folder import DataDirectory, home_folder
 from capsa.api.home.recovery_phrase import read_phrase
@@ -21,7 +22,7 @@ from capsa.api.targets.recovery import IF_DESCRIPTOR_IS_LOST, find_target_source
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.keys import OwnerKeys
 from capsa.core.members.cards import ContactCard, parse_card_or_invite
-from capsa.errors import NotFoundError, RefusedError
+from capsa.errors import IncompleteError, NotFoundError, RefusedError
 
 
 def recover(
@@ -34,6 +35,7 @@ def recover(
     replaces: str = "",
     source: str | os.PathLike[str] | None = None,
     service: BucketArguments | None = None,
+    on_incomplete: OnIncomplete = None,
 ) -> RecoveredHome:
     """Create a data directory with access to all your files, from the recovery words and a card or an invite.
 
@@ -45,6 +47,10 @@ def recover(
 
     If `source` is given, no member needs to be online. It is the location of a target, which needs no card, or of
     another node's data directory or prefix in a bucket. `service` has the options for connecting to a bucket.
+
+    If a catalog or a file is known to be missing, everything else is recovered, and then `IncompleteError` is raised.
+    The data directory is kept, and can be used. If `on_incomplete` is given, it is called with the error instead, and
+    the result says what is missing.
     """
     contact, entropy = parse_card_or_invite(card) if card or source is None else None, read_phrase(phrase)
 
@@ -60,7 +66,16 @@ def recover(
             recovered = replace(found, warnings=warnings, advice=advice, backups=await list_backups(connection))
             return replace(recovered, replaced=done.node, notes=done.notes) if done else recovered
 
-    return run_in_thread(come_back())
+    recovered = run_in_thread(come_back())
+    if not recovered.complete:
+        error = IncompleteError(
+            " ".join(["The recovery is incomplete.", *recovered.warnings]),
+            f"Everything else was recovered into {recovered.home}. To accept that, give `on_incomplete`.",
+        )
+        if on_incomplete is None:
+            raise error
+        on_incomplete(error)
+    return recovered
 
 
 async def _recover_keystore(root: Path, entropy: bytes, card: ContactCard, passphrase: str | None) -> list[Advice]:

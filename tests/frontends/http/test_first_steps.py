@@ -66,6 +66,7 @@ def test_the_words_and_a_used_invite_bring_an_owner_back(tmp_path: Path) -> None
         assert not DataDirectory.exists(tmp_path / "new")
 
         given = {"words": ben.phrase, "card": invite, "name": "new laptop", "passphrase": "correct horse"}
-        assert new.ask("POST", f"{STEPS}/recovery", given) == (201, {"admitted": True})
+        status, made = new.ask("POST", f"{STEPS}/recovery", given)
+        assert (status, made["admitted"], "incomplete" in made) == (201, True, False)
         assert new.ask("GET", "/api/v1/files/note") == (200, b"hello")
         assert new.ask("GET", "/api/v1/to-do")[1]["words_tried"]

@@ -79,7 +79,12 @@ _ADD_TARGET: Final = advise(
     "If that computer backed up to a disk or a bucket, add it with `capsa target add FOLDER`.",
     web="If that computer backed up to a disk or a bucket, add it under Backups.",
 )
-_BEHIND: Final = "No member that answered has the newest catalog from {}; try again when more are online."
+_BEHIND: Final = "The newest catalog from {} was not found, so files that were stored there are missing or outdated."
+_FIND_CATALOG: Final = advise(
+    "Switch on that computer or one with its copies, and recover again. If it had its own target, run "
+    "`capsa recover --from DISK` with that target.",
+    web="Switch on that computer or one with its copies, or add its own backup disk under Backups.",
+)
 
 
 def create_home(
@@ -416,18 +421,20 @@ async def _find_missing(connection: CommandContext, search: MissingSearch | None
     return missing
 
 
+def _name_first(names: Sequence[str], count: int) -> str:
+    """List the first of `count` names, and say how many more there are."""
+    return join_words([*names[:_NAMED_MAX], *([f"{count - _NAMED_MAX:,} more"] if count > _NAMED_MAX else [])])
+
+
 def _name_missing(missing: Missing) -> list[str]:
     """Return sentences that name the first of the files and snapshots that cannot be restored."""
-
-    def first(names: Sequence[str], count: int) -> str:
-        return join_words([*names[:_NAMED_MAX], *([f"{count - _NAMED_MAX:,} more"] if count > _NAMED_MAX else [])])
-
     sentences, ids = [], [one[:ID_SHOWN] for one in missing.snapshots]
     if missing.files:
-        names = first(missing.paths, missing.files)
+        names = _name_first(missing.paths, missing.files)
         sentences.append(f"The content of {count_of(missing.files, 'file')} is missing: {names}.")
     if ids:
-        sentences.append(f"{count_of(len(ids), 'snapshot')} cannot be restored completely: {first(ids, len(ids))}.")
+        names = _name_first(ids, len(ids))
+        sentences.append(f"{count_of(len(ids), 'snapshot')} cannot be restored completely: {names}.")
     if not missing.is_catalog_whole:
         sentences.append("A part of your catalog cannot be read, so further files may be missing.")
     return sentences
@@ -474,6 +481,7 @@ def _warnings(recovered: Recovered, roster: Roster, owner: OwnerId, *, has_sourc
     """Say why files may be missing after a recovery."""
     has_few = recovered.answered < ANSWERS_WANTED and bool(recovered.others or not has_source)
     warnings: list[Hint] = [_warn_of_few_answers(recovered.answered, recovered.others)] if has_few else []
+    warnings += _name_silent(recovered, roster, owner)
     # The owner's other computers count as one member, so the network has no member besides the owner.
     if recovered.computers and recovered.others == 1:
         warnings = [*_warn_of_silent_computers(recovered, roster, owner)]
@@ -481,10 +489,17 @@ def _warnings(recovered: Recovered, roster: Roster, owner: OwnerId, *, has_sourc
     for devices, sentence, advice in (
         (recovered.fallen_back, _FALLEN_BACK, Advice()),
         (recovered.unreadable, _UNREADABLE, _ADD_TARGET),
-        (recovered.behind, _BEHIND, Advice()),
+        (recovered.behind, _BEHIND, _FIND_CATALOG),
     ):
         warnings += [sentence.format(roster.device_name(device) or format_id(device)) + advice for device in devices]
     return (*warnings, *(join_advice(one.message, one.advice) for one in check_lost_catalogs(recovered.lost_catalogs)))
+
+
+def _name_silent(recovered: Recovered, roster: Roster, owner: OwnerId) -> list[str]:
+    """Name the members that could not be asked; also the owner's computers, if no member could speak for them."""
+    members = set(roster.nodes.values()) - recovered.answering - {owner}
+    names = sorted([*map(roster.name_of, members), *(() if recovered.answered else recovered.silent)])
+    return [f"{_name_first(names, len(names))} did not answer."] if names else []
 
 
 def _warn_of_departure(roster: Roster, owner: OwnerId) -> list[Hint]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from typing import Final
 
 from msgspec import Struct
@@ -12,8 +12,15 @@ from capsa.client.catalog.current import CurrentContents, Owner
 from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.catalog.heads import Head
-from capsa.core.control.catalog import FetchRemoteHeads, MembersSynced, RemoteHeads, SyncWithMembers
-from capsa.core.ids import BlockId, NetworkId, NodeId
+from capsa.core.control.catalog import (
+    DescribeDevice,
+    DeviceReport,
+    FetchRemoteHeads,
+    MembersSynced,
+    RemoteHeads,
+    SyncWithMembers,
+)
+from capsa.core.ids import BlockId, NetworkId, NodeId, OwnerId
 from capsa.core.messages import LIST_MAX, Message
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 
@@ -45,11 +52,13 @@ class Recovered(Struct, frozen=True):
     """How many of the owner's other computers answered."""
     silent: tuple[str, ...] = ()
     """The names of the owner's other computers that did not answer."""
+    answering: frozenset[OwnerId] = frozenset()
+    """The members that answered."""
 
     @property
     def is_whole(self) -> bool:
-        """Whether each newest catalog that was found can be read in full, unless its loss was acknowledged."""
-        return not (self.unreadable or self.fallen_back or self.lost_catalogs)
+        """Whether each newest catalog that is known to exist can be read in full, unless its loss was acknowledged."""
+        return not (self.unreadable or self.fallen_back or self.behind or self.lost_catalogs)
 
 
 async def recover(link: ControlClient, owner: Owner, pages: CatalogPageCache | None = None) -> Recovered:
@@ -60,12 +69,17 @@ async def recover(link: ControlClient, owner: Owner, pages: CatalogPageCache | N
     read.
     """
     heard = await link.ask(SyncWithMembers(), MembersSynced)
+    if awaited := heard.behind:
+        # While computers write, a head can overtake another head that it has seen. That one is then on its way.
+        heard = await link.ask(SyncWithMembers(), MembersSynced)
     lines, last = list(heard.heads), heard.last
     while last:
         more = await link.ask(SyncWithMembers(last), MembersSynced)
         lines, last = lines + list(more.heads), more.last
     pages = pages or CatalogPageCache()
     heads = [Head.parse(line.newest, owner.network) for line in lines]
+    sequences = {head.device: head.sequence for head in heads}
+    behind = [NodeId(one.device) for one in awaited if sequences.get(NodeId(one.device), 0) < one.sequence]
     lost = [head for head in heads if head.device == owner.device and not await _can_read(link, owner, head, pages)]
     contents = await CurrentContents(link, owner, [head.signed for head in heads if head not in lost], pages).read()
     gaps = contents.open_gaps()
@@ -81,11 +95,20 @@ async def recover(link: ControlClient, owner: Owner, pages: CatalogPageCache | N
         paths=await _count_paths(contents),
         fallen_back=tuple(fallen_back),
         unreadable=tuple(unreadable),
-        behind=tuple(NodeId(line.device) for line in heard.behind),
+        behind=tuple([device for device in behind if not await _was_merged(link, device, sequences)]),
         lost_catalogs=tuple(one.computer for one in contents.lost_catalogs),
         computers=heard.computers,
         silent=tuple(one.called for one in heard.silent),
+        answering=frozenset(map(OwnerId, heard.answered)),
     )
+
+
+async def _was_merged(link: ControlClient, device: NodeId, with_head: Container[NodeId]) -> bool:
+    """Whether a device's head is missing only because another computer has merged that device's catalog.
+
+    A target has the head of each revoked computer, until that computer's catalog is merged.
+    """
+    return device not in with_head and (await link.ask(DescribeDevice(device), DeviceReport)).revoked
 
 
 async def _can_read(link: ControlClient, owner: Owner, head: Head, pages: CatalogPageCache) -> bool:

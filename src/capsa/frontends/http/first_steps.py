@@ -138,7 +138,9 @@ class SetupResult(Struct, frozen=True, omit_defaults=True):
     admitted: bool
     """Whether the network has already admitted this computer. If not, the node keeps trying to join."""
     notes: tuple[str, ...] = ()
-    """After a recovery from a backup target, notes on the target's age and on any missing data."""
+    """After a recovery, notes on a target's age, on the computers that did not answer, and on any missing data."""
+    incomplete: bool = False
+    """Whether a recovery lacks a catalog or a file. The data directory has everything else."""
 
 
 class FirstSteps:
@@ -205,11 +207,19 @@ class FirstSteps:
 
         def make() -> SetupResult:
             name, passphrase = body.name.strip(), body.passphrase or None
+            # The node must start after an incomplete recovery too, so the response reports the failure.
             found = recover(
-                body.words, body.card, self._root, name=name, passphrase=passphrase, source=source, service=service
+                body.words,
+                body.card,
+                self._root,
+                name=name,
+                passphrase=passphrase,
+                source=source,
+                service=service,
+                on_incomplete=lambda error: None,
             )
             note_tried(self._root, SystemClock())
-            return SetupResult(admitted=True, notes=web_notes(found.advice) if source else ())
+            return SetupResult(admitted=True, notes=web_notes(found.advice), incomplete=not found.complete)
 
         return await self._make(call, make, body)
 

@@ -12,7 +12,8 @@ joins.
 With `--kit`, `join` adds a computer to the owner of that [recovery kit](#kit), such as a host of a storage cluster. A
 node of the network must answer; otherwise the exit status is 6, and no data directory is left behind. If the kit's
 addresses are out of date, also give a newer contact card as the argument. The command can be repeated in the same data
-directory. To take the place of a lost computer, use [`recover`](#recover).
+directory. The exit status is 5 if the computer has joined, but a catalog of yours is missing. To take the place of a
+lost computer, use [`recover`](#recover).
 
 With `--again`, `join` uses the existing data directory and its keys, for [a member who is locked
 out](recovery.md#if-a-member-is-locked-out). It exits with status 6 unless the inviter's node then accepts the computer.
@@ -45,7 +46,15 @@ from capsa.core.members.statements import check_name
 from capsa.core.text.armour import SCHEME_INVITE, has_card, has_scheme
 from capsa.errors import NotFoundError, RefusedError, UsageError
 from capsa.frontends.cli.commands.init import show_new_home
-from capsa.frontends.cli.commands.recover import Recovery, prepare_recovery, read_kit, recovered_as_json, show_recovered
+from capsa.frontends.cli.commands.recover import (
+    Recovery,
+    prepare_recovery,
+    read_kit,
+    recovered_as_json,
+    report_incomplete,
+    show_recovered,
+)
+from capsa.frontends.cli.exits import Exit
 from capsa.frontends.cli.homes import home_root
 from capsa.frontends.cli.inputs import STDIN, read_pasted, read_text
 from capsa.frontends.cli.keys.passphrases import new_passphrase
@@ -95,11 +104,15 @@ def add_options(parser: ArgumentParser) -> None:
     add_passphrase_options(parser, making=True)
 
 
-def main(options: Namespace, screen: Screen) -> None:
+def main(options: Namespace, screen: Screen) -> Exit:
     """Join a network, as a new member or with the keys and the backups of an existing data directory."""
     if options.kit is not None:
-        run(_add_computer(_prepare_with_kit(options, screen), screen, has_kit_file=options.kit != STDIN))
-        return
+        return run(_add_computer(_prepare_with_kit(options, screen), screen, has_kit_file=options.kit != STDIN))
+    _join_with_invite(options, screen)
+    return Exit.DONE
+
+
+def _join_with_invite(options: Namespace, screen: Screen) -> None:
     if options.again:
         run(_join_again(options, _invite_text(options), screen))
         return
@@ -145,13 +158,14 @@ def _prepare_with_kit(options: Namespace, screen: Screen) -> Recovery:
     return prepare_recovery(options, screen, *read_kit(kit, options.invite))
 
 
-async def _add_computer(recovery: Recovery, screen: Screen, *, has_kit_file: bool) -> None:
+async def _add_computer(recovery: Recovery, screen: Screen, *, has_kit_file: bool) -> Exit:
     async with recovery as (_, home):
         show_recovered(home, screen, with_ids=True)
         screen.document(recovered_as_json(home))
     screen.say(advise("\nThis computer has joined. Start the node with `capsa up`.").text)
     if has_kit_file:
         screen.say("The kit contains your keys. Keep it somewhere else, and do not leave a copy on this computer.")
+    return report_incomplete(home, screen)
 
 
 async def _join_again(options: Namespace, invite: str, screen: Screen) -> None:

@@ -1,9 +1,9 @@
 """`capsa recover`: set up a new computer for an existing owner, from the recovery words and a card or a target.
 
-The exit status is 5 if a catalog cannot be read in full or, with `--from`, if a file or snapshot cannot be restored.
-With `--replaces`, it is 7 if that computer still answers, or if another computer has already replaced it. The recovered
-data directory is kept in all these cases. In an existing data directory, `--replaces` needs neither the recovery words
-nor a card. See also [Recovery](recovery.md).
+The exit status is 5 if a catalog that is known to exist is missing or cannot be read in full or, with `--from`, if a
+file or snapshot cannot be restored. With `--replaces`, it is 7 if that computer still answers, or if another computer
+has already replaced it. The recovered data directory is kept in all these cases. In an existing data directory,
+`--replaces` needs neither the recovery words nor a card. See also [Recovery](recovery.md).
 
 The command offers to restore the folders only if stdin and stdout are terminals, and none of `--json`, `--quiet`,
 `--yes` and `--replaces ''` is given. If you agree, and the recovery itself has succeeded, the exit status is that of
@@ -233,6 +233,14 @@ def show_recovered(home: RecoveredHome, screen: Screen, *, with_ids: bool) -> No
         (screen.note if home.complete else screen.warn)(warning)
 
 
+def report_incomplete(home: RecoveredHome, screen: Screen) -> Exit:
+    """Say so if a recovery is incomplete, and return the exit status that it calls for."""
+    if home.complete:
+        return Exit.DONE
+    screen.warn((_INCOMPLETE if home.missing or home.damaged_snapshots else _MAYBE_INCOMPLETE).text)
+    return Exit.INTEGRITY
+
+
 def recovered_as_json(home: RecoveredHome) -> dict[str, object]:
     """Return the JSON fields that `recover` and `join --kit` have in common."""
     return {
@@ -268,9 +276,7 @@ async def _recover(recovery: Recovery, options: Namespace, screen: Screen) -> _O
         # If no file is left although backups exist, an attacker may have removed the files.
         plan = await _offer_restore(connection, options, screen, looks_intact=home.complete and home.files > 0)
         _show_backups(backups, plan, screen)
-    if not home.complete:
-        screen.warn((_INCOMPLETE if home.missing or home.damaged_snapshots else _MAYBE_INCOMPLETE).text)
-        status = Exit.INTEGRITY
+    status = report_incomplete(home, screen) or status
     if plan is not None:
         return _Outcome(status, plan, needs_node=shows_network and not connection.facts.serving)
     screen.say("")

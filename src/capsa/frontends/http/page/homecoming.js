@@ -140,8 +140,9 @@ export async function show(_place, main) {
   }
 
   await look();
-  const recovered = sessionStorage.getItem("recovered"); // how old the disk was
-  main.append(h("div", { class: "steps" }, h("h1", {}, "Welcome back"), recovered && h("p", { class: "lead" }, recovered), h("ol", { class: "todo" }, computers.element, folders.element),
+  const recovered = sessionStorage.getItem("recovered"); // how old the disk was, and what is missing
+  const failure = sessionStorage.getItem("recovery incomplete") ? h("p", { class: "bad", role: "alert" }, "The recovery is incomplete: some of your files are missing. You can restore the others.") : null;
+  main.append(h("div", { class: "steps" }, h("h1", {}, "Welcome back"), failure, recovered && h("p", { class: "lead" }, recovered), h("ol", { class: "todo" }, computers.element, folders.element),
     h("p", { class: "actions" },
       h("a", { class: "button", href: "#/welcome/", onclick: () => localStorage.removeItem(BEGUN) }, "Finish setting up this computer"),
       h("a", { class: "button", href: "#/files/" }, "Go to your files"))));

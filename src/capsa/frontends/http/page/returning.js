@@ -56,6 +56,7 @@ function comeBack(known, title, lead) {
       const from = onDisk.hidden ? { card: card.field.value } : { source: place.read() };
       const made = await call("POST", "/first-steps/recovery", { words: words.field.value, ...from, name: typed.computer, ...settings });
       if (made.notes) sessionStorage.setItem("recovered", made.notes.join(" "));
+      sessionStorage.setItem("recovery incomplete", made.incomplete ? "yes" : "");
       return made;
     } catch (problem) {
       if (problem.status === 503 && onDisk.hidden) problem.hint = NEW_CARD;
