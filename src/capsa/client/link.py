@@ -8,6 +8,7 @@ from functools import partial
 from typing import Final, TypeVar
 
 from capsa.advice import advise
+from capsa.client.change_gate import ChangeGate
 from capsa.client.gaps import GapLog
 from capsa.client.outages import OutageWaiter
 from capsa.client.pack_cache import PackCache
@@ -84,6 +85,8 @@ class ControlClient:
         self._packs = PackCache()
         self.gaps = GapLog()
         """The log of catalogs that could not be read over this connection, for warnings about incomplete results."""
+        self.changes = ChangeGate()
+        """Refuses modifying requests while the settings are invalid."""
         self.recording = asyncio.Lock()
         """Serialises the catalog transactions on this connection, which the node's own lock cannot tell apart."""
 
@@ -179,6 +182,7 @@ class ControlClient:
                 ) from None
 
     async def _call_patiently(self, session: Session, message: Message, payload: Sequence[Buffer]) -> Reply:
+        self.changes.check(message)
         try:
             async with asyncio.timeout(ANSWER_SECONDS) as deadline:
                 with self.waits.watching(deadline):

@@ -75,9 +75,10 @@ class Maintenance(Component):
         """Do the maintenance that is due, for at most `COMMAND_SECONDS`, in a node that runs only for a command.
 
         A failure is only logged, because the command's own work is done. A store in a bucket is left to a running
-        node, since nothing may be deleted there in the first minutes after a start.
+        node, since nothing may be deleted there in the first minutes after a start. With invalid settings, nothing is
+        done.
         """
-        if self._bucket is not None:
+        if self._bucket is not None or self._config.settings_error:
             return
         try:
             with suppress(TimeoutError):

@@ -119,6 +119,8 @@ class NodeConfig:
     """True for a node that `capsa up` started; False for a temporary node that runs inside a command."""
     read_only: bool = False
     """Whether the data directory's disk is read-only, so that modifying commands are refused."""
+    settings_error: str = ""
+    """Why the settings are invalid; empty if they are valid. The node then deletes nothing, since it may lack some."""
     control: str | None = None
     credentials: tuple[bytes, ...] = ()
     segment_size: int = SEGMENT_SIZE

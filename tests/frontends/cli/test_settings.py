@@ -24,7 +24,7 @@ def test_a_command_without_a_running_node_writes_segments_of_the_size_that_was_s
     assert len(list((home / "store" / "segments").iterdir())) >= 4
 
 
-def test_what_cannot_be_understood_stops_up_and_no_other_command(tmp_path: Path) -> None:
+def test_what_cannot_be_understood_stops_up_but_no_listing(tmp_path: Path) -> None:
     home = tmp_path / "ann"
     run_well(home, "init", "--no-passphrase")
     (home / "capsa.toml").write_text('segment_size = "tiny"\n')

@@ -15,7 +15,7 @@ from capsa.advice import at_terminal
 from capsa.api.catalog.lookup import find_paths
 from capsa.api.files.expired_past import find_expired
 from capsa.api.files.put_run import StoredDetails, result_of
-from capsa.api.home.connection import CommandContext
+from capsa.api.home.connection import CommandContext, despite_invalid_settings
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.members.loss import predict_bin_loss
 from capsa.api.members.roster import find_computer
@@ -136,6 +136,7 @@ async def empty_bin(connection: CommandContext, *, preview: bool = False) -> Emp
     return EmptiedBin(done.blocks, done.size_bytes, done.unfinished, done.freed, done.left, loss, tuple(members))
 
 
+@despite_invalid_settings
 async def restore(
     connection: CommandContext,
     asked: Sequence[Spellings],
@@ -202,6 +203,7 @@ async def _restore_older(
             yield stored
 
 
+@despite_invalid_settings
 async def restore_at(
     connection: CommandContext,
     at: str | datetime,
@@ -240,6 +242,7 @@ async def restore_at(
             return
         raise NotFoundError(f"{path} was not stored at that time.", "Give another time, or leave out the name.")
     if confirm_removal:
+        connection.link.changes.check_settings()
         await _check_may_remove_from(connection, path)
     is_complete = not (lacking or expired)
     # The snapshot service's lock also keeps two such restores from running at once.

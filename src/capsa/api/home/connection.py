@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import ExitStack, asynccontextmanager, closing, nullcontext
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
+from contextlib import ExitStack, aclosing, asynccontextmanager, closing, nullcontext
 from contextvars import ContextVar
 from dataclasses import dataclass, field
+from functools import partial, wraps
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Concatenate, Final, NoReturn, ParamSpec, TypeAlias, TypeVar, cast
 
 from capsa.api.home.folder import DataDirectory
 from capsa.api.home.hosting import check_may_host, may_host
 from capsa.api.home.read_ahead import ReadAheadBudget
 from capsa.api.home.running_node import (
+    IN_PROCESS_NODE,
     RETRY_SECONDS,
     START_SECONDS,
     OnSilent,
@@ -29,12 +31,13 @@ from capsa.client.catalog.cache import CatalogCache
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.current import CurrentContents, Owner, ask_heads
 from capsa.client.catalog.spent import SpentIndex
+from capsa.client.change_gate import ChangeGate
 from capsa.client.commit.queue import CommitQueue
 from capsa.client.encode.shared_writes import SharedWrites
 from capsa.client.link import PATIENCE_SECONDS, ControlClient
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.keys import OwnerKeys
-from capsa.errors import HomeInUseError, UnknownKindError
+from capsa.errors import HomeInUseError, UnknownKindError, UsageError
 from capsa.net.session import Session
 from capsa.platform.space import disk_space
 from capsa.runtime import TaskGroup, flat_task_group
@@ -45,6 +48,8 @@ if TYPE_CHECKING:
     from capsa.client.puts.file_writer import FileWriter
     from capsa.core.members.roster import Roster
 
+P = ParamSpec("P")
+T = TypeVar("T")
 SETTLE_SECONDS: Final = 5.0
 """How long a command that runs its own temporary node waits to reach other members before it proceeds."""
 _ADMISSION_POLL_SECONDS: Final = 0.1
@@ -166,6 +171,8 @@ async def connect_home(
     - `on_silent` is called when a running node has not answered for some seconds, with the error that will be raised if
       it never does.
 
+    While `capsa.toml` is invalid, requests that store or remove data raise `UsageError`: see `ChangeGate`.
+
     Raises `HomeError`, and any error of `unlock`. On a read-only disk, only locally stored files can be read: see
     `capsa.api.home.read_only`. A program that changes the catalog also enters
     `capsa.api.publications.renewal.renewing`.
@@ -174,6 +181,8 @@ async def connect_home(
     with ExitStack() as copied, closing(ThreadWorkers()) as workers:
         async with flat_task_group() as group:
             done = asyncio.Event()
+            # The frontends of a running node go on with the valid settings with which the node has started.
+            changes = ChangeGate(None if IN_PROCESS_NODE.get() else partial(_validate_settings, home.root))
             joined = await join_node(home, on_silent)
             lasting = joined is not None and joined[1].serving
             patience = PATIENCE_SECONDS
@@ -182,9 +191,9 @@ async def connect_home(
                 from capsa.api.home.read_only import writable_copy
 
                 home, settle = copied.enter_context(writable_copy(home)), 0.0
-                group.create_task(_serve_until(home, workers, done, read_only=True))
+                group.create_task(_serve_until(home, workers, done, changes, read_only=True))
             elif not lasting and may_host(home.root):
-                group.create_task(_serve_until(home, workers, done))
+                group.create_task(_serve_until(home, workers, done, changes))
             elif joined is None:
                 check_may_host(home.root)
             elif not lasting:
@@ -192,6 +201,7 @@ async def connect_home(
                 patience = 0.0
             session, facts = joined or await _connect_with_retries(home)
             link = link_to_node(home, session, patience=patience, on_lost=on_lost)
+            link.changes = changes
             catalog, commits = CatalogCache(SpentIndex(home.root)), CommitQueue()
             watching = group.create_task(link.waits.run(report_outage.get()))
             try:
@@ -207,6 +217,41 @@ async def connect_home(
                 catalog.clear()
                 link.close()
                 done.set()
+
+
+def despite_invalid_settings(
+    operation: Callable[Concatenate[CommandContext, P], AsyncIterator[T]],
+) -> Callable[Concatenate[CommandContext, P], AsyncIterator[T]]:
+    """Let an asynchronous generator that restores data change the catalog while `capsa.toml` is invalid.
+
+    What its caller does between the results is not exempt.
+    """
+
+    @wraps(operation)
+    async def exempted(connection: CommandContext, /, *arguments: P.args, **keywords: P.kwargs) -> AsyncIterator[T]:
+        async with aclosing(cast(AsyncGenerator[T, None], operation(connection, *arguments, **keywords))) as results:
+            while True:
+                with connection.link.changes.exempt():
+                    try:
+                        result = await anext(results)
+                    except StopAsyncIteration:
+                        return
+                yield result
+
+    return exempted
+
+
+def _validate_settings(root: Path) -> None:
+    # This import is deferred because most commands only read.
+    from capsa.api.home.settings import read_valid_settings
+
+    read_valid_settings(root)
+
+
+def _refuse_changes(root: Path) -> NoReturn:
+    """Raise `UsageError` for a temporary node that has started with invalid settings, even if they are valid now."""
+    _validate_settings(root)
+    raise UsageError("capsa.toml was invalid when this program opened the data directory.", "Start the program again.")
 
 
 def is_read_only(home: DataDirectory) -> bool:
@@ -246,7 +291,7 @@ async def _wait_until_settled(link: ControlClient, facts: Greeted, settle: float
 
 
 async def _serve_until(
-    home: DataDirectory, workers: ThreadWorkers, done: asyncio.Event, *, read_only: bool = False
+    home: DataDirectory, workers: ThreadWorkers, done: asyncio.Event, changes: ChangeGate, *, read_only: bool = False
 ) -> None:
     """Run a temporary node until the `done` event is set and all commands connected to the node are idle.
 
@@ -261,6 +306,8 @@ async def _serve_until(
                 from capsa.api.home.node_factory import make_temporary_node
 
                 node = make_temporary_node(home, workers, read_only=read_only)
+                if node.config.settings_error:
+                    changes.validate = partial(_refuse_changes, home.root)
                 async with TaskGroup() as group:
                     running = group.create_task(node.run())
                     await done.wait()

@@ -14,7 +14,7 @@ from capsa.advice import advise
 from capsa.api.home.bucket_settings import read_authorities, read_credentials, region_of
 from capsa.api.home.builds import this_build
 from capsa.api.home.folder import DataDirectory
-from capsa.api.home.settings import HomeSettings, read_settings, settings_or_defaults
+from capsa.api.home.settings import HomeSettings, read_settings, read_valid_settings, settings_or_defaults
 from capsa.api.home.target_places import SystemPlaces
 from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.core.bucket import objects
@@ -23,7 +23,7 @@ from capsa.core.control.claims import BIN_DAYS
 from capsa.core.keys import Label
 from capsa.core.pause import PauseRules
 from capsa.core.store.scrub import PERIOD_SECONDS
-from capsa.errors import HomeError
+from capsa.errors import HomeError, UsageError
 from capsa.net.base import Transport
 from capsa.net.lan import LanDiscovery, check_installed
 from capsa.net.router.link import SystemRouterLink
@@ -46,10 +46,18 @@ DEFAULT_LISTEN: Final = f"tcp://{WILDCARDS[0]}:{PORT}"
 
 
 def make_temporary_node(home: DataDirectory, workers: ThreadWorkers, *, read_only: bool) -> Node:
-    """Create a node for the duration of one command. It does not listen, and stores nothing for other members."""
-    settings = settings_or_defaults(home.root)
+    """Create a node for the duration of one command. It does not listen, and stores nothing for other members.
+
+    With invalid settings, it uses those that can be read, and deletes nothing.
+    """
+    try:
+        settings, settings_error = read_valid_settings(home.root), ""
+    except UsageError as error:
+        settings, settings_error = settings_or_defaults(home.root), error.message
     settings = replace(settings, listen=(), peers=(), advertise=None, capacity=0, zone="", relay=0, lan=False)
-    return make_node(home, workers, settings, serving=False, read_only=read_only)
+    if settings_error:
+        settings = replace(settings, offload_when_full=False)
+    return make_node(home, workers, settings, serving=False, read_only=read_only, settings_error=settings_error)
 
 
 def make_node(
@@ -59,6 +67,7 @@ def make_node(
     *,
     serving: bool = True,
     read_only: bool = False,
+    settings_error: str = "",
     router: str | None = None,
     probe: MachineProbe | None = None,
     plugins: Sequence[Transport] = (),
@@ -95,6 +104,7 @@ def make_node(
         version=str(this_build()) if serving else "",
         serving=serving,
         read_only=read_only,
+        settings_error=settings_error,
         control=home.socket,
         credentials=credentials.statements,
         segment_size=segment_size,

@@ -59,12 +59,14 @@ from capsa.net.tls import TlsFiles
 from capsa.platform.files import open_file
 from capsa.stores.log import SEGMENT_SIZE
 from capsa.stores.ownership import write_file
-from capsa.suppression import log_suppressed
+from capsa.suppression import log_suppressed, suppress_and_log
 
 T = TypeVar("T")
 SETTINGS_FILE: Final = "capsa.toml"
 _SIZE_MAX: Final = 64 * 1024
-_REMEDY: Final = "Correct the file, or remove it."
+_REMEDY: Final = "Correct the file."
+_BAD_LINES_MAX: Final = 20
+"""How many lines with syntax errors are skipped, to read the other settings of an invalid file."""
 _SEGMENT_SIZES: Final = (64 * 1024, 4 * 1024**3)
 _CARE_RATES: Final = (64 * 1024, 1024**4)
 _SCRUB_SECONDS: Final = (86400, 3650 * 86400)
@@ -509,27 +511,52 @@ def read_settings(root: Path) -> HomeSettings:
     return _parse(_read(root / SETTINGS_FILE) or "", root / SETTINGS_FILE)
 
 
+def read_valid_settings(root: Path) -> HomeSettings:
+    """Read the settings before data is stored or removed. Raises `UsageError` if they are invalid or unreadable."""
+    try:
+        return read_settings(root)
+    except CapsaError as error:
+        raise UsageError(
+            f"Nothing can be stored or removed while the settings are invalid: {error.message}", error.advice
+        ) from None
+
+
 def settings_or_defaults(root: Path) -> HomeSettings:
-    """Read the settings, falling back to the defaults if the file is invalid. `up` and `doctor` report such a file.
+    """Read the settings; of an invalid file, those that can be read. Never decide by the result to delete anything.
 
     A file that seems to ask for a quorum keeps that setting, so that a typing error causes no stale answers.
     """
     try:
         return read_settings(root)
     except CapsaError as error:
-        log_suppressed(error, reason="The defaults apply, and `capsa up` and `capsa doctor` report the file.")
-        return HomeSettings(consistency="quorum" if _mentions_quorum(root / SETTINGS_FILE) else None)
+        log_suppressed(error, reason="Changes are refused, and `capsa status` and `capsa doctor` report the file.")
+    text = ""
+    with suppress_and_log(CapsaError, reason="Nothing is known of the settings, so reads use the defaults."):
+        text = _read(root / SETTINGS_FILE) or ""
+    values, read = _load_valid_lines(text), dict[str, Any]()
+    for name in (name for name in _NAMES if name in values):
+        with suppress_and_log(CapsaError, reason="Reads use the default of this setting."):
+            read[name] = _Setting(name, values[name], root / SETTINGS_FILE).parse(read)
+    lines = [line.partition("#")[0].casefold() for line in text.splitlines()]
+    if any(_QUORUM_LINE.match(line) and "eventual" not in line for line in lines):
+        read["consistency"] = "quorum"
+    # If the invalid line may be the endpoint, the requests for the bucket would go to Amazon instead.
+    unread = (line for line in lines if line.partition("=")[0].strip() not in read)
+    if any(re.search("endpoint|https?:", line) for line in unread):
+        read.pop("store", None)
+    return HomeSettings(**read)
 
 
-def _mentions_quorum(path: Path) -> bool:
-    """Whether a line of an invalid settings file names the consistency or a quorum, and not eventual consistency."""
-    try:
-        text = _read(path) or ""
-    except CapsaError as error:
-        log_suppressed(error, reason="Nothing is known of the settings, so the defaults apply.")
-        return False
-    lines = (line.partition("#")[0].casefold() for line in text.splitlines())
-    return any(_QUORUM_LINE.match(line) and "eventual" not in line for line in lines)
+def _load_valid_lines(text: str) -> dict[str, Any]:
+    """Parse TOML without the lines that have syntax errors. The result is empty if there are too many of them."""
+    lines = text.split("\n")
+    for _ in range(_BAD_LINES_MAX):
+        try:
+            return tomllib.loads("\n".join(lines))
+        except tomllib.TOMLDecodeError as error:
+            place = re.search(r"at line (\d+)", str(error))
+            del lines[int(place[1]) - 1 if place else -1]
+    return {}
 
 
 def write_settings(root: Path, settings: HomeSettings) -> None:
@@ -630,6 +657,11 @@ def _read(path: Path) -> str | None:
         with open(path, "rb", opener=lambda name, _: open_file(name)) as file:
             data = file.read(_SIZE_MAX + 1)
     except FileNotFoundError:
+        # The settings may be on a disk that is not mounted, so they must not count as absent.
+        if path.is_symlink():
+            raise UsageError(
+                f"{path} is a link to a missing file.", "Restore that file, or correct the link."
+            ) from None
         return None
     except OSError as error:
         raise from_os_error(error, f"{path} cannot be read") from None

@@ -52,6 +52,8 @@ async def prepare_change(connection: CommandContext, progress: Progress = ignore
 
     The targets are updated first, because they may show backups of other computers.
     """
+    # The node is stopped for the change, and could not start again with invalid settings.
+    connection.link.changes.check_settings()
     await update_targets(connection, progress=progress)
     await merge_catalogs(connection)
     home, link, secret = connection.home, connection.link, b""

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from capsa.advice import Advice, advise
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers, ask_status
-from capsa.api.home.settings import settings_or_defaults
+from capsa.api.home.settings import read_settings
 from capsa.api.snapshots.late import find_all_late_backups
 from capsa.api.snapshots.listing import Snapshot, find_snapshots, find_unreadable, last_backup
 from capsa.client.catalog.contents import CatalogView
@@ -45,7 +45,8 @@ from capsa.core.snapshots.record import SHARED
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import join
 from capsa.core.text.times import show_moment
-from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
+from capsa.errors import CapsaError, IntegrityError, LostConnectionError, NotFoundError, UnreachableError
+from capsa.suppression import suppress_and_log
 
 NAMED_MAX: Final = 10
 
@@ -243,8 +244,9 @@ async def find_later_files(
 
 async def _is_watched(connection: CommandContext, snapshot: StoredSnapshot) -> bool:
     if snapshot.maker == connection.home.node:
-        jobs = settings_or_defaults(connection.home.root).keep or ()
-        return any(job.watch and job.key == snapshot.prefix for job in jobs)
+        with suppress_and_log(CapsaError, reason="The stored copy of the last valid settings is used instead."):
+            jobs = read_settings(connection.home.root).keep or ()
+            return any(job.watch and job.key == snapshot.prefix for job in jobs)
     records = await read_settings_records(connection.link, await connection.contents(), frozenset({snapshot.maker}))
     return any(one.watch and one.key == snapshot.prefix for record in records.values() for one in record.folders)
 

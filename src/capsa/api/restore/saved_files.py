@@ -12,7 +12,7 @@ from capsa.advice import at_terminal
 from capsa.api.copies.local_copy import wants_local_copy
 from capsa.api.files.put import put_sources
 from capsa.api.files.sources import PutSources
-from capsa.api.home.connection import CommandContext
+from capsa.api.home.connection import CommandContext, despite_invalid_settings
 from capsa.api.restore.plan import RestorePlan
 from capsa.api.results import StoredFile
 from capsa.client.files.disk_paths import encode_name, name_of, part_of, status_of
@@ -99,7 +99,7 @@ class SavedFiles:
         options = PutOptions(new_version=True, local_copy=await wants_local_copy(connection, sources, "auto"))
         return {
             Path(jobs[result.key].local_path): parse_cap(result.cap)
-            async for result in put_sources(connection, sources, options)
+            async for result in despite_invalid_settings(put_sources)(connection, sources, options)
             if isinstance(result, StoredFile)
         }
 

@@ -25,6 +25,7 @@ from capsa.api.backup.request import SCHEDULED, WATCHED, BackupRequest
 from capsa.api.backup.run import run_with_hooks
 from capsa.api.backup.settled import check_folder
 from capsa.api.home.connection import CommandContext, connect_running_node
+from capsa.api.home.settings import read_settings
 from capsa.api.keystore.unattended import StaleFileError, open_unattended
 from capsa.api.publications.renewal import renewing
 from capsa.api.snapshots.notes import is_lock_held
@@ -115,6 +116,12 @@ async def run_scheduled_backup(connection: CommandContext, order: RunOrder) -> R
     if not history.kept:
         await check_first_run(connection, order.settings)
     job = msgspec.structs.replace(order.settings, forget=order.settings.forget or order.forget)
+    try:
+        read_settings(connection.home.root)
+    except CapsaError as error:
+        # The backup runs as it was last scheduled, but the invalid edit may have been meant to keep more snapshots.
+        _log.warning("the keep rules are not applied: %s", error.message)
+        job = msgspec.structs.replace(job, forget=None)
     waits: list[float] = []
     policy = SCHEDULED if order.snapshot else WATCHED
     how = BackupRequest(job, policy, order.quiet_s, history.files, on_wait=_write_heartbeat, on_waited=waits.append)

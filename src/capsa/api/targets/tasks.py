@@ -191,6 +191,8 @@ async def update_targets(
     """
     lines = await ask_targets(connection)
     chosen = {line.id: line for line in [named_target(lines, name) for name in names] or lines}
+    if lines:
+        connection.link.changes.check_settings()
     task = Task.CHECK if check else Task.UPDATE
     has_inherited = bool(chosen) and await count_inherited(connection)
     updates = {}

@@ -56,6 +56,7 @@ async def remove_shared_key(connection: CommandContext, name: str) -> Spread:
     valid = [one.key for one in named if not one.is_removed]
     key = only_key(valid) if valid else named[-1].key
     if valid:
-        await record_removal(connection.files().recorder, key.id)
+        with connection.link.changes.exempt():
+            await record_removal(connection.files().recorder, key.id)
     await asyncio.to_thread(AccessKeys(connection.home.root).note_removed, [key.id])
     return Spread(key, await sync_with_hosts(connection.link))

@@ -3,33 +3,22 @@
 from __future__ import annotations
 
 import asyncio
-from typing import Final
 from weakref import WeakSet
 
 from capsa.advice import advise
-from capsa.core.catalog.chains import ChangeChain
 from capsa.core.control import commands as c
 from capsa.core.control.catalog import FetchRemoteBlock
-from capsa.core.control.claims import Adopt, RestoreBlocks
-from capsa.core.control.copies import Evict, Rescue
+from capsa.core.control.changes import CHANGING, needs_valid_settings
 from capsa.core.control.status import DescribeStanding, Standing
-from capsa.core.control.target_writes import HoldOnTarget
 from capsa.core.control.targets import (
-    AddTarget,
     DescribeWaits,
-    ListHeldBack,
-    ReleaseOnTarget,
-    RemovalsCopied,
     Waits,
-    WorkOnTarget,
 )
 from capsa.core.control.visits import FetchOnline
-from capsa.core.copies.offload import Offload
 from capsa.core.ids import BlockId
 from capsa.core.messages import Got, Message
 from capsa.core.peers.failure_detector import NodeState
-from capsa.core.publications import Publish
-from capsa.errors import DiskError, NotFoundError, RefusedError, UnknownKindError, UnreachableError
+from capsa.errors import DiskError, NotFoundError, RefusedError, UnknownKindError, UnreachableError, UsageError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.net.throttle import RateLimit
@@ -59,24 +48,6 @@ from capsa.node.peer_handlers import several
 from capsa.node.peer_stack import PeerStack
 from capsa.node.store.outages import OFFLINE_HINT
 from capsa.node.targets.keeper import TargetKeeper
-
-_FOR_PUTS: Final = {
-    c.StoreBlocks,
-    c.Stage,
-    c.Commit,
-    c.CommitBlocks,
-    c.OpenPuts,
-    c.ForgetPuts,
-    c.StalePuts,
-    Adopt,
-    RestoreBlocks,
-    Rescue,
-}
-_FOR_CATALOG: Final = {c.TakeHeadLock, c.PublishHead, ChangeChain, Publish}
-_FOR_SPACE: Final = {c.EndClaims, c.EmptyBin, Evict, Offload}
-_FOR_TARGETS: Final = {AddTarget, WorkOnTarget, RemovalsCopied, ListHeldBack, ReleaseOnTarget, HoldOnTarget}
-_CHANGING: Final = _FOR_PUTS | _FOR_CATALOG | _FOR_SPACE | _FOR_TARGETS
-"""The request types that modify the owner's blocks, claims, catalog or targets."""
 
 
 class Shutdown:
@@ -180,7 +151,9 @@ class CommandHandlers(Component):
             raise UnknownKindError(
                 "This node does not know that command.", "Restart the node with this version of capsa."
             )
-        if type(message) in _CHANGING:
+        if self._config.settings_error and needs_valid_settings(message):
+            raise UsageError(self._config.settings_error, "Correct the file, and start the program again.")
+        if type(message) in CHANGING:
             self._peers.duplicates.check_no_duplicate()
             self._departure.check_not_departed()
             if self._config.read_only:

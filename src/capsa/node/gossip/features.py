@@ -36,6 +36,9 @@ class NodeFeatures(Component):
 
     async def tell(self) -> None:
         """Publish this node's supported features and its bin's retention period, if they have changed."""
+        # The bin's period may be only the default then, and the members would rely on it.
+        if self._config.settings_error:
+            return
         said = self._members.features().get(self._config.node)
         names = (*FEATURES, bin_feature(self._timing.bin_days))
         if not self._members.admitted or (said is not None and set(said.names) == set(names)):

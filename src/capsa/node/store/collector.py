@@ -184,6 +184,8 @@ class Collector(Component):
 
     async def hindrance(self) -> str:
         """Return why nothing may be collected now; empty if it may."""
+        if self._config.settings_error:
+            return "capsa.toml is invalid"
         if self._duplicates.found:
             return "another process uses a copy of this data directory"
         refilling = await self._on_disk(self._state.value, REFILLING)
