@@ -92,6 +92,15 @@ def is_readable_by_others(file: Path, *, trust_group: bool = False) -> bool:
         return stat.S_ISREG(mode) and bool(mode & (stat.S_IROTH if trust_group else stat.S_IROTH | stat.S_IRGRP))
 
 
+def is_reachable_by_others(path: Path) -> bool:
+    """Whether all folders above a path let every user pass, so that only the path's own permissions protect it."""
+    if sys.platform == "win32":
+        # By default, Windows gives every user the right to bypass the permissions of the folders on the way.
+        return True
+    else:
+        return all(folder.stat().st_mode & stat.S_IXOTH for folder in path.resolve().parents)
+
+
 def how_to_make_private(file: Path) -> str:
     """Return the advice for a file that `is_readable_by_others`, in lower case and without a full stop."""
     if sys.platform == "win32":

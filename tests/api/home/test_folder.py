@@ -5,9 +5,11 @@ from __future__ import annotations
 import errno
 import json
 import os
+import tempfile
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -23,6 +25,24 @@ from capsa.platform.durable_files import sync_file
 from capsa.stores.disk import SystemDisk
 from tests.api.home.samples import NEW
 from tests.homes import owner_keys
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize(("mount_point_mode", "is_created"), [(0o755, False), (0o750, True)])
+def test_no_keys_are_written_to_a_disk_without_permissions_that_other_users_can_reach(
+    monkeypatch, mount_point_mode, is_created
+):
+    # The folders of pytest let no other user in.
+    with tempfile.TemporaryDirectory(prefix="capsa-tests-") as folder:
+        Path(folder).chmod(mount_point_mode)
+        root = Path(folder, "home")
+        chmod = Path.chmod
+        monkeypatch.setattr(Path, "chmod", lambda path, mode: chmod(path, 0o755))
+
+        with nullcontext() if is_created else pytest.raises(HomeError, match="no file permissions"):
+            DataDirectory.create(root, NEW)
+
+        assert (root / "keys").exists() == DataDirectory.exists(root) == is_created
 
 
 def test_a_home_opens_as_it_was_made(tmp_path: Path) -> None:

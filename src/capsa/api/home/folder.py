@@ -70,7 +70,17 @@ from capsa.errors import (
 )
 from capsa.platform.files import PLAIN_PATH_LENGTH_MAX, open_file
 from capsa.platform.locks import FOLDER_LOCK_FILE, file_locked, folder_locked, is_locked, lock_file
-from capsa.platform.privacy import USES_ACLS, User, current_user, make_private, may_use, owner_of, user_name
+from capsa.platform.privacy import (
+    USES_ACLS,
+    User,
+    current_user,
+    is_private,
+    is_reachable_by_others,
+    make_private,
+    may_use,
+    owner_of,
+    user_name,
+)
 from capsa.platform.space import disk_space
 
 if TYPE_CHECKING:
@@ -166,7 +176,7 @@ class DataDirectory(Struct, frozen=True):
                         f"There is already a data directory in {root}.",
                         at_terminal("Choose another folder with --home."),
                     )
-                make_folder(root / "keys")
+                _make_key_folder(root)
                 make_folder(root / "store")
                 write_file(root / "keys" / "device", to_base32(new.device_seed).encode())
                 write_file(root / "keys" / "network", to_base32(new.secret).encode())
@@ -453,9 +463,28 @@ def _make_root(root: Path) -> None:
 def _make_private(root: Path) -> None:
     """Restrict a folder's permissions to the current user, unless the folder contains unrelated files."""
     if not {path.name for path in root.iterdir()} - _UNFINISHED:
-        # Some file systems, such as those of USB sticks, have no permissions. `capsa doctor` reports that.
+        # Some file systems, such as those of USB sticks, have no permissions. `_make_key_folder` checks the result.
         with suppress(OSError):
             make_private(root)
+
+
+def _make_key_folder(root: Path) -> None:
+    """Create the folder for a new data directory's keys; `HomeError` if its disk cannot keep other users out."""
+    from capsa.stores.ownership import make_folder
+
+    keys = root / "keys"
+    make_folder(keys)
+    with suppress(OSError):
+        make_private(keys)
+    if not is_private(keys) and is_reachable_by_others(keys):
+        with suppress(OSError):
+            keys.rmdir()
+        raise HomeError(
+            f"Other users of this computer could read your keys in {root}, because its disk has no file permissions.",
+            at_terminal(
+                "Choose another disk with --home, or mount this one for your user only. It can still be a target."
+            ),
+        )
 
 
 def _read_number(descriptor: int) -> int | None:
