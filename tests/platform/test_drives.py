@@ -9,6 +9,7 @@ from pathlib import Path, PurePosixPath, PureWindowsPath
 import pytest
 
 from capsa.platform.machine import drives, paths
+from capsa.platform.machine.physical_disks import disk_of
 
 IS_WINDOWS = sys.platform == "win32"
 
@@ -20,12 +21,12 @@ def test_a_path_is_below_its_mount_point_and_on_the_disk_of_its_folder(tmp_path)
     assert mount in drives.mount_points()
     assert mount not in drives.other_mounts(mount)
     assert tmp_path.resolve().is_relative_to(os.fsdecode(mount))
-    assert drives.disk_of(tmp_path) == drives.disk_of(tmp_path / "inner")
+    assert disk_of(tmp_path) == disk_of(tmp_path / "inner")
     assert not drives.is_on_fat(tmp_path) and not drives.is_on_fat(tmp_path / "missing")
     assert tmp_path.anchor in drives.drive_roots()
     assert set(drives.network_drives()) <= set(drives.external_disks())
     with pytest.raises(FileNotFoundError) as missing:
-        drives.disk_of(tmp_path / "missing")
+        disk_of(tmp_path / "missing")
     assert not drives.is_drive_missing(missing.value)
 
 

@@ -32,7 +32,8 @@ from capsa.core.targets.typed_places import (
     read_typed_place,
 )
 from capsa.errors import CapsaError, OverstrainedError, UnreachableError, UsageError
-from capsa.platform.machine.drives import disk_of, mount_of
+from capsa.platform.machine.drives import mount_of
+from capsa.platform.machine.physical_disks import disk_of
 from capsa.shell import quote
 from capsa.stores.targets.contents import read_descriptor
 from capsa.stores.targets.directory import in_own_thread

@@ -1,4 +1,4 @@
-"""Mount points and drive letters, and the disks behind them. Paths are absolute, and encoded by `os.fsencode`."""
+"""Mount points and drive letters. Paths are absolute, and encoded by `os.fsencode`."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from capsa.platform.machine.mounts import read_mounts, real_path
+from capsa.platform.machine.mounts import Mount, read_mounts, real_path
 
 if sys.platform == "win32":
     from capsa.platform.windows.machine import drives as windows
@@ -85,12 +85,19 @@ def mount_of(path: bytes) -> bytes:
 
 def is_on_fat(folder: Path) -> bool:
     """Whether a folder is known to be on FAT32 or an older FAT. exFAT does not count, and a share hides its format."""
-    path = real_path(os.fspath(folder))
     if sys.platform == "win32":
-        return windows.file_system_of(path) in _FAT_NAMES
+        return windows.file_system_of(real_path(os.fspath(folder))) in _FAT_NAMES
     else:
-        around = {one.point: one.kind for one in read_mounts() if Path(path).is_relative_to(one.point)}
-        return bool(around) and around[max(around, key=len)] in _FAT_NAMES
+        mount = find_mount(folder)
+        return mount is not None and mount.kind in _FAT_NAMES
+
+
+def find_mount(path: Path) -> Mount | None:
+    """Return the entry of the mount table that holds a path; None on a system without such a table."""
+    real = Path(real_path(os.fspath(path)))
+    # A later mount at the same point hides the earlier one.
+    around = {one.point: one for one in read_mounts() if real.is_relative_to(one.point)}
+    return around[max(around, key=len)] if around else None
 
 
 def other_mounts(mount: bytes) -> list[bytes]:
@@ -127,18 +134,3 @@ def drive_roots() -> list[str]:
         return sorted([windows.system_drive(), *external_disks()])
     else:
         return ["/"]
-
-
-def disk_of(path: Path) -> int:
-    """Return a number that is the same for all paths on one disk, also in two of its partitions; raises `OSError`."""
-    device = path.stat().st_dev
-    if sys.platform == "win32":
-        number = windows.disk_number(path.resolve().drive)
-        return device if number is None else -1 - number
-    else:
-        described = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}")
-        with suppress(OSError, ValueError):
-            if (described / "partition").exists():
-                major, minor = map(int, (described.resolve().parent / "dev").read_text().split(":"))
-                return os.makedev(major, minor)
-        return device
