@@ -20,10 +20,12 @@ from capsa.core.files.restore_paths import RestorePath
 from capsa.core.files.windows_names import escape_name
 from capsa.errors import RefusedError
 from capsa.frontends.fsspec.filesystem import CapsaFileSystem
+from capsa.platform.privacy import is_private
 from capsa.platform.windows import durable_files, handles
 from capsa.platform.windows.status import UNIX_EPOCH_TICKS
 from tests.client.vault import Vault
 from tests.frontends.cli.inprocess import run, run_well
+from tests.windows.access_lists import open_to_everyone
 
 NAMES = ("..\\..\\2024", "C:a", "10:30.txt", "dot.", "dot", "dir-b ", "nul", "aux.c", "COM¹", "CONIN$", "a?*")
 
@@ -67,6 +69,19 @@ def test_every_way_to_the_disk_escapes_names_and_says_so(home, tmp_path, monkeyp
     monkeypatch.chdir(out / "1")
     assert run_well(home, "get", stored_paths[0]).last["renamed"]
     assert (out / "1" / escaped(NAMES[0])).read_bytes() == stored_paths[0].encode()
+
+
+def test_a_folder_that_is_restored_into_a_public_folder_is_private(home, tmp_path):
+    (tmp_path / "docs").mkdir()
+    (tmp_path / "docs" / "diary").write_text("private")
+    run_well(home, "backup", str(tmp_path / "docs"))
+    (tmp_path / "public").mkdir()
+    open_to_everyone(tmp_path / "public")
+
+    run_well(home, "restore", "docs", "-o", str(tmp_path / "public"))
+
+    assert is_private(tmp_path / "public" / "docs")
+    assert files_in(tmp_path / "public") == {"docs/diary": b"private"}
 
 
 def test_an_escaped_name_is_stored_again_as_it_was(home, tmp_path):

@@ -52,6 +52,7 @@ from capsa.core.files.names import folders_of
 from capsa.core.files.restore_paths import RestorePath
 from capsa.core.text.unrestored import is_missing_itself
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, RefusedError, UnreachableError
+from capsa.platform.privacy import is_reachable_by_others
 from capsa.runtime import Lane
 from capsa.suppression import log_suppressed
 
@@ -115,6 +116,7 @@ async def restore_folder(
         with closing(OpenedFolders()) as opened:
             await writer.compare(opened, confirm)
             _check_patterns(plan.summary, options)
+            _check_privacy(plan)
             if options.get("dry_run"):
                 writer.predict()
                 return plan.summary
@@ -161,6 +163,23 @@ def _check_patterns(done: RestoreSummary, options: RestoreArguments) -> None:
             f"Nothing was restored or deleted, because the pattern {done.unmatched[0]!r} matches nothing.",
             at_terminal("Correct the pattern, or add --allow-unmatched."),
         )
+
+
+def _check_privacy(plan: RestorePlan) -> None:
+    """Refuse a destination that would show the files of a private folder to other users.
+
+    An existing folder keeps its permissions, and these may be all that protected the files in it. At the original
+    place, the folder's present permissions are the owner's later choice.
+    """
+    done = plan.summary
+    if plan.record.in_place or done.files == done.unchanged:
+        return
+    for folder in done.more_open:
+        if is_reachable_by_others(Path(folder)):
+            raise RefusedError(
+                f"Nothing was restored, because {shown(folder)} admits users who could not open the backed-up folder.",
+                "Take their permissions for that folder away, or restore into a folder that does not exist yet.",
+            )
 
 
 def _lock_names(root: Path, plan: RestorePlan) -> list[str]:

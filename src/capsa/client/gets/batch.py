@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import stat
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import Executor, ThreadPoolExecutor
 from itertools import chain
@@ -27,6 +28,7 @@ from capsa.client.gets.target_file import (
 from capsa.client.gets.target_tree import Existence, ExistingFile, Look, TargetTree, compare_existing
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.notes import read_attributes
 from capsa.core.files.chunks import open_packed_chunk, open_root
 from capsa.core.files.long_paths import is_deep
 from capsa.core.files.pages import Kind, PackedRoot, PieceRef, Root, Shape
@@ -132,7 +134,9 @@ class BatchWriter:
             with suppress_and_log(
                 CapsaError, reason="The error is reported for the folder's files, and when it is finished."
             ):
-                self.tree.begin_folder(self._order.place(folder), adopt=bool(self._order.name))
+                stored = read_attributes(folder)
+                is_private = stored is not None and not stored.mode & (stat.S_IRWXG | stat.S_IRWXO)
+                self.tree.begin_folder(self._order.place(folder), adopt=bool(self._order.name), private=is_private)
 
     def finish_folders(self, folders: Sequence[PendingFile], blocks: Mapping[BlockId, memoryview]) -> None:
         """Set the times and permissions of folders; `blocks` have the root pages of those without attributes."""

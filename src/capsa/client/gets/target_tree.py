@@ -45,6 +45,7 @@ from capsa.platform.folders import (
     rename,
     set_mode,
 )
+from capsa.platform.privacy import is_private, make_private
 from capsa.platform.status import HAS_PLACEHOLDERS, Status, is_placeholder, is_same_file, read_status, stub_of
 from capsa.suppression import suppress_and_log
 
@@ -268,12 +269,15 @@ class TargetTree:
         except OSError as error:
             raise from_os_error(error, f"{self.path_of(place)} cannot be deleted") from error
 
-    def begin_folder(self, place: RestorePath, *, adopt: bool = False) -> None:
+    def begin_folder(self, place: RestorePath, *, adopt: bool = False, private: bool = False) -> None:
         """Create a folder for a restore. It stays private to its owner until `finish_folder`, even after a crash.
 
         The folder is marked `UNFINISHED`, so that a later restore still sets its stored permissions. `adopt` says that
         the caller will set those of every folder, which makes the mark unnecessary. An existing folder is then treated
         as new if it is empty, and is made writable otherwise.
+
+        `private` says that the stored folder admitted no other user. Windows cannot restore modes, so such a folder is
+        made private for good there, and its files inherit that.
         """
         parent, mode = self.open(place.folders, make=True), stat.S_IRWXU if adopt else UNFINISHED
         self._check_stub(parent, place.folders, place.name)
@@ -292,7 +296,12 @@ class TargetTree:
         self._note(place.folders, parent)
         if HAS_MODES:
             set_mode(self.open((*place.folders, place.name)), mode)
-        elif not adopt:
+            return
+        if private:
+            with suppress_and_log(OSError, reason="The disk has no permissions, or does not let this user set them."):
+                if not is_private(path := self.path_of(place)):
+                    make_private(path)
+        if not adopt:
             # If the folder is not writable, the error is reported for its files.
             with contextlib.suppress(OSError):
                 folder = self.open((*place.folders, place.name))

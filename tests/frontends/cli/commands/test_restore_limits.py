@@ -10,6 +10,7 @@ import shutil
 import stat
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 from unittest import mock
 
@@ -73,6 +74,23 @@ def test_a_destination_that_is_more_open_than_the_backup_is_named(ann):
     said = ann.text("restore", "docs", "-o", "out")
     assert "admit more users" in said and "exists already" in said and modes("out/docs") == [0o755]
     assert not ann.restore("docs", "-o", "out", "--overwrite")["more_open"] and modes("out/docs") == [0o700]
+
+
+@pytest.mark.safety
+def test_a_private_folder_is_not_restored_into_an_existing_folder_that_every_user_can_read(ann):
+    ann.docs.chmod(0o700)
+    ann.backup()
+    # The folders of pytest let no other user in.
+    with tempfile.TemporaryDirectory(prefix="capsa-tests-") as public:
+        Path(public).chmod(0o755)
+
+        assert "admits users" in ann("restore", "docs", "--into", public, code=7).stderr
+        with capsa.Client(ann.home) as client, pytest.raises(RefusedError, match="admits users"):
+            client.restore_folder("docs", into=public)
+        assert read(public) == {}
+
+        ann.restore("docs", "--into", f"{public}/new")
+        assert (modes(f"{public}/new"), read(f"{public}/new")) == ([0o700], AS_IT_WAS)
 
 
 @pytest.mark.parametrize("pattern", ["site/uploads/", "link/uploads", "docs/uploads", "./site/uploads"])
