@@ -123,11 +123,13 @@ def _with_aliases(patterns: list[str], folder: str, aliases: Sequence[str]) -> l
 def _parse(text: str, path: str, warn: Callable[[str], None], *, for_node: bool) -> list[str]:
     def value_of(line: str, name: str) -> str:
         if name not in os.environ:
-            warn(f"{path}: in {line!r}, ${name} is not set and counts as empty. Write $$ for a dollar sign.")
-        elif for_node and name not in _ALWAYS_SET:
+            # An empty value would widen the pattern, so that `$BUILD*.pdf` excluded every PDF.
+            warn(f"{path}: in {line!r}, ${name} is not set and stays as it is written. Write $$ for a dollar sign.")
+            return f"${name}"
+        if for_node and name not in _ALWAYS_SET:
             hint = "Write its value into the file: a schedule does not have the variables of this shell."
             raise UsageError(f"{path}: {line!r} uses ${name}, which the node may not know.", hint)
-        return os.environ.get(name, "")
+        return os.environ[name]
 
     lines = [line for line in map(str.strip, text.split("\n" if "\n" in text else "\r")) if line and line[0] != "#"]
     for line in lines:

@@ -50,7 +50,7 @@ def test_restics_exclusions_hold_in_a_schedule_and_delete_spares_what_they_left_
         ("*.log  # logs", "comment", 0),
         ('"my file"', "quotation marks", 0),
         ("app\\build", "backslash", 0),
-        ("$*/", "excludes all", 2),
+        ("*/", "excludes all", 2),
         ("$PATH", "may not know", 2),
         ("ann", "excludes all", 2),
         ("a[", "not a valid pattern", 2),
@@ -60,6 +60,17 @@ def test_a_line_of_an_exclude_file_that_cannot_be_meant_is_named(ann, line, said
     Path("list").write_text(line)
     assert said in ann("backup", "docs", "--exclude-file", "list", "--daily", "03:00", "-q", code=code).stderr
     assert bool(ann("backup", "--list").documents) == (not code)
+
+
+@pytest.mark.safety
+def test_a_variable_that_is_not_set_does_not_widen_a_pattern_of_an_exclude_file(ann, monkeypatch):
+    monkeypatch.delenv("DRAFT", raising=False)
+    write(ann.docs, {"thesis.pdf": "", "$RECYCLE.BIN/old": ""})
+    Path("list").write_text("${DRAFT}*.pdf\n$RECYCLE.BIN\n")
+
+    ann.backup("--exclude-file", "list")
+
+    assert ann.keys() == {*ALL, "docs/thesis.pdf"}
 
 
 def test_ignore_lines_that_cannot_match_are_named(ann):
