@@ -90,7 +90,7 @@ EXAMPLES: Final = (
         "capsa put --as backups/shop.sql --stdin-from pg_dump shop",
         "store the output of a command, if it succeeds",
     ),
-    ("tar -c music | capsa put - --as music.tar", "store the data from stdin under this name"),
+    ("capsa put - --as notes.txt < draft.txt", "store the data from stdin under this name"),
     ("capsa put -r --exclude '*.tmp' --dry-run .", "show what would be stored from the current folder"),
     ("capsa put sea.jpg --new-version", "store a changed file, and keep the earlier version"),
     ("capsa put --watch photos", "store a folder, and keep storing its changes until you press Ctrl-C"),
