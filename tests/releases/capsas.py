@@ -63,7 +63,8 @@ class Capsa:
 
     def up(self, home: Path, *options: str, listen: str = "tcp://127.0.0.1:0") -> NodeProcess:
         """Start a node, and wait until it is ready."""
-        words = ("--listen", listen, "--capacity", "1GB", *options)
+        capacity = () if "--capacity" in options else ("--capacity", "1GB")
+        words = ("--listen", listen, *capacity, *options)
         return NodeProcess.started(home, *words, environment=self.environment)
 
 

@@ -52,7 +52,8 @@ def running_network(folder: Path, capacity: str = "1GB") -> Iterator[Network]:
 
 def start(home: Path, *options: str, capacity: str = "1GB", listen: str = "tcp://127.0.0.1:0") -> NodeProcess:
     """A node that is ready, and knows its own address: invites name it."""
-    node = NodeProcess.started(home, "--listen", listen, "--capacity", capacity, *options)
+    offer = () if "--capacity" in options else ("--capacity", capacity)
+    node = NodeProcess.started(home, "--listen", listen, *offer, *options)
     try:
         until_alive(home, 1)
     except BaseException:

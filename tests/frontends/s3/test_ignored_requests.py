@@ -123,3 +123,12 @@ def test_a_version_is_deleted_by_its_etag_only_once(bucket):
     for version in (stored["VersionId"], marker):
         with refused("NoSuchKey"):
             bucket.delete_object(Key="job", VersionId=version, IfMatch=stored["ETag"])
+
+
+def test_a_request_that_names_two_versions_is_refused(program, bucket):
+    bucket.put("k", b"1")
+    versions = "?versionId=other&versionId=null"
+    source = {"x-amz-copy-source": f"{bucket.name}/k?versionId=null&versionId=other"}
+    assert code_of(program.ask("PUT", f"/{bucket.name}/copy", b"", source)) == (400, "InvalidArgument")
+    assert code_of(program.ask("DELETE", f"/{bucket.name}/k{versions}")) == (400, "InvalidArgument")
+    assert bucket.names() == ["k"]
