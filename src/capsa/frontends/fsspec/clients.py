@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 from typing import Any, ClassVar
-from weakref import WeakValueDictionary
+from weakref import WeakSet, WeakValueDictionary
 
 from capsa.api import Client
 from capsa.api.home.folder import home_folder
@@ -16,12 +16,21 @@ class SharedClient:
     """A lazy handle to the `Client` that all file systems with the same data directory and passphrase share."""
 
     _open: ClassVar[WeakValueDictionary[tuple[Path, Any], Client]] = WeakValueDictionary()
+    _handles: ClassVar[WeakSet[SharedClient]] = WeakSet()
     _lock: ClassVar[ProcessLock] = ProcessLock()
 
     def __init__(self, home: str | os.PathLike[str] | None, passphrase: Any) -> None:
         self._home = home
         self._passphrase = passphrase
         self._held: tuple[Path, Client] | None = None
+        with self._lock:
+            self._handles.add(self)
+
+    @classmethod
+    def passphrases(cls) -> list[Any]:
+        """Return the passphrases of all file systems that exist in this process."""
+        with cls._lock:
+            return [handle._passphrase for handle in cls._handles if handle._passphrase is not None]
 
     def __call__(self) -> Client:
         """Return the shared client. It is created on first use, and again after any file system has closed it."""

@@ -33,8 +33,9 @@ from capsa.core.files.names import SEPARATOR, folders_of, last_part, spellings
 from capsa.core.files.restore_paths import RestorePath, check_link
 from capsa.errors import IncompleteError, NotFoundError, RefusedError, UsageError
 from capsa.frontends.fsspec import paths
+from capsa.frontends.fsspec.chains import PROTOCOL
 from capsa.frontends.fsspec.clients import SharedClient
-from capsa.frontends.fsspec.open_files import NewFile, NewTextFile, StoredFile
+from capsa.frontends.fsspec.open_files import NewFile, NewTextFile, StoredFile, WholeTransaction, read_slice
 from capsa.frontends.fsspec.paths import Pair
 from capsa.platform.folders import HAS_WINDOWS_NAMES, make_link, open_parent, read_link
 from capsa.platform.status import read_status
@@ -73,16 +74,15 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
     - Writing: A file is stored when it is closed. It is not stored if its `with` block raises an exception. Until it is
       closed, a file over 8 MB is buffered, unencrypted, in a temporary file. Writing to an existing file adds a
       version, except that mode `x` and `mode="create"` refuse.
-    - Unclosed files: A file that is dropped unclosed is not stored, and causes a `RuntimeWarning`. If a dropped wrapper
-      such as `io.TextIOWrapper` closes the file, or if its transaction ends while it is open, it is stored, with a
-      warning that it may be incomplete.
-    - Processes: File systems, and files that are open for reading, can be pickled and work after a fork. Their pickles
-      never contain the passphrase, but those of fsspec's caches contain all options that you give them. A file that is
-      open for writing works only in the process that has opened it.
+    - Unclosed files: A file that the program never closes is not stored, and causes a `RuntimeWarning`. That is also
+      true if a dropped wrapper such as `io.TextIOWrapper` closes it, and behind a cache such as `simplecache::`.
+    - Processes: File systems, and files that are open for reading, can be pickled and work after a fork. Pickles,
+      `to_json` and `to_dict` never contain the passphrase, nor do those of caches and other chained file systems. A
+      file that is open for writing works only in the process that has opened it.
     - Appending: Mode `a` reads the whole file, and adds a version with the same privacy and number of copies. If two
       programs append at the same time, one of them fails.
     - Reading: An open file keeps reading the same version, even after it has been pickled. `blockcache::` and fsspec's
-      other caches store the content unencrypted.
+      other caches store the content unencrypted. `start` and `end` of a range mean the same as in a slice.
     - Patterns: An existing name takes precedence over a pattern: `scan[1].csv` means that file, and `run[2]/*` means
       the contents of that folder. `rm` and `mv` also do not treat the name of a removed file as a pattern.
     - `copy`, `mv`: They work like `Client.copy` and `Client.move`, and upload no data. Moving a file onto itself does
@@ -90,14 +90,15 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
     - Folders and links: A folder exists for as long as it contains a file. `get` restores symbolic links, but skips,
       with a warning, those that may point outside the destination.
     - Transactions: Writes, `copy`, `mv` and `rm` are carried out in order at the end of the transaction. None is
-      carried out if the block raises an exception.
+      carried out if the block raises an exception, or if a file was not closed, which raises `UsageError`.
     - An unreadable catalog: While another computer's catalog cannot be read, storing works, and listings and patterns
       return the known files with an `IncompleteWarning`. `exists` and `open` raise an error for an unknown name.
     - Refusals: A call that changes something refuses unknown options. `rm` and `mv` refuse an empty path and the root
       folder; write `*` to mean all files.
     """
 
-    protocol = "capsa"
+    protocol = PROTOCOL
+    transaction_type = WholeTransaction
 
     def __init__(
         self, home: str | os.PathLike[str] | None = None, passphrase: Any = None, at: When | None = None, **options: Any
@@ -139,9 +140,11 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
 
     def to_dict(self, *, include_password: bool = True) -> dict[str, Any]:
         found: dict[str, Any] = super().to_dict(include_password=include_password)
-        if not include_password:
-            found.pop("passphrase", None)
-            found["args"] = found["args"][:1]
+        # The passphrase is the second argument. `chains` has removed it if it was given by name.
+        home, at = found["args"][:1], found["args"][2:]
+        found["args"] = home
+        if at:
+            found["at"] = at[0]
         return found
 
     @classmethod
@@ -274,8 +277,10 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
             raise ValueError("Write compressed files with fsspec.open(url, mode, compression=...).")
         text = {name: options.pop(name) for name in ("encoding", "errors", "newline") if name in options}
         file = super().open(path, mode.replace("t", "").replace("b", "") + "b", **options)
-        # A transaction commits a file even if it is still open, so no text may be held back.
-        return file if "b" in mode else NewTextFile(file, write_through=self._intrans, **text)
+        return file if "b" in mode else NewTextFile(file, **text)
+
+    def cat_file(self, path: str, start: int | None = None, end: int | None = None, **options: Any) -> bytes:
+        return read_slice(self, path, start, end, **options)
 
     def _open(
         self,

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import dis
 import io
 import os
 import sys
-import warnings
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -15,17 +13,25 @@ from types import TracebackType
 from typing import Any, BinaryIO, Final, cast
 
 from fsspec.spec import AbstractBufferedFile
+from fsspec.transaction import Transaction
 
 from capsa.api import Client
 from capsa.errors import CapsaError, UsageError
+from capsa.frontends.fsspec.closing import Closer, CloseWatcher, still_open, warn_unclosed
 from capsa.platform.forks import ProcessLock, stop_withholding, withhold_from_forks
 
 _BLOCK_SIZE: Final = 1024 * 1024
 """The default block size for fsspec's read caches, which is the size of one chunk."""
 _IN_MEMORY: Final = 8 * 1024 * 1024
 """The maximum size in bytes of a file that is buffered in memory for writing. Larger files use a temporary file."""
-_CALL_EXIT_WITH_ERROR: Final = dis.opmap.get("WITH_EXCEPT_START")
-"""The bytecode instruction by which a `with` statement passes an exception to `__exit__`."""
+
+
+def read_slice(fs: Any, path: str, start: int | None = None, end: int | None = None, **options: Any) -> bytes:
+    """Return what the slice `[start:end]` of a file's content has."""
+    with fs.open(path, "rb", **options) as file:
+        wanted = range(file.seek(0, io.SEEK_END))[start:end]
+        file.seek(wanted.start)
+        return bytes(file.read(len(wanted)))
 
 
 class StoredFile(AbstractBufferedFile):  # type: ignore[misc] # fsspec has no types
@@ -96,8 +102,8 @@ class StoredFile(AbstractBufferedFile):  # type: ignore[misc] # fsspec has no ty
 class NewFile(io.BufferedIOBase):
     """A file that is stored when it is closed, or at `commit` in a transaction of fsspec.
 
-    Nothing is stored if a `with` block ends with an exception, or if the file is dropped unclosed. If a dropped wrapper
-    closes it, or its transaction ends first, it is stored with a warning that it may be incomplete.
+    Nothing is stored if a `with` block ends with an exception, or if the program never closes the file. A wrapper that
+    closes it only because that wrapper was dropped does not count.
     """
 
     def __init__(self, path: str, store: Callable[[BinaryIO], object], *, autocommit: bool) -> None:
@@ -112,13 +118,16 @@ class NewFile(io.BufferedIOBase):
         # A forked child would write its copy of the buffer into the same temporary file when it exits.
         withhold_from_forks(self, partial(_descriptor_of, self._content))
         self._process = os.getpid()
-        self._is_dropped = False
-        """Whether a wrapper, such as `io.TextIOWrapper`, closes this file because the program has dropped it."""
-        self._known = sys.exception()
-        """The exception that was already being handled when the file was opened.
+        self._watcher = CloseWatcher()
+        self._is_abandoned = False
+        """Whether the file was discarded because the program had dropped it."""
+        self._is_whole_archive = False
+        """Whether the program has closed the ZIP archive that this file contains."""
 
-        It does not mean that writing failed.
-        """
+    @property
+    def is_unfinished(self) -> bool:
+        """Whether the program has neither closed nor discarded the file."""
+        return self._is_abandoned or not self.closed
 
     def writable(self) -> bool:
         return True
@@ -128,6 +137,7 @@ class NewFile(io.BufferedIOBase):
 
     def write(self, data: Any, /) -> int:
         self._check_process()
+        self._is_whole_archive = False
         try:
             return self._content.write(data)
         except OSError:
@@ -141,15 +151,25 @@ class NewFile(io.BufferedIOBase):
     def tell(self) -> int:
         return self._content.tell()
 
+    def flush(self) -> None:
+        super().flush()
+        # fsspec's `ZipFileSystem.close` ends the archive, which flushes, but leaves closing this file to its finalizer.
+        if (caller := sys._getframe().f_back) is not None and caller.f_globals.get("__name__") == "zipfile":
+            self._is_whole_archive = self._watcher.closer() is Closer.PROGRAM
+
     def close(self) -> None:
         if self.closed:
             return
-        if self._block_failed():
+        closer = self._watcher.closer()
+        if closer is Closer.FAILED_BLOCK:
             self.discard()
-        elif self._is_dropped:
-            self._close_dropped()
-        else:
+        elif closer is Closer.PROGRAM:
             self._close_and_store()
+        elif self._is_whole_archive and not sys.is_finalizing():
+            try:
+                self._close_and_store()
+            except (CapsaError, OSError) as error:  # The finalizer would hide it.
+                warn_unclosed(self.path, str(error))
 
     def _close_and_store(self) -> None:
         super().close()
@@ -158,23 +178,7 @@ class NewFile(io.BufferedIOBase):
 
     def _dealloc_warn(self, wrapper: object) -> None:
         """Note that the wrapper is dropped unclosed. Python's wrappers call this, and then `close`."""
-        self._is_dropped = True
-
-    def _close_dropped(self) -> None:
-        """Store what a dropped wrapper has written, unless the program is exiting or handles a new exception."""
-        if self._process != os.getpid() or sys.is_finalizing() or sys.exception() not in (None, self._known):
-            self._give_up()
-            return
-        try:
-            self._close_and_store()
-        except (CapsaError, OSError) as error:  # The wrapper's finalizer would hide it.
-            _warn(f"{self.path} was not closed, and is not stored: {error}")
-
-    def _give_up(self) -> None:
-        """Discard a file that the program has never closed, and say so."""
-        self.discard()
-        if self._process == os.getpid():
-            _warn(f"{self.path} was not closed, and is not stored. Write it in a 'with' statement.")
+        self._watcher.note_dropped_wrapper()
 
     def _check_process(self) -> None:
         if self._process != os.getpid():
@@ -184,18 +188,17 @@ class NewFile(io.BufferedIOBase):
             )
 
     def commit(self) -> None:
-        """Store the buffered content, unless it has been discarded. Errors from storing are raised."""
+        """Store the content, unless it has been discarded. Raises `UsageError` if the file was never closed."""
         self._check_process()
+        if self.is_unfinished:
+            self.discard()
+            raise still_open(self.path)
         # A closed buffer means that the content was discarded.
         if self._content.closed:
             return
-        was_open = not self.closed
-        super().close()
         with self._content:
             self._content.seek(0)
             self._store(cast(BinaryIO, self._content))
-        if was_open or self._is_dropped:
-            _warn(f"{self.path} was not closed. It is stored as far as it was written, and may be incomplete.")
 
     def discard(self) -> None:
         """Close the file and drop its content without storing it. Calling this again has no effect."""
@@ -205,26 +208,6 @@ class NewFile(io.BufferedIOBase):
         with suppress(OSError):
             self._content.close()
 
-    def _block_failed(self) -> bool:
-        """Whether the file is being closed because an enclosing `with` block has raised an exception.
-
-        `fsspec.open`, pandas and Python's wrappers simply call `close` in that case, so this method searches the stack
-        for an `__exit__` that received the exception. An `except` clause that closes the file does not count.
-        """
-        error = sys.exception()
-        if error is None or error is self._known:
-            return False
-        frame = sys._getframe()
-        while frame.f_code.co_name != "__exit__":
-            # An `__exit__` that is written in C, as that of `io.TextIOWrapper` is, has no frame of its own.
-            if frame.f_code.co_code[frame.f_lasti] == _CALL_EXIT_WITH_ERROR:
-                return True
-            if frame.f_back is None:
-                return False
-            frame = frame.f_back
-        handed = frame.f_locals.values()
-        return any(error is each for one in handed for each in (one if isinstance(one, tuple) else (one,)))
-
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
@@ -233,9 +216,12 @@ class NewFile(io.BufferedIOBase):
         self.close()
 
     def __del__(self) -> None:
-        # Storing here could deadlock: it waits for the client's thread, in which the garbage collector may be running.
-        if not self.closed:
-            self._give_up()
+        if self.closed:
+            return
+        self._is_abandoned = True
+        self.discard()
+        if self._process == os.getpid():
+            warn_unclosed(self.path)
 
 
 class NewTextFile(io.TextIOWrapper):
@@ -254,14 +240,16 @@ class NewTextFile(io.TextIOWrapper):
             cast(NewFile, self.buffer).__del__()
 
 
+class WholeTransaction(Transaction):  # type: ignore[misc] # fsspec has no types
+    """A transaction that changes nothing, and raises `UsageError`, if one of its files was never closed."""
+
+    def complete(self, commit: bool = True) -> None:
+        unclosed = [file.path for file in self.files if isinstance(file, NewFile) and file.is_unfinished]
+        super().complete(commit and not unclosed)
+        if commit and unclosed:
+            raise still_open(unclosed[0])
+
+
 def _descriptor_of(content: SpooledTemporaryFile[bytes]) -> int:
     """Return the descriptor of a temporary file; -1 if it is closed, or still in memory."""
     return -1 if content.closed or content.name is None else content.fileno()
-
-
-def _warn(message: str) -> None:
-    """Issue a warning that Python shows by default, unlike a `ResourceWarning`, at the program's current line."""
-    frame, level = sys._getframe(), 1
-    while frame.f_back is not None and frame.f_globals is globals():
-        frame, level = frame.f_back, level + 1
-    warnings.warn(message, RuntimeWarning, stacklevel=level)
