@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, suppress
 from types import TracebackType
@@ -36,7 +37,7 @@ from capsa.api.members.revoke import Revocation, RevokeArguments, revoke
 from capsa.api.members.roster import Member, ask_members
 from capsa.api.members.rotation import Rotation, rotate
 from capsa.api.publications.renewal import renewing
-from capsa.api.reminders import must_be_iterated
+from capsa.api.reminders import UnstartedCalls, must_be_iterated
 from capsa.api.results import (
     Balance,
     Event,
@@ -83,6 +84,7 @@ class OpenHome:
         self._process = os.getpid()
         """The process in which the client was last opened."""
         self.on_incomplete = on_incomplete
+        self._unstarted = UnstartedCalls("async for")
 
     def __reduce__(self) -> tuple[Any, ...]:
         # A pickle may be written to a disk or sent to another computer, so it never contains the passphrase.
@@ -106,6 +108,12 @@ class OpenHome:
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
+        await self._shut_down(kind, error, trace)
+        self._unstarted.check(error)
+
+    async def _shut_down(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
         # An inherited connection, and a node that runs with it, still belong to the parent process.
         if self._process != os.getpid():
             return
@@ -116,8 +124,13 @@ class OpenHome:
         await self._stack.pop_all().__aexit__(kind, error, trace)
 
     async def close(self) -> None:
-        """Shut the client down cleanly, and release the data directory. Further calls do nothing."""
-        await self.__aexit__(None, None, None)
+        """Shut the client down cleanly, and release the data directory. Further calls do nothing.
+
+        Afterwards it raises `UsageError` if the result of a method such as `put_folder` was never iterated, unless
+        another exception is under way.
+        """
+        await self._shut_down(None, None, None)
+        self._unstarted.check(sys.exception())
 
     @property
     def _open(self) -> CommandContext:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import re
+import stat
 import subprocess
 import sys
 from collections.abc import Sequence
@@ -37,11 +39,21 @@ class Stdin:
     """
 
     def __init__(self) -> None:
-        """Raise `UsageError` if the process has no stdin."""
+        """Raise `UsageError` if the process has no stdin, or if stdin is a file whose content was all read."""
         if sys.stdin is None:
             raise UsageError("Stdin is closed.", "Name a file, or use a pipe.")
+        if _is_at_end_of_file(sys.stdin.fileno()):
+            raise UsageError(
+                "Stdin is a file that stands at its end, so none of its content would be stored.",
+                "Name the file instead, or rewind it.",
+            )
         stdin = InterruptibleReader(sys.stdin.fileno())
         self.read, self.close = stdin.read, stdin.wake
+
+
+def _is_at_end_of_file(descriptor: int) -> bool:
+    status = os.fstat(descriptor)
+    return stat.S_ISREG(status.st_mode) and 0 < status.st_size <= os.lseek(descriptor, 0, os.SEEK_CUR)
 
 
 class CommandOutput:

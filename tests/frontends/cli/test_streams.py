@@ -80,6 +80,17 @@ def test_an_error_has_no_other_way_where_stderr_is_closed(home: Path) -> None:
     assert done.stdout.startswith(b'{"error"') and done.stdout.count(b"\n") == 1
 
 
+@pytest.mark.safety
+def test_a_stdin_that_stands_at_the_end_of_its_file_does_not_replace_the_stored_file(home: Path) -> None:
+    run_well(home, "put", "-", "--as", "redirected", stdin=b"earlier")
+    with (home.parent / "f.bin").open("rb") as file:
+        file.seek(0, os.SEEK_END)
+        words = command(home, "put", "-", "--as", "redirected", "--new-version")
+        done = subprocess.run(words, stdin=file, capture_output=True, timeout=100, check=False)
+    assert (done.returncode, b"stands at its end" in done.stdout + done.stderr) == (2, True), done.stderr
+    assert run_well(home, "info", "redirected").last["size"] == len(b"earlier")
+
+
 @pytest.mark.full
 @pytest.mark.parametrize("words", [("get", "-"), ("get", "--cap-file", "-"), ("put", "-", "--as", "k"), ("recover",)])
 def test_a_stdin_that_is_closed_is_told(home: Path, words: tuple[str, ...]) -> None:

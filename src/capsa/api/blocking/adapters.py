@@ -9,7 +9,7 @@ from typing import Any, Protocol, TypeVar
 
 from capsa.api.blocking.thread import CallingThread, ClientThread
 from capsa.api.files.content import Content, accept_content
-from capsa.api.reminders import IterationReminder
+from capsa.api.reminders import IterationReminder, UnstartedCalls
 from capsa.api.stored_paths import StoredPath
 from capsa.errors import CapsaError
 
@@ -19,6 +19,8 @@ T = TypeVar("T")
 
 class _Client(Protocol):
     """What the methods need of `Client`."""
+
+    _unstarted: UnstartedCalls
 
     def _opened(self) -> ClientThread: ...
 
@@ -65,7 +67,7 @@ def blocking_iterator(
     """Wrap an asynchronous generator method.
 
     `batch_size` is the number of items that are fetched from the background thread at a time. `must_be_iterated` is for
-    a method that changes something: a result that is never iterated causes a warning.
+    a method that changes something: a result that is never iterated is an error when the client closes.
     """
 
     def each(client: _Client, args: Any, options: Any, reminder: IterationReminder | None) -> Iterator[T]:
@@ -86,7 +88,7 @@ def blocking_iterator(
 
     @_named_like(method)
     def call(self: _Client, /, *args: Any, **options: Any) -> Iterator[T]:
-        return each(self, args, options, IterationReminder(method.__name__, "for") if must_be_iterated else None)
+        return each(self, args, options, self._unstarted.add(method.__name__) if must_be_iterated else None)
 
     signature = inspect.signature(method)
     returned = str(signature.return_annotation).removeprefix("Async")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import os
+import sys
 import weakref
 from types import TracebackType
 from typing import Any, Final, Self
@@ -15,6 +16,7 @@ from capsa.api.blocking.thread import ClientThread
 from capsa.api.catalog.gaps import OnIncomplete
 from capsa.api.home.folder import home_folder
 from capsa.api.keystore.unlock import Passphrase
+from capsa.api.reminders import UnstartedCalls
 from capsa.api.snapshots.point_in_time import When
 from capsa.api.stored_paths import StoredPath, path_text
 from capsa.errors import UsageError
@@ -51,6 +53,7 @@ class Client(BlockingMethods):
         self._lock = ProcessLock()
         self._thread: ClientThread | None = None
         self._closed = False
+        self._unstarted = UnstartedCalls("for")
 
     def __reduce__(self) -> tuple[Any, ...]:
         # A pickle may be written to a disk or sent to another computer, so it never contains the passphrase.
@@ -70,14 +73,22 @@ class Client(BlockingMethods):
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        self.close()
+        self._close(error)
 
     def close(self) -> None:
-        """Shut the client down cleanly, and release the data directory. Further calls do nothing."""
+        """Shut the client down cleanly, and release the data directory. Further calls do nothing.
+
+        Afterwards it raises `UsageError` if the result of a method such as `put_folder` was never iterated, unless
+        another exception is under way.
+        """
+        self._close(sys.exception())
+
+    def _close(self, under_way: BaseException | None) -> None:
         with self._lock:
             thread, self._thread, self._closed = self._thread, None, True
         if thread is not None:
             thread.close()
+        self._unstarted.check(under_way)
 
     @property
     def unanswered(self) -> tuple[str, ...]:

@@ -8,13 +8,14 @@ import os
 import sys
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
 from collections.abc import Set as AbstractSet
+from contextlib import suppress
 from contextvars import copy_context
 from tempfile import SpooledTemporaryFile
 from typing import Any, Final, Protocol, TypeAlias
 
 from capsa.api.runtime import ThreadWorkers
 from capsa.client.scan.sources import Readable, StreamSource, view_of_bytes
-from capsa.errors import ChangedError, WrongTypeError
+from capsa.errors import ChangedError, UsageError, WrongTypeError
 from capsa.runtime import Lane
 
 _PIECE_SIZE: Final = 256 * 1024
@@ -67,6 +68,7 @@ def accept_content(
     """Return content as bytes, a seekable blocking file or an asynchronous stream. No file or stream is read yet.
 
     Raises `WrongTypeError` for anything that is not `Content`. Passing the result again returns an equivalent result.
+    The stream of a file that is not empty, but stands at its end, raises `UsageError`.
     """
     given: Any = data
     if isinstance(given, bytes):
@@ -81,7 +83,9 @@ def accept_content(
         return given
     if isinstance(given, io.IOBase) or (callable(read) and _takes_size(read)):
         file: Readable = given
-        return file if _is_seekable(file) else BlockingPieces(_pieces_of_file(file), run_blocking)
+        # Only reading tells cheaply whether anything follows the position, since seeking may decompress the whole file.
+        is_at_start = _is_seekable(file) and not _position_of(file)
+        return file if is_at_start else BlockingPieces(_pieces_of_file(file), run_blocking)
     if _has_buffer(given):
         return view_of_bytes(given).tobytes()
     if isinstance(given, Iterable) and not isinstance(given, str | Mapping | AbstractSet):
@@ -112,6 +116,13 @@ def _is_seekable(file: Any) -> bool:
         return False
 
 
+def _position_of(file: Any) -> Any:
+    """Return the result of a file's `tell`, which may be awaitable; 0 if the file has no position, like a pipe."""
+    with suppress(AttributeError, OSError, NotImplementedError):
+        return file.tell()
+    return 0
+
+
 def _has_buffer(given: Any) -> bool:
     try:
         memoryview(given).release()
@@ -121,16 +132,44 @@ def _has_buffer(given: Any) -> bool:
 
 
 async def _pieces_of_async_file(file: AsyncReadable) -> AsyncIterator[memoryview]:
+    is_empty = True
     while (piece := view_of_bytes(await file.read(_PIECE_SIZE))).nbytes:
+        is_empty = False
         yield piece
+    if is_empty and await _position_of_async_file(file):
+        raise _at_its_end()
+
+
+async def _position_of_async_file(file: Any) -> int:
+    # FastAPI's `UploadFile` has no `tell`, but the blocking file inside it has.
+    position = _position_of(file if hasattr(file, "tell") else getattr(file, "file", None))
+    with suppress(OSError, NotImplementedError):
+        return int(await position if inspect.isawaitable(position) else position)
+    return 0
 
 
 def _pieces_of_file(file: Readable) -> Iterator[memoryview]:
     source, buffer = StreamSource(file), memoryview(bytearray(_PIECE_SIZE))
-    while (size := source.read_into(buffer)) == len(buffer):
+    size = source.read_into(buffer)
+    if not size and _position_of(file) and not _is_emptied(file):
+        raise _at_its_end()
+    while size == len(buffer):
         yield buffer
+        size = source.read_into(buffer)
     _check_response_is_whole(getattr(file, "raw", file))
     yield buffer[:size]
+
+
+def _is_emptied(file: Any) -> bool:
+    """Whether a file has no content although its position is not 0, as after `truncate(0)`."""
+    return _is_seekable(file) and file.seek(0, io.SEEK_END) == 0
+
+
+def _at_its_end() -> UsageError:
+    return UsageError(
+        "The file object stands at its end, so none of its content would be stored.",
+        "Rewind it with seek(0). To store an empty file, pass b''.",
+    )
 
 
 def _check_response_is_whole(file: object) -> None:
