@@ -104,16 +104,19 @@ def test_several_files_are_removed_at_once(site: Site, open_page: OpenPage) -> N
 
 @pytest.mark.parametrize("name", ["evil.html", "evil.svg", "evil.xml"])
 def test_a_stored_program_does_not_run(site: Site, open_page: OpenPage, name: str) -> None:
-    script = "document.title = 'owned'; fetch('/api/v1/files/owned', {method: 'PUT', body: 'x'})"
+    page = open_page()
+    files = page.evaluate("import('/api.js').then((api) => api.fileUrl(''))")
+    script = f"document.title = 'owned'; fetch('{files}owned', {{method: 'PUT', body: 'x'}})"
     evil = f'<svg xmlns="http://www.w3.org/2000/svg" onload="{script}"><script>{script}</script></svg>'
     assert site.file("PUT", name, evil.encode()).status == 201
-    page = open_page(f"#/files/{name}")
+    page.goto(f"{site.url}/#/files/{name}")
+    page.reload()
     expect(page.get_by_role("dialog", name=name)).to_be_visible()
     expect(page.locator(".stage > :is(img, pre)")).to_be_visible()
     # Opened by its own address, the browser saves it; framed, it has no origin.
     with page.expect_download():
-        page.evaluate("name => { location.href = `/api/v1/files/${name}` }", name)
-    page.evaluate("name => { document.body.append(Object.assign(new Image(), {src: `/api/v1/files/${name}`})) }", name)
+        page.evaluate("url => { location.href = url }", files + name)
+    page.evaluate("src => { document.body.append(Object.assign(new Image(), {src})) }", files + name)
     assert page.title() == "Files · capsa"
     assert site.file("GET", "owned").status == 404
 

@@ -66,7 +66,7 @@ def test_who_joins_in_the_browser_sees_green_after_lowering_the_copies_and_seein
         field.fill("wrong")
     with page.expect_response("**/kit/try"):
         page.keyboard.press("Enter")
-    assert page.evaluate("fetch('/api/v1/health').then((answer) => answer.json())")["safety"] == "working"
+    assert page.evaluate("import('/api.js').then((api) => api.call('GET', '/health'))")["safety"] == "working"
     page.keyboard.press("Escape")
     press(page, "Show and print")
     page.frame_locator("iframe").locator(".words").wait_for()

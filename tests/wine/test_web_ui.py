@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import socket
 
@@ -16,17 +17,18 @@ pytestmark = pytest.mark.big
 
 
 def open_start_menu_entry(windows, work) -> str:
-    """Return the link that the program gives to the browser. The browser on Windows is a script that passes it on."""
+    """Return the link in the file that the program opens. The browser on Windows is a script that passes it on."""
     with socket.create_server(("127.0.0.1", 0)) as server:
         server.settimeout(PATIENCE_S)
         script = work / "browser.py"
         script.write_text(
-            f"import socket, sys; socket.create_connection({server.getsockname()}).send(sys.argv[1].encode())"
+            "import socket, sys, urllib.request; page = urllib.request.urlopen(sys.argv[1]).read(); "
+            f"socket.create_connection({server.getsockname()}).send(page)"
         )
         command = f"'{windows.path(TESTER / 'python.exe')}' '{windows.path(script)}' %s"
         windows.run("start", windows.shortcut, variables={"BROWSER": command})
         with server.accept()[0] as connection:
-            return connection.recv(1000).decode()
+            return re.search(r'href="(.*?)"', connection.recv(10_000).decode())[1]
 
 
 def test_a_new_user_backs_up_documents_to_a_drive_in_the_browser(windows, work, drive_e, browser):  # noqa: F811

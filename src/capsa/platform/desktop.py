@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 import sys
+import tempfile
 from contextlib import closing, suppress
 from enum import StrEnum
 from importlib import import_module
@@ -67,6 +68,21 @@ def show_error(text: str) -> None:
         from capsa.platform.windows import desktop as windows
 
         windows.show_error(text)
+
+
+def folders_for_browser() -> list[Path]:
+    """Return the folders in which the user's browser may be able to open a file, the likeliest first.
+
+    A browser from a Snap package has a `/tmp` of its own, and cannot read hidden folders, so on Linux the home folder
+    itself comes first. Flatpak passes the file to its browser wherever it is.
+    """
+    folders = []
+    if sys.platform == "linux":
+        with suppress(RuntimeError):
+            folders.append(Path.home().absolute())
+    with suppress(FileNotFoundError):
+        folders.append(Path(tempfile.gettempdir()))
+    return folders
 
 
 def first_name() -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Mapping
 from http.client import HTTPConnection, HTTPMessage
+from http.cookies import SimpleCookie
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote, urlsplit
@@ -58,17 +59,33 @@ class Site:
         """Return the path of a link as `capsa web` gets it."""
         return self.call("POST", "/logins", capsa_local=read_local_secret(self.home)).json["path"]
 
-    def cookie(self, link: str) -> str:
-        """Return what a browser shows after it has followed a link."""
-        return self.ask("GET", link).headers["set-cookie"].partition(";")[0]
+    def sign_in(self, link: str) -> SignedIn:
+        """Return a browser that has followed a link."""
+        [cookie] = SimpleCookie(self.ask("GET", link).headers["set-cookie"]).values()
+        return SignedIn(self, cookie["path"].rstrip("/"), f"{cookie.key}={cookie.value}")
 
     def local(self, method: str, path: str, body: object = None, **headers: str) -> Answer:
         """Ask as a browser that `capsa web` logged in."""
-        return self.call(method, path, body, Authorization="", Cookie=self.cookie(self.local_link()), **headers)
+        return self.sign_in(self.local_link()).call(method, path, body, **headers)
 
     def file(self, method: str, path: str, body: bytes | None = None, query: str = "", **headers: str) -> Answer:
         """Ask for a file by its key."""
         return self.call(method, f"/files/{quote(path)}{query}", body, **headers)
+
+
+class SignedIn(Site):
+    """What the node answers to a browser, which sends its `cookie` below the path `prefix`, and has no token."""
+
+    def __init__(self, site: Site, prefix: str, cookie: str) -> None:
+        super().__init__(site.home, site.url)
+        self.prefix = prefix
+        self.cookie = cookie
+
+    def ask(
+        self, method: str, path: str, body: bytes | None = None, headers: Mapping[str, str] | None = None
+    ) -> Answer:
+        sent = {name: value for name, value in (headers or {}).items() if name != "Authorization"}
+        return super().ask(method, self.prefix + path, body, {"Cookie": self.cookie, **sent})
 
 
 @pytest.fixture(scope="module")

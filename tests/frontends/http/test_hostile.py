@@ -66,7 +66,7 @@ def test_a_json_body_without_end_is_refused(site: Site) -> None:
     ids=str,
 )
 def test_another_site_can_change_nothing(site: Site, headers: dict[str, str], status: int) -> None:
-    cookie = site.ask("GET", site.call("POST", "/logins").json["path"]).headers["set-cookie"].partition(";")[0]
-    answer = site.ask("PUT", "/api/v1/files/theirs", b"x", {"Cookie": cookie, **headers})
+    browser = site.sign_in(site.call("POST", "/logins").json["path"])
+    answer = browser.ask("PUT", "/api/v1/files/theirs", b"x", headers)
     assert (answer.status, answer.json["status"]) == (status, status)
     assert site.file("HEAD", "theirs").status == 404

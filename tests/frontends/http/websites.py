@@ -8,6 +8,7 @@ import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from http.client import HTTPConnection
+from http.cookies import SimpleCookie
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -23,6 +24,7 @@ class Website:
         self.link = link
         self.place = urlsplit(link).netloc
         self.cookies: dict[str, str] = {}
+        self.prefix = ""
 
     def log_in(self) -> int:
         """Follow the link; return the status."""
@@ -33,11 +35,19 @@ class Website:
         connection = HTTPConnection(self.place, timeout=60)
         cookies = "; ".join(f"{name}={value}" for name, value in self.cookies.items())
         try:
-            connection.request(method, path, None if body is None else json.dumps(body), {"Cookie": cookies})
+            connection.request(
+                method,
+                self.prefix * path.startswith("/api/") + path,
+                None if body is None else json.dumps(body),
+                {"Cookie": cookies},
+            )
             response = connection.getresponse()
             for one in response.headers.get_all("set-cookie", ()):
-                name, _, value = one.partition(";")[0].partition("=")
-                self.cookies[name] = value
+                [cookie] = SimpleCookie(one).values()
+                self.cookies[cookie.key] = cookie.value
+                # The web UI learns the session's key only from the sign-in link.
+                self.prefix = self.prefix or cookie["path"].rstrip("/")
+                assert cookie["path"] == f"{self.prefix}/"
             text = response.read()
             return response.status, json.loads(text) if "json" in response.headers.get_content_type() else text
         finally:

@@ -163,3 +163,20 @@ def ask_login(url: str, token: str, tls: ssl.SSLContext | None, local_secret: st
             return url + str(json.loads(answer.read())["path"])
     except (OSError, HTTPException, ValueError, KeyError) as error:
         raise UnreachableError(f"The node does not answer at {url}: {error}.", "Restart it, then try again.") from None
+
+
+def is_link_used(link: str, tls: ssl.SSLContext | None) -> bool:
+    """Ask the node whether a login link no longer works, without using it up; false if it does not answer."""
+    from http.client import HTTPException
+    from urllib.error import HTTPError
+    from urllib.request import HTTPSHandler, ProxyHandler, Request, build_opener
+
+    opener = build_opener(ProxyHandler({}), HTTPSHandler(context=tls))
+    try:
+        opener.open(Request(link, method="HEAD"), timeout=START_SECONDS).close()
+    except HTTPError as refusal:
+        refusal.close()
+        return True
+    except (OSError, HTTPException):
+        return False
+    return False

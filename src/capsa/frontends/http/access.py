@@ -1,4 +1,4 @@
-"""Access control for HTTP: a request needs the API token, an access key, or the web UI's session cookie."""
+"""Access control for HTTP: a request needs the API token, an access key, or the web UI's session."""
 
 from __future__ import annotations
 
@@ -13,15 +13,14 @@ from urllib.parse import urlsplit
 
 from starlette.applications import Starlette
 from starlette.datastructures import Headers
-from starlette.requests import HTTPConnection
 from starlette.responses import Response
 from starlette.types import Message, Receive, Scope, Send
 
 from capsa.api.view.gateway_client import GatewayClient
 from capsa.core.access import AccessKey
 from capsa.errors import CapsaError
-from capsa.frontends.http.logins import Logins
-from capsa.frontends.http.operations import CHECK_HOST, LOCAL, PROGRAM
+from capsa.frontends.http.logins import SESSION_PATH, Logins, Session
+from capsa.frontends.http.operations import CHECK_HOST, LOCAL, PROGRAM, SESSION_KEY
 from capsa.frontends.http.problems import problem, refuse
 from capsa.frontends.http.strictness import SAFE_METHODS
 from capsa.frontends.request_metrics import OPERATION, OTHER
@@ -57,6 +56,9 @@ class Access:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
             return
+        if in_session := SESSION_PATH.fullmatch(scope["path"]):
+            scope[SESSION_KEY] = in_session["key"]
+            scope["path"] = in_session["path"]
         if scope["path"].startswith("/api/"):
             scope[OPERATION] = OTHER
         try:
@@ -104,9 +106,21 @@ class Access:
                 return True
             if scheme.lower() == "bearer":
                 return False
-        cookie = HTTPConnection(scope).cookies.get(self._cookie, "")
-        scope[LOCAL] = lambda: _is_direct(scope, headers, self._hosts) and self._logins.is_local(cookie)
-        return self._logins.is_cookie(cookie)
+        if SESSION_KEY not in scope:
+            return False
+        session = Session(scope[SESSION_KEY], _first_cookie(headers, self._cookie))
+        scope[LOCAL] = lambda: _is_direct(scope, headers, self._hosts) and self._logins.is_local(session)
+        return self._logins.is_session(session)
+
+
+def _first_cookie(headers: Headers, name: str) -> str:
+    """Return the value of a cookie, or an empty string.
+
+    Browsers send the cookie with the longest path first. A server on another port can set one with the same name, but
+    only for a shorter path.
+    """
+    pairs = (pair.strip().partition("=") for header in headers.getlist("cookie") for pair in header.split(";"))
+    return next((value for found, _, value in pairs if found == name), "")
 
 
 async def find_key(gateway: GatewayClient, scheme: str, token: str) -> AccessKey | None:

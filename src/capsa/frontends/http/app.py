@@ -15,12 +15,10 @@ from starlette.routing import Route
 
 from capsa.api import AsyncClient
 from capsa.api.desktop.disks import DiskMeter
-from capsa.api.home.folder import DataDirectory
 from capsa.api.home.settings import read_settings
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.view.guard import BackedUpFolders
 from capsa.api.web.endpoint import read_local_secret, read_token
-from capsa.core.ids import format_id
 from capsa.errors import CapsaError
 from capsa.frontends.http.access import Access
 from capsa.frontends.http.assets import send_asset, send_file
@@ -56,6 +54,9 @@ from capsa.frontends.http.routes.shared import SharedFiles
 from capsa.frontends.http.upload_sessions import Uploads
 from capsa.frontends.request_metrics import requests_of_node
 from capsa.suppression import suppress_and_log
+
+SESSION_COOKIE: Final = "capsa-session"
+"""The name of a node's session cookie. Those of several nodes do not collide, as each session has its own path."""
 
 
 async def get_description(call: Call) -> Response:
@@ -102,7 +103,7 @@ def make_app(root: Path, client: AsyncClient, running: Uploads, codes: Sequence[
     logins = logins_of(root)
     for code in codes:
         logins.admit(code)
-    access = make_site(OPERATIONS, client, logins, cookie_of(root), "index.html", _hosts_of(root))
+    access = make_site(OPERATIONS, client, logins, SESSION_COOKIE, "index.html", _hosts_of(root))
     access.app.state.uploads, access.app.state.root = running, root
     access.app.state.requests = requests_of_node()
     access.app.state.shared = SharedFiles(SystemEntropy())
@@ -155,11 +156,3 @@ def _hosts_of(root: Path) -> Collection[str]:
 def logins_of(root: Path) -> Logins:
     """Return the authenticator for a data directory's API token, sign-in codes and session cookies."""
     return Logins(partial(read_token, root), SystemClock(), SystemEntropy(), partial(read_local_secret, root))
-
-
-def cookie_of(root: Path) -> str:
-    """Return the name of a node's session cookie.
-
-    It contains the node id, since browsers share cookies between ports.
-    """
-    return f"capsa-{format_id(DataDirectory.open(root).node)[:12]}"

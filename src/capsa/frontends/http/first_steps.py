@@ -28,9 +28,9 @@ from capsa.core.access import DeniedError
 from capsa.core.members.statements import check_name
 from capsa.errors import CapsaError, NotFoundError, UsageError
 from capsa.frontends.http.access import Access
-from capsa.frontends.http.app import cookie_of, logins_of, make_site
+from capsa.frontends.http.app import SESSION_COOKIE, logins_of, make_site
 from capsa.frontends.http.logins import Logins
-from capsa.frontends.http.operations import Call, Confidential, Routes, as_json
+from capsa.frontends.http.operations import SESSION_KEY, Call, Confidential, Routes, as_json
 from capsa.frontends.http.restorations import web_notes
 from capsa.frontends.http.routes.backups import get_local_folder
 from capsa.frontends.http.routes.login_links import routes as login_routes
@@ -241,7 +241,9 @@ class FirstSteps:
 
     def _logged_in(self, call: Call, response: Response) -> Response:
         """Add the new node's session cookie to a response, since that node serves the browser's next request."""
-        set_session_cookie(call, response, cookie_of(self._root), logins_of(self._root).make_cookie(local=True))
+        # The key stays the same, because all tabs of the browser already have it.
+        session = logins_of(self._root).make_session(local=True, key=call.request.scope[SESSION_KEY])
+        set_session_cookie(call, response, SESSION_COOKIE, session)
         return response
 
 

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import hmac
+import re
 from collections.abc import Callable
+from dataclasses import dataclass, field
 from typing import Final
 
 from capsa.api.web.endpoint import LOCAL_MARK, new_code
@@ -15,12 +17,35 @@ _CODES_MAX: Final = 100
 _LOCAL_PART: Final = "~"
 
 
-class Logins:
-    """Issues and verifies one-time sign-in codes and session cookies, and verifies the API token.
+@dataclass(frozen=True, slots=True)
+class Session:
+    """The login of one browser. Neither half is of any use without the other.
 
-    A cookie consists of its expiry time, signed with the API token. So it survives restarts of the node, and becomes
-    invalid when the token changes. A local cookie, which allows access to this computer's folders, is also signed with
-    the local secret, so that a program with only the token cannot forge it.
+    A cookie alone cannot be the login, because browsers send it to the servers on all ports of a host.
+    """
+
+    key: str = field(repr=False)
+    """A random string that the web UI keeps in the browser's storage, which belongs to one port."""
+    cookie: str = field(repr=False)
+    """The value of the cookie. It does not reveal the key."""
+
+    @property
+    def path(self) -> str:
+        """Return the URL path below which the browser uses the API. It sends the cookie nowhere else."""
+        return f"/session/{self.key}/"
+
+
+SESSION_PATH: Final = re.compile(r"/session/(?P<key>[0-9a-f]+)(?P<path>/api/.*)", re.DOTALL)
+"""The URL path of a request that a browser makes in a session."""
+
+
+class Logins:
+    """Issues and verifies one-time sign-in codes and sessions, and verifies the API token.
+
+    A session's cookie consists of its expiry time, and a signature of that time and the session's key with the API
+    token. So it survives restarts of the node, and becomes invalid when the token changes. A local cookie, which allows
+    access to this computer's folders, is also signed with the local secret, so that a program with only the token
+    cannot forge it.
     """
 
     def __init__(
@@ -62,37 +87,38 @@ class Logins:
         now = self._clock.now()
         return now < self._codes.get(code, 0.0) <= now + CODE_SECONDS
 
-    def use_code(self, code: str) -> str | None:
-        """Exchange a sign-in code for a session cookie; return None if the code is unknown, used or expired."""
-        cookie = self.make_cookie(local=code.startswith(LOCAL_MARK)) if self.is_code(code) else None
+    def use_code(self, code: str) -> Session | None:
+        """Exchange a sign-in code for a session; return None if the code is unknown, used or expired."""
+        session = self.make_session(local=code.startswith(LOCAL_MARK)) if self.is_code(code) else None
         self._codes.pop(code, None)
-        return cookie
+        return session
 
-    def make_cookie(self, *, local: bool = False) -> str:
-        """Return a session cookie that is valid for `SESSION_SECONDS`.
+    def make_session(self, *, local: bool = False, key: str = "") -> Session:
+        """Return a session that is valid for `SESSION_SECONDS`.
 
-        `local` adds access to this computer's folders.
+        `local` adds access to this computer's folders. `key` is for a browser that already has a session's key.
         """
+        key = key or new_code(self._entropy)
         ends = str(int(self._clock.now()) + SESSION_SECONDS)
-        cookie = f"{ends}.{_sign(self._read_token(), ends)}"
-        return f"{cookie}{_LOCAL_PART}{_sign(self._read_local(), cookie)}" if local else cookie
+        cookie = f"{ends}.{_sign(self._read_token(), key, ends)}"
+        return Session(key, f"{cookie}{_LOCAL_PART}{_sign(self._read_local(), key, cookie)}" if local else cookie)
 
-    def is_local(self, shown: str) -> bool:
-        """Whether a session cookie is valid and has the local privileges that only `capsa web` grants."""
-        cookie, _, signature = shown.partition(_LOCAL_PART)
-        if not (signature and self.is_cookie(cookie) and (secret := self._read_local())):
+    def is_local(self, shown: Session) -> bool:
+        """Whether a session is valid and has the local privileges that only `capsa web` grants."""
+        cookie, _, signature = shown.cookie.partition(_LOCAL_PART)
+        if not (signature and self.is_session(shown) and (secret := self._read_local())):
             return False
-        return hmac.compare_digest(signature.encode(), _sign(secret, cookie).encode())
+        return hmac.compare_digest(signature.encode(), _sign(secret, shown.key, cookie).encode())
 
-    def is_cookie(self, shown: str) -> bool:
-        """Whether a session cookie has a valid signature and has not expired."""
-        ends, _, signature = shown.partition(_LOCAL_PART)[0].partition(".")
+    def is_session(self, shown: Session) -> bool:
+        """Whether a session's cookie has a valid signature for its key, and has not expired."""
+        ends, _, signature = shown.cookie.partition(_LOCAL_PART)[0].partition(".")
         if not (ends.isascii() and ends.isdecimal() and len(ends) < 20):
             return False
-        is_ours = hmac.compare_digest(signature.encode(), _sign(self._read_token(), ends).encode())
+        is_ours = hmac.compare_digest(signature.encode(), _sign(self._read_token(), shown.key, ends).encode())
         # An expiry time that is too far ahead means that the clock was wrong, and is rejected too.
         return is_ours and 0 < int(ends) - self._clock.now() <= SESSION_SECONDS
 
 
-def _sign(secret: str, ends: str) -> str:
-    return hmac.digest(secret.encode(), f"capsa session until {ends}".encode(), "sha256").hex()
+def _sign(secret: str, key: str, ends: str) -> str:
+    return hmac.digest(secret.encode(), f"capsa session {key} until {ends}".encode(), "sha256").hex()

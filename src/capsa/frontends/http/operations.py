@@ -34,6 +34,8 @@ CHECK_HOST: Final = "capsa.check_host"
 """The ASGI scope entry of a request with the token: a coroutine function that raises if this host was revoked."""
 LOCAL: Final = "capsa.local"
 """The ASGI scope entry of a browser's request, with a function that returns whether its session is local."""
+SESSION_KEY: Final = "capsa.session_key"
+"""The ASGI scope entry with the session key that a browser's request had in its path."""
 BODY_MAX: Final = 1024 * 1024
 """The maximum size of a JSON request body, in bytes."""
 _BODY_SECONDS: Final = 30

@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 from concurrent.futures import ThreadPoolExecutor
+from http.cookies import SimpleCookie
 from urllib.parse import quote
 
 import pytest
@@ -59,7 +60,8 @@ def test_a_link_lets_a_browser_in_once(site: Site) -> None:
     cookie = site.ask("GET", path).headers["set-cookie"]
     assert "HttpOnly" in cookie
     assert "samesite=strict" in cookie.lower()
-    assert site.ask("GET", "/api/v1/status", headers={"Cookie": cookie.partition(";")[0]}).status == 200
+    [parsed] = SimpleCookie(cookie).values()
+    assert site.ask("GET", f"{parsed['path']}api/v1/status", headers={"Cookie": cookie.partition(";")[0]}).status == 200
     assert site.ask("GET", path).status == 403
 
 

@@ -31,10 +31,10 @@ class Browser:
 
     def __init__(self, home, url):
         self.site = Site(home, url)
-        self.cookie = self.site.cookie(self.site.local_link())
+        self.session = self.site.sign_in(self.site.local_link())
 
     def __call__(self, method, path, body=None):
-        return self.site.call(method, path, body, Authorization="", Cookie=self.cookie)
+        return self.session.call(method, path, body)
 
     def join(self, invite):
         started = self("POST", JOIN, {"invite": invite})
@@ -152,10 +152,11 @@ def test_only_the_browser_of_capsa_web_may_join(ann, ben):
     others = {
         "the token": {},
         "an access key": {"Authorization": f"Bearer {key['secret']}"},
-        "a phone": {"Authorization": "", "Cookie": site.cookie(site.call("POST", "/logins").json["path"])},
     }
 
     assert {site.call("POST", JOIN, body, **headers).status for headers in others.values()} == {403}
+    phone = site.sign_in(site.call("POST", "/logins").json["path"])
+    assert phone.call("POST", JOIN, body).status == 403
     assert browser("GET", JOIN).json["state"] == "none"
 
 

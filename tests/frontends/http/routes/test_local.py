@@ -15,7 +15,7 @@ from capsa.frontends.http.app import OPERATIONS
 from capsa.frontends.http.logins import Logins
 from tests.api.household import fill
 from tests.frontends.cli.inprocess import run_well
-from tests.frontends.http.conftest import Site
+from tests.frontends.http.conftest import SignedIn, Site
 
 pytestmark = pytest.mark.steady
 
@@ -31,23 +31,25 @@ def site(tmp_path_factory):
 
 
 def test_only_the_browser_of_capsa_web_reaches_this_computer(site):
-    own = site.cookie(site.local_link())
+    own = site.sign_in(site.local_link())
     key = site.local("POST", "/settings/keys", {"name": "all", "folder": None, "can": ["read"]}).json
     signed_by_token = Logins(lambda: site.token, SystemClock(), SystemEntropy(), lambda: site.token)
+    forged = signed_by_token.make_session(local=True)
+    forger = SignedIn(site, forged.path.rstrip("/"), f"{own.cookie.partition('=')[0]}={forged.cookie}")
     others = {
-        "the token": {"Authorization": f"Bearer {site.token}"},
-        "a key": {"Authorization": f"Bearer {key['secret']}"},
-        "a link for the token": {"Cookie": site.cookie(site.call("POST", "/logins", capsa_local="x").json["path"])},
-        "a link of the page": {"Cookie": site.cookie(site.local("POST", "/logins").json["path"])},
-        "the token's signature": {"Cookie": f"{own.partition('=')[0]}={signed_by_token.make_cookie(local=True)}"},
-        "a web server": {"Cookie": own, "Host": "files.example.net"},
-        "one that hides its name": {"Cookie": own, "X-Forwarded-For": "192.0.2.1"},
+        "the token": (site, {"Authorization": f"Bearer {site.token}"}),
+        "a key": (site, {"Authorization": f"Bearer {key['secret']}"}),
+        "a link for the token": (site.sign_in(site.call("POST", "/logins", capsa_local="x").json["path"]), {}),
+        "a link of the page": (site.sign_in(site.local("POST", "/logins").json["path"]), {}),
+        "the token's signature": (forger, {}),
+        "a web server": (own, {"Host": "files.example.net"}),
+        "one that hides its name": (own, {"X-Forwarded-For": "192.0.2.1"}),
     }
     guarded = [one for one in OPERATIONS if re.search("/local/|/settings(?!/copies)", one.path)]
     assert len(guarded) > 10
-    for who, headers in others.items():
-        assert site.ask("GET", "/api/v1/files", headers=headers).status == 200, who
-        assert {site.ask(one.method, one.path, headers=headers).status for one in guarded} == {403}, who
+    for who, (client, headers) in others.items():
+        assert client.ask("GET", "/api/v1/files", headers=headers).status == 200, who
+        assert {client.ask(one.method, one.path, headers=headers).status for one in guarded} == {403}, who
     assert site.local("GET", "/local/folders?path=~").json["folders"] == ["ann"]
     assert site.ask("GET", site.call("POST", "/logins").json["path"].replace("=", "=local")).status == 403
 

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import socket
-import webbrowser
 from argparse import ArgumentParser, Namespace
 from collections.abc import Callable
 from pathlib import Path
@@ -21,6 +20,7 @@ from capsa.api.home.node_factory import free_listen
 from capsa.api.home.running_node import wait_for_node
 from capsa.api.home.settings import HomeSettings, read_settings
 from capsa.api.runtime import SystemEntropy
+from capsa.api.web.browser import open_in_browser
 from capsa.api.web.endpoint import (
     ask_login,
     find_address,
@@ -98,8 +98,8 @@ def _open(options: Namespace, screen: Screen) -> None:
     def show(link: str) -> Thread:
         screen.document({"url": link})
         screen.say(link)
-        # Opening a text-mode browser blocks until it exits, which would keep this process from serving the web UI.
-        opening = Thread(target=webbrowser.open, args=(link,), daemon=True)
+        # Opening waits for the browser, which would keep this process from serving the web UI.
+        opening = Thread(target=open_in_browser, args=(link, trust_own(root, link)), daemon=True)
         if not options.no_open:
             opening.start()
         return opening

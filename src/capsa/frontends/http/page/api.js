@@ -1,6 +1,7 @@
 // Ask the node. What it refuses is thrown as a `Problem`, with the sentences that it gave.
 // Where the keys are locked, the person is asked for the passphrase, and the question is put again.
 
+import { apiUrl, rememberSession } from "./session.js";
 import { unlock } from "./unlocking.js";
 
 const STATUS_MS = 14000;
@@ -30,7 +31,7 @@ const open = (passphrase) => send("/unlock", { method: "POST", headers: { "conte
 async function send(path, options) {
   let response;
   try {
-    response = await fetch(`/api/v1${path}`, options);
+    response = await fetch(apiUrl(path), options);
   } catch (error) {
     throw error.name === "AbortError" ? error : away();
   }
@@ -67,8 +68,8 @@ export function problemOf(status, text) {
 export async function logIn(token) {
   if (!/^[\w-]+$/.test(token)) throw new Problem({ title: "This is not a token.", status: 401 });
   const { path } = await call("POST", "/logins", undefined, { headers: { authorization: `Bearer ${token}` } });
-  await fetch(path);
+  rememberSession(new DOMParser().parseFromString(await (await fetch(path)).text(), "text/html"));
 }
 
 export const keyPath = (key) => key.split("/").map(encodeURIComponent).join("/");
-export const fileUrl = (key) => `/api/v1/files/${keyPath(key)}`;
+export const fileUrl = (key) => apiUrl(`/files/${keyPath(key)}`);

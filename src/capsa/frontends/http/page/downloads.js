@@ -2,6 +2,7 @@
 
 import { call, fileUrl } from "./api.js";
 import { h, notify, notifyProblem } from "./dom.js";
+import { apiUrl } from "./session.js";
 
 const EVERY_MS = 1000;
 const WAITING_MAX = 120; // looks at a download that the browser does not begin
@@ -11,7 +12,7 @@ export async function download(entries, options = {}) {
   const [one] = entries;
   if (entries.length === 1 && !one.folder) return h("a", { href: `${fileUrl(one.key)}?download=true`, download: one.name }).click();
   let made = await call("POST", "/archives", { keys: entries.map(({ key }) => key || "."), ...options });
-  h("a", { href: `/api/v1/archives/${made.id}/zip`, download: made.name }).click();
+  h("a", { href: apiUrl(`/archives/${made.id}/zip`), download: made.name }).click();
   // A browser says only that a download failed; the node knows why.
   for (let looks = 0; made.state === "running" || (made.state === "waiting" && looks < WAITING_MAX); looks++) {
     await new Promise((resolve) => setTimeout(resolve, EVERY_MS));

@@ -1,6 +1,8 @@
 // Follow what the node tells as it happens. There is one stream for each path, however many follow it, since browsers
 // open few connections. It is open while the tab can be seen; one that broke is opened again by itself.
 
+import { apiUrl } from "./session.js";
+
 const KINDS = ["files", "node", "copies", "health", "traffic"];
 const AGAIN_MS = 5000;
 const streams = new Map();
@@ -39,7 +41,7 @@ class Stream {
 
   open() {
     clearTimeout(this.timer);
-    const source = new EventSource(`/api/v1${this.path}`);
+    const source = new EventSource(apiUrl(this.path));
     this.source = source;
     source.onopen = () => this.followers.forEach((one) => one.begin());
     source.onerror = () => {

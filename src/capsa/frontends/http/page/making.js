@@ -3,6 +3,7 @@
 
 import { button, choice, h, sentences } from "./dom.js";
 import { ROUTER_NOTE } from "./router.js";
+import { apiUrl } from "./session.js";
 import { size } from "./words.js";
 
 const NAME_MAX = 64;
@@ -68,7 +69,7 @@ export async function enter() {
     h("h1", {}, "capsa is set up"), h("progress", { "aria-label": "Starting" }), h("p", { class: "quiet" }, "The node is starting, which takes a few seconds.")));
   for (;;) {
     try {
-      if ((await fetch("/api/v1/first-steps", { cache: "no-store" })).status === 404) break;
+      if ((await fetch(apiUrl("/first-steps"), { cache: "no-store" })).status === 404) break;
     } catch { /* it is starting */ }
     await new Promise((resolve) => setTimeout(resolve, LOOK_EVERY_MS));
   }

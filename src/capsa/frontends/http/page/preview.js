@@ -4,6 +4,7 @@
 import { request } from "./api.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
+import { apiPath } from "./session.js";
 import { thumbUrl } from "./thumbs.js";
 import { count, size } from "./words.js";
 
@@ -34,7 +35,7 @@ export function preview(entry, url) {
 
 function textOf(url, bytes, none) {
   const place = h("pre", { tabindex: 0, "aria-label": "Text" }, "…");
-  request(url.replace("/api/v1", ""), { headers: { range: `bytes=0-${TEXT_MAX - 1}` } }).then(async (answer) => {
+  request(apiPath(url), { headers: { range: `bytes=0-${TEXT_MAX - 1}` } }).then(async (answer) => {
     const text = new TextDecoder().decode(await answer.arrayBuffer());
     place.replaceChildren(text, bytes > TEXT_MAX ? h("p", {}, `… and ${count(bytes - TEXT_MAX, "more byte")}. Download it to see all.`) : "");
   }).catch((problem) => place.replaceWith(none(problem.message)));

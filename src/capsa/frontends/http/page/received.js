@@ -3,6 +3,7 @@
 import { call } from "./api.js";
 import { button, h, notify, notifyProblem, openDialog } from "./dom.js";
 import { download } from "./downloads.js";
+import { apiUrl } from "./session.js";
 import { SHARED_MAX } from "./sharing.js";
 import { openViewer } from "./viewer.js";
 
@@ -36,5 +37,5 @@ function view({ cap, id, name, size, media_type: type }) {
       say("Keep a copy", false);
     }
   }, { picture: "plus" });
-  viewer.show({ name, size, type, tools: [keeping] }, `/api/v1/shared/${id}`);
+  viewer.show({ name, size, type, tools: [keeping] }, apiUrl(`/shared/${id}`));
 }

@@ -2,6 +2,7 @@
 
 import { call } from "./api.js";
 import { button, doing, h, openDialog } from "./dom.js";
+import { apiUrl } from "./session.js";
 
 const WORDS = 24;
 const ASKED = 3;
@@ -10,7 +11,7 @@ const ASKED = 3;
 // a page was really printed.
 export async function printKit() {
   await call("GET", "/keys").then(({ unlocked }) => unlocked || call("GET", "/files?limit=1")); // asks for the passphrase
-  const frame = h("iframe", { src: "/api/v1/kit?preview=true", title: "The recovery kit", onload: checkLoaded });
+  const frame = h("iframe", { src: apiUrl("/kit?preview=true"), title: "The recovery kit", onload: checkLoaded });
   const wrong = h("p", { class: "wrong", role: "alert" });
   const print = button("Print", () => frame.contentWindow.print(), { look: "primary", disabled: true });
   const confirm = button("I have the words on paper", doing(async () => {

@@ -2,6 +2,7 @@
 // connections, and the page needs some for its questions.
 
 import { fileUrl, keyPath } from "./api.js";
+import { apiUrl } from "./session.js";
 
 const AT_ONCE = 4;
 const PATIENCE_MS = 2000;
@@ -18,7 +19,7 @@ export const hasThumb = ({ type, size }) => Boolean(type?.startsWith("image/") &
 const isDrawing = (type) => type.startsWith("image/svg");
 
 const versionQuery = ({ version, at }, more = {}) => new URLSearchParams({ ...(at ? { at } : version ? { version } : {}), ...more });
-export const thumbUrl = (entry, more) => `/api/v1/thumbnails/${keyPath(entry.key)}?${versionQuery(entry, more)}`;
+export const thumbUrl = (entry, more) => apiUrl(`/thumbnails/${keyPath(entry.key)}?${versionQuery(entry, more)}`);
 
 // Have an image show an entry, or nothing. It is hidden until it does, and stays so if that fails.
 // The node makes no thumbnails of other members' photos: where one is missing, the browser decodes the original.

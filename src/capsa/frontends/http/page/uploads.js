@@ -1,6 +1,7 @@
 // The queue of files on their way to the node. It survives what the page shows, a pause, and a node that is away.
 
 import { Problem, call, fileUrl, problemOf } from "./api.js";
+import { apiUrl } from "./session.js";
 import { forget, hold, remember } from "./unfinished.js";
 
 const AT_ONCE = 3;
@@ -167,7 +168,7 @@ class Queue extends EventTarget {
         progress(some[at], part);
       }
     };
-    const { stored, failed } = await send(all, "POST", "/api/v1/files", new Blob([head, ...some.map(({ file }) => file)]), {}, 0, spread);
+    const { stored, failed } = await send(all, "POST", apiUrl("/files"), new Blob([head, ...some.map(({ file }) => file)]), {}, 0, spread);
     const byKey = new Map(stored.map((one) => [one.key, one]));
     const problems = failed.map(({ problem }) => new Problem(problem));
     for (const one of some) {
@@ -242,7 +243,7 @@ async function store(one, progress) {
   one.id = state.id;
   while (!state.stored) {
     const part = one.file.slice(state.offset, state.offset + PART);
-    state = await send(one, "PATCH", `/api/v1/uploads/${state.id}`, part, { "upload-offset": state.offset }, state.offset, progress);
+    state = await send(one, "PATCH", apiUrl(`/uploads/${state.id}`), part, { "upload-offset": state.offset }, state.offset, progress);
   }
   return state.stored;
 }

@@ -5,6 +5,7 @@ import { openDetails } from "./details.js";
 import { button, h, iconButton, notifyProblem } from "./dom.js";
 import { icon } from "./icons.js";
 import { preview } from "./preview.js";
+import { apiPath } from "./session.js";
 import { openShare } from "./sharing.js";
 import { ago, size } from "./words.js";
 
@@ -56,7 +57,7 @@ export function openViewer({ next = () => null, go, remove, restorer = () => nul
       h("a", { class: "button bare", href: `${url}${url.includes("?") ? "&" : "?"}download=true`, download: what.name, title: "Download", "aria-label": "Download" }, icon("download")),
       ...(remove ? [iconButton("trash", "Remove", () => remove(what))] : []), iconButton("close", "Close", close));
     try {
-      const type = what.type || (await request(url.replace("/api/v1", ""), { method: "HEAD" })).headers.get("content-type");
+      const type = what.type || (await request(apiPath(url), { method: "HEAD" })).headers.get("content-type");
       if (entry === what) stage.replaceChildren(preview({ ...what, type }, url));
     } catch (problem) {
       notifyProblem(problem);
