@@ -100,7 +100,7 @@ CREATING = {
 CREATE_ELSEWHERE = (
     *("platform/", "testing/", "api/health/self_test/", "frontends/cli/demo/", "stores/targets/directory.py"),
     *("api/restore/", "client/gets/", "frontends/fsspec/", "api/home/new_files.py", "api/mount/mount_point.py"),
-    *("api/cluster/processes.py", "frontends/cli/commands/man.py"),
+    *("api/cluster/processes.py", "frontends/cli/commands/man.py", "api/web/browser.py"),
 )
 """The modules that write outside data directories: to targets, temporary folders, and places that the user names."""
 MAY_CREATE = {
