@@ -551,6 +551,18 @@ class GetOldHeads(Message, frozen=True, array_like=True):
     before: Count
 
 
+class ThinnedHeads(msgspec.Struct, frozen=True, array_like=True):
+    """Consecutive catalog heads of one device that a node has deleted to thin out its history."""
+
+    device: Id
+    start: Count
+    """The Unix time at which the first of these heads arrived."""
+    end: Count
+    """The Unix time at which the next head that is still kept arrived."""
+    sequence: Count
+    """The sequence number of the last of these heads."""
+
+
 class OldHeads(Message, frozen=True, array_like=True):
     """The reply to `GetOldHeads`: each device's last few catalog heads before the requested time."""
 
@@ -560,6 +572,10 @@ class OldHeads(Message, frozen=True, array_like=True):
     """The Unix time at which the oldest catalog head (root pointer) that the node still keeps arrived; 0 if none."""
     dropped_since: Count = 0
     """If the node's history was full at the requested time, the Unix time at which it began to drop heads; else 0."""
+    thinned: Annotated[tuple[ThinnedHeads, ...], Meta(max_length=LIST_MAX)] = ()
+    """The deleted heads among which a device's last head before the requested time was."""
+    is_thinning_recorded: bool = False
+    """Whether `thinned` is complete. Release 0.6.0 thins without a record, and so do targets."""
 
 
 class GetSums(Message, frozen=True, array_like=True):

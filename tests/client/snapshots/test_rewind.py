@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from capsa.client.listings.snapshots import open_snapshot
 from capsa.client.scan.jobs import Stored
+from capsa.client.snapshots.rewind import ThinnedOutError
 from capsa.core.catalog.heads import make_head
 from capsa.core.catalog.scan import PathRange
 from capsa.core.control import commands as c
@@ -231,3 +232,22 @@ def test_after_a_power_cut_a_repeat_does_the_rest(delay):
         assert await ann.lasts("new") == BEFORE
 
     simulate(main, seed=2)
+
+
+@pytest.mark.safety
+@story
+async def test_a_new_computer_is_told_that_the_holder_has_thinned_out_a_time_and_restores_the_named_one(world):
+    ann = await Story(world, timing=replace(TIMING, tick=4.0, sync=30.0, collect=ROUND, bin=10 * BIN)).begin()
+    clock = ann.grid.host("ben").clock
+    await asyncio.sleep(60 - clock.now() % 60)
+    ann.good = clock.now() + 10
+    await ann.sign_empty_heads(20)
+    await asyncio.sleep(240)
+    await ann.replace_computer()
+    refusal = await ann.grid.attempt("new", ann.going_back())
+    assert isinstance(refusal, ThinnedOutError)
+    earlier, later = refusal.times
+    assert earlier < ann.good < later < earlier + 20
+    for time in refusal.times:
+        ann.good = time + 1
+        await ann.go_back("new")

@@ -2,14 +2,27 @@
 
 from __future__ import annotations
 
+import random
+from bisect import bisect_left
+
 import apsw
 import pytest
 
 from capsa.core.catalog.heads import make_head
-from capsa.core.catalog.old_heads import HEADS_PER_DEVICE_MAX, find_forgotten, fit_into_reply, thin_bursts, thin_by_age
+from capsa.core.catalog.old_heads import (
+    HEADS_PER_DEVICE_MAX,
+    find_forgotten,
+    find_needed,
+    fit_into_reply,
+    infer_thinned,
+    thin_bursts,
+    thin_by_age,
+    thinning_interval,
+)
 from capsa.core.ids import NetworkId, NodeId
 from capsa.core.keys import OwnerKeys
 from capsa.core.members.features import bin_days_of, bin_feature
+from capsa.core.messages import ThinnedHeads
 from capsa.node.state import old_heads
 from capsa.node.state.tables import State
 from tests.fuzz.targets.notes import vectors_of
@@ -61,7 +74,8 @@ def test_the_last_but_one_head_of_a_second_is_kept_as_long_as_the_last():
         state.old_heads.add([head(number)], NOW + second)
     assert state.old_heads.before(ANN.owner, NOW + 2) == (tuple(head(number).signed for number in (4, 3, 1)), NOW)
     state.old_heads.thin(NOW + DAY, NOW + DAY)
-    assert [*state.values_under("").values()] == [head(5).signed]
+    assert [*state.values_under("old head ").values()] == [head(5).signed]
+    assert [*state.values_under("thinned heads ")] == [ANN.owner.hex()]
 
 
 def test_a_flood_pushes_out_no_old_head_and_harms_no_other_owner(monkeypatch):
@@ -82,8 +96,13 @@ def test_an_answer_has_the_newest_head_of_each_device_first():
 def test_the_rows_are_frozen():
     state = State(apsw.Connection(":memory:"))
     state.old_heads.add([head(1)], NOW)
-    rows = {key: value.hex() for key, value in state.values_under("").items()}
+    rows = {key: value.hex() for key, value in state.values_under("").items() if not key.startswith("thinned")}
     assert rows == vectors_of("way_back")["rows"]
+    for number in (2, 3):
+        state.old_heads.add([head(number)], NOW + 10 * (number - 1))
+    state.old_heads.thin(NOW + DAY, 0)
+    rows = {key: value.hex() for key, value in state.values_under("thinned heads ").items()}
+    assert rows == vectors_of("way_back")["thinning_rows"]
 
 
 @pytest.mark.parametrize(("name", "days"), vectors_of("way_back")["features"].items())
@@ -179,3 +198,86 @@ def test_adding_a_head_reads_no_more_rows_in_a_longer_history():
         return len(steps)
 
     assert count_steps(100) == count_steps(10)
+
+
+def thinned_history(seed):
+    """Return a state that was thinned again and again, its heads, and their times of arrival, over about two months."""
+    rng, state = random.Random(seed), State(apsw.Connection(":memory:"))
+    heads, times = [head(number) for number in range(1, 121)], [NOW]
+    for one in heads:
+        times.append(times[-1] + rng.choice([1, 1, 1, 1, 1, 1, 2, 30, 900, 5 * HOUR, 5 * DAY]))
+        state.old_heads.add([one], times[-1])
+        if rng.random() < 0.2:
+            state.old_heads.thin(times[-1], 0)
+    return state, heads, times[1:]
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize("seed", range(3))
+def test_a_time_is_reported_as_thinned_out_exactly_if_its_head_is_gone(seed):
+    state, heads, times = thinned_history(seed)
+    for before in {time + offset for time in times for offset in (0, 1)} - {times[0]}:
+        reply, needed = state.old_heads.reply(ANN.owner, before), heads[bisect_left(times, before) - 1]
+        assert reply.is_thinning_recorded
+        assert bool(reply.thinned) == (needed.signed not in reply.heads), before
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize("seed", range(3))
+def test_gaps_in_sequence_numbers_reveal_each_head_that_was_thinned_out_without_a_record(seed):
+    state, heads, times = thinned_history(seed)
+    by_bytes = {one.signed: one for one in heads}
+    for time, needed in zip(times, heads, strict=True):
+        interval = thinning_interval(time + 1, now=times[-1])
+        old, later = (
+            [by_bytes[one] for one in state.old_heads.before(ANN.owner, at)[0]] for at in (time + 1, interval.stop)
+        )
+        assert needed in old or find_needed(infer_thinned(old, later, interval), old, time + 1), time
+
+
+def test_there_are_never_more_records_of_thinned_heads_than_heads_and_they_expire_with_them():
+    state = State(apsw.Connection(":memory:"))
+    write_steadily(state.old_heads, range(300), devices=[1])
+    for age, ripe, records in ((HOUR, 0, 15), (2 * HOUR, 0, 5), (2 * DAY, 0, 1)):
+        state.old_heads.thin(NOW + age, ripe)
+        assert len(state.values_under(f"thinned heads {ANN.owner.hex()} ")) == records
+    state.old_heads.add([head(3)], NOW + 3 * DAY)
+    state.old_heads.thin(NOW + 40 * DAY, NOW + 10 * DAY)
+    assert not state.values_under(f"thinned heads {ANN.owner.hex()} ")
+
+
+def test_a_thief_cannot_hide_a_thinned_head_by_signing_its_sequence_number_again():
+    rows = State(apsw.Connection(":memory:")).old_heads
+    for second, one in enumerate([head(1), head(2), head(2, created=7)]):
+        rows.add([one], NOW - 1 + second * 60)
+    rows.thin(NOW + 2 * DAY, 0)
+    assert find_needed(rows.reply(ANN.owner, NOW + 90).thinned, [head(1)], NOW + 90)
+
+
+def test_heads_that_were_inherited_or_imported_do_not_count_as_recorded():
+    state = State(apsw.Connection(":memory:"))
+    state.database.set_value(f"old head {ANN.owner.hex()} {head(1).device.hex()} {NOW:012}", head(1).signed)
+
+    def recorded(*offsets):
+        return [state.old_heads.reply(ANN.owner, NOW + offset).is_thinning_recorded for offset in offsets]
+
+    assert recorded(0, 1) == [False, False]
+    state.old_heads.add([head(9)], NOW + 100)
+    assert recorded(0, 1) == [False, True]
+    state.old_heads.add_past(head(5), NOW + 50, NetworkId(bytes(32)))
+    assert recorded(50, 51) == [False, True]
+
+
+@pytest.mark.parametrize(
+    ("start", "end", "kept", "is_needed"),
+    [
+        (10, 30, 4, True),
+        (10, 30, 5, False),  # another node has kept the last of these heads
+        (20, 30, 4, False),
+        (10, 19, 4, False),
+        (-10, 30, 4, False),  # thinning never spans a midnight
+    ],
+)
+def test_a_report_of_thinned_heads_counts_only_if_it_hides_the_state_of_that_time(start, end, kept, is_needed):
+    thinned = ThinnedHeads(head(1).device, NOW + start, NOW + end, 5)
+    assert find_needed([thinned], [head(kept)], NOW + 20) == [thinned] * is_needed

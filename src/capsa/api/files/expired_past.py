@@ -9,7 +9,7 @@ from capsa.advice import advise
 from capsa.api.home.connection import CommandContext
 from capsa.api.results import FailedFile
 from capsa.api.targets.listing import ask_targets
-from capsa.client.snapshots.rewind import PastContents
+from capsa.client.snapshots.rewind import PastContents, find_restorable_time
 from capsa.core.catalog.heads import Head
 from capsa.core.catalog.old_heads import find_forgotten, find_replaced
 from capsa.core.control.catalog import CheckExpiredHeads, ExpiredHeadsChecked, FindOldHeads
@@ -63,19 +63,22 @@ async def find_expired(
             "Give a later time, or try again when more computers are on.",
         )
     failures = [FailedFile(f"computer {_name(roster, device)}", error) for device, error in errors.items()]
-    return [*failures, _report_gap(past.dropped_since, folder)] if past.dropped_since else failures
+    if past.dropped_since:
+        certain = await find_restorable_time(connection.link, past.dropped_since - 1, nodes, later=False)
+        failures.append(_report_gap(certain, folder))
+    return failures
 
 
-def _report_gap(start: int, folder: str) -> FailedFile:
+def _report_gap(certain: int, folder: str) -> FailedFile:
     error = NotFoundError(
         "The history of your catalog was full on a computer at that time, so an earlier state may have been used.",
         advise(
             "The last time that is certain is {time}: restore it with `capsa bin restore {folder} --at={at}`, and "
             "restore later files by their names.",
             web="The last time that is certain is {time}.",
-            time=show_moment(start - 1),
+            time=show_moment(certain),
             folder=folder or None,
-            at=rfc3339(start - 1),
+            at=rfc3339(certain),
         ),
     )
     return FailedFile("the catalog", error)

@@ -7,6 +7,7 @@ is still missing.
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterable, Sequence
+from typing import Final
 
 from capsa.client.batches import abatched
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
@@ -18,13 +19,29 @@ from capsa.client.scan.jobs import Progress, Stored
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.heads import Head, open_root
-from capsa.core.catalog.old_heads import by_device
+from capsa.core.catalog.old_heads import LONGEST_STEP_SECONDS, by_device
 from capsa.core.catalog.view import PathView
 from capsa.core.control.catalog import FindOldHeads, FindReleased, ReleasedFound
 from capsa.core.ids import ClaimId, NodeId
 from capsa.core.messages import LIST_MAX, OldHeads
-from capsa.core.text.times import show_moment
+from capsa.core.text.times import rfc3339, show_moment
 from capsa.errors import FormatError, IntegrityError, LostConnectionError, NotFoundError, UnreachableError
+
+_SEARCH_ROUNDS_MAX: Final = 16
+"""How many times are tried in the search for one that can be restored, before the start or end of the day is taken."""
+
+
+class ThinnedOutError(NotFoundError):
+    """The catalog of the requested time is no longer kept, although the catalogs of nearby times are."""
+
+    def __init__(self, times: Sequence[int]) -> None:
+        choices = " or ".join(map(_show_time, times))
+        super().__init__(
+            "Nothing was restored, because the history of your catalog has been thinned out around that time.",
+            f"Give the nearest time that can be restored: {choices}.",
+        )
+        self.times = times
+        """The nearest Unix times that can be restored: the earlier one, if there is any, and the later one."""
 
 
 class PastContents(CatalogView):
@@ -44,13 +61,18 @@ async def read_past(
     """Return the catalog as it was before a Unix time, and the devices whose last catalog before then is unreadable.
 
     If `nodes` is given, only these nodes are trusted. Raises `NotFoundError` if no reachable node has a catalog that
-    old.
+    old, and `ThinnedOutError` if a catalog of that time has been thinned out.
     """
-    reply = await link.ask(FindOldHeads(max(0, int(before)), tuple(nodes)), OldHeads)
+    reply = await _ask_old_heads(link, int(before), nodes)
+    if reply.thinned:
+        earlier = await find_restorable_time(link, int(before) - 1, nodes, later=False)
+        later = await find_restorable_time(link, int(before) - 1, nodes, later=True)
+        has_earlier = bool((await _ask_old_heads(link, earlier + 1, nodes)).heads)
+        raise ThinnedOutError([earlier, later] if has_earlier else [later])
     if not reply.heads:
         raise NotFoundError(
             "No computer that answers knows what you had stored at that time.",
-            f"The earliest time is {show_moment(reply.first)}."
+            f"The earliest time is {_show_time(await find_restorable_time(link, reply.first, nodes, later=True))}."
             if reply.first
             else (
                 "Ask the others to switch their computers on. Computers with capsa 0.2.0 or older keep no earlier "
@@ -67,6 +89,29 @@ async def read_past(
             if head is heads[0]:
                 lacking.append(head.device)
     return past, lacking
+
+
+async def find_restorable_time(link: ControlClient, time: int, nodes: Sequence[NodeId], *, later: bool) -> int:
+    """Return the nearest Unix time, from `time` on or back, for whose state no thinned catalog head is needed.
+
+    A time includes the heads that arrived during its second. Each device and each node has its own thinned periods,
+    which may overlap.
+    """
+    day = time - time % LONGEST_STEP_SECONDS
+    for _ in range(_SEARCH_ROUNDS_MAX):
+        if not (thinned := (await _ask_old_heads(link, time + 1, nodes)).thinned):
+            return time
+        time = max(one.end for one in thinned) if later else min(one.start for one in thinned) - 1
+    return day + LONGEST_STEP_SECONDS - 1 if later else day - 1
+
+
+async def _ask_old_heads(link: ControlClient, before: int, nodes: Sequence[NodeId]) -> OldHeads:
+    return await link.ask(FindOldHeads(max(0, before), tuple(nodes)), OldHeads)
+
+
+def _show_time(time: int) -> str:
+    """Return a time in a form that can be pasted into a command, followed by the local time."""
+    return f"{rfc3339(time)} ({show_moment(time, with_seconds=True)})"
 
 
 async def _fetch_pages(link: ControlClient, owner: Owner, head: Head) -> bool:

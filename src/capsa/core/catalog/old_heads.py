@@ -7,7 +7,7 @@ stolen the keys.
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from itertools import groupby, pairwise, zip_longest
 from typing import Final
 
@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from capsa.core.catalog.heads import Chain, Head
 from capsa.core.ids import NodeId
-from capsa.core.messages import LIST_MAX
+from capsa.core.messages import LIST_MAX, ThinnedHeads
 
 OLD_HEADS_SIZE_MAX: Final = 64 * 1024 * 1024
 """The maximum bytes of old catalog heads kept for one owner. New heads are then dropped, so a flood evicts nothing."""
@@ -29,7 +29,9 @@ HEADS_PER_DEVICE_MAX: Final = 8
 Several are sent because the pages of the newest head may never have left its computer.
 """
 _ANSWER_SIZE_MAX: Final = 512 * 1024
-_STEPS: Final = ((3600, 1), (86400, 60), (30 * 86400, 3600), (math.inf, 86400))
+LONGEST_STEP_SECONDS: Final = 86400
+"""Thinning keeps the last head of each day in UTC, so it never hides the state at the end of such a day."""
+_STEPS: Final = ((3600, 1), (86400, 60), (30 * 86400, 3600), (math.inf, LONGEST_STEP_SECONDS))
 """The thinning schedule as (age, interval) in seconds: up to that age, one catalog head is kept for each interval."""
 _BURST_AGE_SECONDS: Final = 120
 _QUIET_SECONDS_MAX: Final = 4
@@ -90,10 +92,73 @@ def thin_by_age(arrivals: Sequence[int], *, now: float, ripe: float) -> list[int
     """
 
     def goes(arrived: int, replaced: int) -> bool:
-        step = next(step for age, step in _STEPS if now - replaced < age)
+        step = _step_at_age(now - replaced)
         return replaced <= ripe or arrived // step == replaced // step
 
     return [arrived for arrived, replaced in pairwise(arrivals) if goes(arrived, replaced)]
+
+
+def _step_at_age(age_seconds: float) -> int:
+    return next(step for age, step in _STEPS if age_seconds < age)
+
+
+def group_thinned(arrivals: Sequence[int], gone: Container[int], *, ripe: float) -> dict[int, list[int]]:
+    """Group the heads of a device that are deleted by the next head that stays. Heads are ascending arrival times.
+
+    Heads that were superseded at or before the Unix time `ripe` are left out, because they have expired.
+    """
+    groups, group = dict[int, list[int]](), list[int]()
+    for arrived, replaced in pairwise(arrivals):
+        if arrived in gone and replaced > ripe:
+            group.append(arrived)
+        if group and replaced not in gone:
+            groups[replaced], group = group, []
+    return groups
+
+
+def thinning_interval(before: int, *, now: float) -> range:
+    """Return the Unix times, around `before`, of whose catalog heads a node may have kept only the last by now."""
+    age = now - before
+    step = max(_step_at_age(age), _BURST_STEP_SECONDS if age >= _BURST_AGE_SECONDS else 1)
+    start = before // step * step
+    return range(start, start + step)
+
+
+def infer_thinned(old: Iterable[Head], later: Iterable[Head], interval: range) -> list[ThinnedHeads]:
+    """Tell from gaps in the sequence numbers which heads may have been thinned out without a record.
+
+    `old` has the last heads before a time within a `thinning_interval`, and `later` those at the interval's end. It is
+    unknown when the missing heads arrived, so the whole interval counts. A later head can thus only cause a refusal.
+    """
+    sequences, following = _highest_sequences(old), dict[NodeId, int]()
+    for head in later:
+        if head.sequence > sequences.get(head.device, 0):
+            following[head.device] = min(head.sequence, following.get(head.device, head.sequence))
+    return [
+        ThinnedHeads(device, interval[0], interval[-1], sequence - 1)
+        for device, sequence in following.items()
+        if sequence - 1 > sequences.get(device, 0)
+    ]
+
+
+def find_needed(thinned: Iterable[ThinnedHeads], old: Iterable[Head], before: int) -> list[ThinnedHeads]:
+    """Select the thinned heads without which the state before a Unix time is unknown.
+
+    `old` has the heads that any node has kept of that time. Thinning stays within a day, so a report that spans a
+    midnight is false. Ignoring it keeps a lying node from blocking every restore.
+    """
+    sequences = _highest_sequences(old)
+    return [
+        one
+        for one in thinned
+        if one.start < before <= one.end
+        and one.start // LONGEST_STEP_SECONDS == one.end // LONGEST_STEP_SECONDS
+        and one.sequence > sequences.get(NodeId(one.device), 0)
+    ]
+
+
+def _highest_sequences(heads: Iterable[Head]) -> dict[NodeId, int]:
+    return {chain[0].device: chain[0].sequence for chain in by_device(heads)}
 
 
 def by_device(heads: Iterable[Head]) -> list[list[Head]]:
@@ -125,7 +190,7 @@ def find_forgotten(
 
 def find_replaced(old: Iterable[Head], later: Iterable[Head]) -> list[Head]:
     """Return each device's newest catalog head in `old`, if a head in `later` has superseded it."""
-    sequences = {heads[0].device: heads[0].sequence for heads in by_device(later)}
+    sequences = _highest_sequences(later)
     return [heads[0] for heads in by_device(old) if sequences.get(heads[0].device, 0) > heads[0].sequence]
 
 

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final, TypeAlias
 from weakref import WeakValueDictionary
 
 from msgspec import Struct
 
 from capsa.core.catalog.heads import Head
-from capsa.core.catalog.old_heads import by_device, fit_into_reply
+from capsa.core.catalog.old_heads import by_device, find_needed, fit_into_reply, infer_thinned, thinning_interval
 from capsa.core.control.catalog import CheckExpiredHeads, ExpiredHeadsChecked, FindOldHeads
 from capsa.core.control.claims import (
     BinHolders,
@@ -24,7 +24,7 @@ from capsa.core.control.claims import (
 )
 from capsa.core.control.status import HoldersReply, NodeHolds
 from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId
-from capsa.core.messages import LIST_MAX, GetOldHeads, Message, OldHeads
+from capsa.core.messages import LIST_MAX, GetOldHeads, Message, OldHeads, ThinnedHeads
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, UnreachableError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
@@ -38,6 +38,8 @@ from capsa.suppression import log_suppressed
 
 _RECENT_SECONDS: Final = 1.0
 _RECENT_MAX: Final = 8
+_UPDATE_SECONDS: Final = 2
+"""For how long after a target's update its heads count as the state of that time, since times are rounded."""
 
 
 class _LoadedBlock(Struct, frozen=True):
@@ -60,6 +62,10 @@ class _History(Struct, frozen=True):
     """Why the node's history could not be read."""
     dropped_since: int = 0
     """If the node was dropping heads for lack of space at the requested time, the Unix time when it began; else 0."""
+    thinned: Sequence[ThinnedHeads] = ()
+    """The deleted heads among which a device's last head before the requested time was."""
+    is_thinning_recorded: bool = True
+    """Whether `thinned` is complete."""
 
 
 class BinHandlers(Component):
@@ -127,7 +133,32 @@ class BinHandlers(Component):
             raise _unreadable_history(failure)
         first = min((one.first for one in told.values() if one.first), default=0)
         dropped_since = min((one.dropped_since for one in told.values() if one.dropped_since), default=0)
-        return OldHeads(fit_into_reply([head.signed for head in heads] for heads in devices), first, dropped_since), ()
+        thinned = await self._find_thinned(told, on_targets, message.before)
+        return OldHeads(
+            fit_into_reply([head.signed for head in heads] for heads in devices),
+            first,
+            dropped_since,
+            thinned=tuple(thinned[:LIST_MAX]),
+            is_thinning_recorded=True,
+        ), ()
+
+    async def _find_thinned(
+        self, told: Mapping[NodeId, _History], on_targets: Sequence[Head], before: int
+    ) -> list[ThinnedHeads]:
+        """Return the thinned heads that are needed for the state before a Unix time, and that no node has kept."""
+        old = [*on_targets, *(head for one in told.values() for head in one.heads)]
+        thinned = [heads for one in told.values() for heads in one.thinned]
+        interval = thinning_interval(before, now=self._clock.now())
+        if before > interval.start and any(one.first and not one.is_thinning_recorded for one in told.values()):
+            answers = await concurrently(self._ask_heads(node, interval.stop) for node in told)
+            thinned += infer_thinned(old, (head for one in answers for head in one.heads), interval)
+        needed = find_needed(thinned, old, before)
+        if needed and on_targets and self._targets:
+            # A target keeps its last complete update, whose time a recovery suggests, even if the nodes thin it out.
+            earlier = await self._targets.complete_heads(before - _UPDATE_SECONDS)
+            exact = {head.device for head in on_targets if head not in earlier}
+            return [one for one in needed if one.device not in exact]
+        return needed
 
     async def _check_past(self, session: Session, message: CheckExpiredHeads, payload: memoryview) -> Answer:
         """Answer whether the catalog's state at a time beyond the bin's retention period is still reliably known.
@@ -168,7 +199,13 @@ class BinHandlers(Component):
             log_suppressed(error, reason="Other nodes and the targets may have the catalog's history.")
             return _History(failure=error)
         own, first = [head for head in heads if head.owner == owner], min(reply.first, max(1, int(now)))
-        return _History(own, first, dropped_since=reply.dropped_since if reply.dropped_since < before else 0)
+        return _History(
+            own,
+            first,
+            dropped_since=reply.dropped_since if reply.dropped_since < before else 0,
+            thinned=reply.thinned,
+            is_thinning_recorded=reply.is_thinning_recorded,
+        )
 
     async def _holders(self, session: Session, message: BinHolders, payload: memoryview) -> Answer:
         """Report which nodes have the given deleted blocks.

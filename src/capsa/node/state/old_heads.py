@@ -2,14 +2,18 @@
 
 They are key-value entries named `old head OWNER DEVICE TIME`, because a new table would lock out earlier releases. If
 several heads arrive in one second, the second-last is kept too, as the pages of the last may never arrive.
+
+Heads that are thinned out leave one entry, `thinned heads OWNER DEVICE TIME`, with the time of the next head that
+stays. So there are never more of these entries than heads.
 """
 
 from __future__ import annotations
 
 import math
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Final
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+from typing import Final, TypeVar
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -19,10 +23,12 @@ from capsa.core.catalog.heads import Head
 from capsa.core.catalog.old_heads import (
     CHARGE_MIN,
     HEADS_PER_DEVICE_MAX,
+    LONGEST_STEP_SECONDS,
     OLD_HEADS_SIZE_MAX,
     HistoryGap,
     find_gap_start,
     fit_into_reply,
+    group_thinned,
     may_have_unrecorded_gap,
     thin_bursts,
     thin_by_age,
@@ -30,7 +36,8 @@ from capsa.core.catalog.old_heads import (
 )
 from capsa.core.encoding import decode, encode
 from capsa.core.ids import NetworkId, OwnerId
-from capsa.errors import FormatError
+from capsa.core.signatures import decode_signed
+from capsa.errors import FormatError, IntegrityError
 from capsa.node.state.database import Database
 
 _PREFIX: Final = "old head "
@@ -41,10 +48,31 @@ _PREVIOUS: Final = "-previous "
 _GAPS: Final = "dropped heads "
 _GAPS_SIZE_MAX: Final = 64 * 1024
 _THINNING_SECONDS: Final = 60
+_THINNED: Final = "thinned heads "
+_RECORD_SIZE_MAX: Final = 1024
+_UNKNOWN_SEQUENCE: Final = 2**63 - 1
+
+_Record = TypeVar("_Record", bound=Struct)
 
 
 class _Gaps(Struct, frozen=True, array_like=True):
     gaps: tuple[HistoryGap, ...]
+
+
+class _Thinned(Struct, frozen=True, array_like=True):
+    """The record of the heads that were thinned out directly before a head that is kept."""
+
+    start: messages.Count
+    """The Unix time at which the first of them arrived."""
+    sequence: messages.Count
+    """The sequence number of the last of them."""
+
+
+class _Unrecorded(Struct, frozen=True, array_like=True):
+    """The part of an owner's history that was inherited or imported, and so has no records of its thinning."""
+
+    until: messages.Count
+    """The Unix time at which the last head of that part arrived; 0 if there is none."""
 
 
 class OldHeads:
@@ -83,6 +111,13 @@ class OldHeads:
         known = self._database.blobs(sql, device, _keys(device, max(1, time))[0])
         if all(signed != head.signed and Head.parse(signed, network).sequence < head.sequence for signed in known):
             self._keep(head, time)
+            self.note_imported(head.owner, time)
+
+    def note_imported(self, owner: OwnerId, time: int) -> None:
+        """Record that an owner's heads up to a Unix time come from another history, which may have been thinned."""
+        known = self._read(_Unrecorded, key := _THINNED + owner.hex())
+        if known is not None and known.until < time:
+            self._database.set_value(key, encode(_Unrecorded(time)))
 
     def _keep(self, head: Head, arrived: float) -> bool:
         """Store a head if it fits into its owner's history, and return whether it did. Otherwise record a gap."""
@@ -103,12 +138,24 @@ class OldHeads:
         if owner not in self._sizes:
             self._sizes[owner] = self._measure(owner)
             if may_have_unrecorded_gap(self._sizes[owner]):
-                self._open_gap(owner, max(times[-1] for times in self._arrivals(_owner(owner)).values()))
+                self._open_gap(owner, self._last_arrival(owner))
+            if self._read(_Unrecorded, key := _THINNED + owner.hex()) is None:
+                self._database.set_value(key, encode(_Unrecorded(self._last_arrival(owner))))
         if self._sizes[owner] > room and abs(now - self._thinned_at.get(owner, -math.inf)) >= _THINNING_SECONDS:
             self._thinned_at[owner] = now
-            self._delete(self._find_bursts(self._arrivals(_owner(owner)), now))
+            for device, times in self._arrivals(_owner(owner)).items():
+                self._thin_device(device, times, (), now=now, ripe=-math.inf)
             self._sizes[owner] = self._measure(owner)
         return self._sizes[owner] <= room
+
+    def _last_arrival(self, owner: OwnerId) -> int:
+        return max((times[-1] for times in self._arrivals(_owner(owner)).values()), default=0)
+
+    def _read(self, kind: type[_Record], key: str) -> _Record | None:
+        """Return a stored record, or None if it is missing or damaged."""
+        with suppress(FormatError):
+            return decode(kind, self._database.value(key) or b"", size_max=_RECORD_SIZE_MAX, grows=True)
+        return None
 
     def _measure(self, owner: OwnerId) -> int:
         [(size,)] = self._database.rows(f"SELECT total(max(length(value), ?2)) {_UNDER}", _owner(owner), CHARGE_MIN)
@@ -136,7 +183,31 @@ class OldHeads:
 
     def reply(self, owner: OwnerId, time: int) -> messages.OldHeads:
         """Return the answer to a request for an owner's last catalog heads before a Unix time."""
-        return messages.OldHeads(*self.before(owner, time), self.dropped_since(owner, time))
+        unrecorded = self._read(_Unrecorded, _THINNED + owner.hex())
+        return messages.OldHeads(
+            *self.before(owner, time),
+            dropped_since=self.dropped_since(owner, time),
+            thinned=tuple(self._thinned_before(owner, time)[: messages.LIST_MAX]),
+            is_thinning_recorded=unrecorded is not None and time > unrecorded.until,
+        )
+
+    def _thinned_before(self, owner: OwnerId, time: int) -> list[messages.ThinnedHeads]:
+        """Return the thinned heads among which a device's last head before a Unix time was."""
+        found = list[messages.ThinnedHeads]()
+        for device in self._arrivals(_owner(owner)):
+            sql = f"SELECT key {_UNDER} AND key >= ?2 ORDER BY key LIMIT 1"
+            for (key,) in self._database.rows(sql, _thinned_of(device), _thinned_key(device, time)):
+                end = int(str(key)[-_DIGITS:])
+                if (record := self._thinned_until(device, end)) and record.start < time:
+                    device_id = bytes.fromhex(device.split()[-1])
+                    found.append(messages.ThinnedHeads(device_id, record.start, end, record.sequence))
+        return found
+
+    def _thinned_until(self, device: str, end: int) -> _Thinned | None:
+        """Return the record of the heads that were thinned out before a device's head. A damaged one spans the day."""
+        if self._database.value(key := _thinned_key(device, end)) is None:
+            return None
+        return self._read(_Thinned, key) or _Thinned(end - end % LONGEST_STEP_SECONDS, _UNKNOWN_SEQUENCE)
 
     def before(self, owner: OwnerId, time: int) -> tuple[tuple[bytes, ...], int]:
         """Return each of an owner's devices' last catalog heads before a Unix time, and when the history begins."""
@@ -170,6 +241,7 @@ class OldHeads:
         rows = self._database.rows(f"SELECT key, value {_UNDER}", _owner(owner))
         self._database.rows(f"DELETE {_UNDER}", _PREFIX)
         self._database.rows(f"DELETE {_UNDER} AND key <> ?2", _GAPS, _GAPS + owner.hex())
+        self._database.rows(f"DELETE {_UNDER} AND instr(key, ?2) <> 1", _THINNED, _THINNED + owner.hex())
         converted = ((key, convert(signed)) for key, signed in rows if isinstance(signed, bytes))
         self._database.each("INSERT INTO meta VALUES(?,?)", [(key, signed) for key, signed in converted if signed])
         self._sizes.clear()
@@ -180,23 +252,37 @@ class OldHeads:
         Heads that were superseded at or before the Unix time `ripe` have expired, and are all deleted. Nothing is
         written if there is nothing to delete.
         """
-        devices = self._arrivals(_PREFIX)
-        aged = [(device, at) for device, times in devices.items() for at in thin_by_age(times, now=now, ripe=ripe)]
-        self._delete([*(key for one in aged for key in _keys(*one)), *self._find_bursts(devices, now)])
+        for device, times in self._arrivals(_PREFIX).items():
+            self._thin_device(device, times, thin_by_age(times, now=now, ripe=ripe), now=now, ripe=ripe)
         self._thinned_at.clear()
 
-    def _find_bursts(self, devices: Mapping[str, Sequence[int]], now: float) -> list[str]:
-        """Return the keys of the heads that are not kept because their devices wrote all the time."""
-        keys = list[str]()
-        for device, times in devices.items():
-            gone, kept = thin_bursts(times, now=now)
-            keys += (key for at in gone for key in _keys(device, at))
-            keys += (previous for at in kept if self._database.value(previous := _keys(device, at)[1]))
-        return keys
+    def _thin_device(self, device: str, times: Sequence[int], aged: Iterable[int], *, now: float, ripe: float) -> None:
+        """Delete a device's `aged` heads and those of its bursts, and record that in the same transaction."""
+        in_bursts, kept = thin_bursts(times, now=now)
+        gone = {*aged, *in_bursts}
+        keys = [key for at in gone for key in (*_keys(device, at), _thinned_key(device, at))]
+        keys += (previous for at in kept if self._database.value(previous := _keys(device, at)[1]))
 
-    def _delete(self, keys: Sequence[str]) -> None:
+        def replace_by_records() -> None:
+            for end, group in group_thinned(times, gone, ripe=ripe).items():
+                self._record_thinned(device, group, end)
+            self._database.each("DELETE FROM meta WHERE key=?", [(key,) for key in keys])
+
         if keys:
-            self._database.write(lambda: self._database.each("DELETE FROM meta WHERE key=?", [(key,) for key in keys]))
+            self._database.write(replace_by_records)
+
+    def _record_thinned(self, device: str, group: Sequence[int], end: int) -> None:
+        """Merge heads that are about to be deleted, and their records, into the record of the next head that stays."""
+        records = [_Thinned(group[0], self._sequence_at(device, group[-1]))]
+        records += filter(None, (self._thinned_until(device, at) for at in (*group, end)))
+        merged = _Thinned(min(one.start for one in records), max(one.sequence for one in records))
+        self._database.set_value(_thinned_key(device, end), encode(merged))
+
+    def _sequence_at(self, device: str, arrived: int) -> int:
+        signed = self._database.value(_keys(device, arrived)[0]) or b""
+        with suppress(IntegrityError):
+            return Head.parse(signed, NetworkId(decode_signed(signed).network)).sequence
+        return _UNKNOWN_SEQUENCE
 
     def _arrivals(self, prefix: str) -> dict[str, list[int]]:
         devices = defaultdict[str, list[int]](list)
@@ -214,6 +300,15 @@ def _owner(owner: OwnerId) -> str:
 def _device(head: Head) -> str:
     """Return the common prefix of the `state.db` keys for the catalog heads of this head's device."""
     return f"{_owner(head.owner)}{head.device.hex()} "
+
+
+def _thinned_of(device: str) -> str:
+    """Return the common prefix of the `state.db` keys for the records of a device's thinned heads."""
+    return _THINNED + device.removeprefix(_PREFIX)
+
+
+def _thinned_key(device: str, arrived: int) -> str:
+    return f"{_thinned_of(device)}{arrived:0{_DIGITS}}"
 
 
 def _keys(device: str, arrived: int) -> tuple[str, str]:

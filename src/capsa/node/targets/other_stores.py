@@ -130,3 +130,4 @@ class OtherStoreRecovery(Component):
     def _add_old_heads(self, old_heads: Sequence[tuple[int, bytes]]) -> None:
         for arrived, signed in old_heads:
             self._state.old_heads.add(self._own_heads([signed]), arrived)
+        self._state.old_heads.note_imported(self._config.owner, max((arrived for arrived, _ in old_heads), default=0))

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import random
 from datetime import UTC, datetime
+from functools import partial
 
 from msgspec import Struct
 
@@ -18,6 +19,7 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.results import FailedFile
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import list_snapshots
+from capsa.client.snapshots.rewind import ThinnedOutError
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.heads import Head
 from capsa.core.catalog.old_heads import by_device
@@ -99,13 +101,16 @@ class Thief:
         if past is None:
             return False
 
-        async def work(connection: CommandContext) -> list[FailedFile]:
-            results = restore_at(connection, datetime.fromtimestamp(past.time, UTC))
+        async def work(connection: CommandContext, time: float = past.time) -> list[FailedFile]:
+            results = restore_at(connection, datetime.fromtimestamp(time, UTC))
             return [one async for one in results if isinstance(one, FailedFile)]
 
         begun, heads = now(), self._heads_of_others(home)
         with self._model.rewriting():
             outcome = await cluster.command(how, work)
+            if isinstance(outcome, ThinnedOutError):
+                # The state of the restore point is no longer kept, so the owner follows the advice.
+                return isinstance(await cluster.command(how, partial(work, time=outcome.times[0])), list)
         is_calm = cluster.busy_until(home) < begun and heads == self._heads_of_others(home)
         in_time = cluster.host(home).clock.now() + 1 < past.time + cluster.timing.bin
         failures = outcome if isinstance(outcome, list) else []
