@@ -361,6 +361,25 @@ def test_a_new_version_from_another_computer_is_private_while_a_holder_is_off(of
     simulate(main, 0)
 
 
+@pytest.mark.safety
+def test_a_new_version_is_private_while_no_holder_of_the_private_version_answers():
+    async def main(world):
+        grid = await gathered(world, "ann ben", laptop=True)
+        await grid.cut_power("laptop")
+        await grid.put("ann", {"diary": DATA}, PutOptions(private=True))
+        grid.start("laptop")
+        await grid.wait_connected()
+        await asyncio.sleep(10)
+        assert (await seen(grid, "laptop"))[0] == {"diary"}
+        for name in ("ann", "ben"):
+            await grid.cut_power(name)
+        assert isinstance(await grid.attempt("laptop", lambda client: client.get_path("diary")), CapsaError)
+        await grid.put("laptop", {"diary": b"second"}, PutOptions(new_version=True, wait=False))
+        assert (await look(grid, "diary", "laptop"))[2]
+
+    simulate(main, 0)
+
+
 @pytest.mark.full
 def test_a_copy_of_a_private_file_onto_the_same_bytes_adds_a_private_version_once():
     async def main(world):

@@ -154,12 +154,13 @@ def test_the_http_api_is_no_way_around_the_settings_of_a_bucket(program):
     site.token = Program(program.home, program.url, "--all-folders", "--can", "read,add,delete").key["secret"]
     over = {"merge": True, "new_version": True}
     for method, path, body in (
-        ("PUT", f"/files/{vault.name}/k", b"not retained"),
         ("DELETE", f"/files/{vault.name}?recursive=true", None),
         ("POST", "/move", {"source": vault.name, "to": "moved"}),
         ("POST", "/copy", {"source": plain.name, "to": versioned.name, **over}),
     ):
         assert site.call(method, path, body).status == 403, path
+    assert site.call("PUT", f"/files/{vault.name}/k", b"retained").status == 201
+    assert vault.head_object(Key="k")["ObjectLockMode"] == "COMPLIANCE"
     assert site.call("POST", "/copy", {"source": vault.name, "to": "copied"}).status == 200
     with refused("ObjectLockConfigurationNotFoundError"):
         program.s3.get_object_lock_configuration(Bucket="copied")

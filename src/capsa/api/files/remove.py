@@ -17,7 +17,7 @@ from capsa.api.snapshots.forget import (
 )
 from capsa.client.catalog.versions import Expected
 from capsa.client.commit.removal import Removed, Remover
-from capsa.core.catalog.histories import check_unretained
+from capsa.core.catalog.histories import check_bucket_kept, check_unretained
 from capsa.core.catalog.scan import PathRange
 from capsa.core.files.names import nothing_under, spellings
 from capsa.core.files.restore_paths import Selection
@@ -136,6 +136,7 @@ async def remove(
         [prefix], now = await find_paths(connection, [Selection.spellings(path)]), connection.clock.now()
         async for view in (await connection.contents()).scan_folder(prefix):
             check_unretained(view.path, view.versions, now)
+            check_bucket_kept(view, None)
     results = [one async for one in removal.run(connection, expected=expected)]
     for result in results:
         if isinstance(result, FailedFile):

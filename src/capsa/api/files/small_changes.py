@@ -8,6 +8,7 @@ from __future__ import annotations
 from contextlib import nullcontext
 
 from blake3 import blake3
+from msgspec.structs import replace
 
 from capsa.api.home.connection import CommandContext
 from capsa.api.results import RemovedFile, StoredFile, stored_file_of
@@ -19,7 +20,9 @@ from capsa.client.encode.shared_writes import WHOLE_SIZE_MAX
 from capsa.client.scan.jobs import PutOptions, Stored, check_put_path
 from capsa.core.catalog.entries import REMOVES_MAX
 from capsa.core.catalog.histories import Edit, history_of
+from capsa.core.catalog.labels import default_retention, end_of_retention
 from capsa.core.catalog.view import PathView
+from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import INLINE_SIZE_MAX, Kind, nearest_mtime
 from capsa.errors import CapsaError, ChangedError, SurpriseError
 
@@ -49,7 +52,11 @@ async def write_whole(
         return None
     files = connection.files()
     mtime_ns = int(connection.clock.now() * 1e9) if mtime_ns is None else nearest_mtime(mtime_ns)
-    intake = files.intake(to := await files.destination_after(path, before, options))
+    if not options.retain_until and SEPARATOR in path:
+        bucket = await contents.look_up(path.partition(SEPARATOR)[0])
+        until = end_of_retention(default_retention(bucket.current), connection.clock.now())
+        options = replace(options, retain_until=until)
+    intake = files.intake(to := await files.destination_after(path, before or seen.hidden, options))
     file, is_inline = files.whole_file(intake, to, connection.writes), len(data) <= inline_max
 
     def decide(view: PathView) -> Edit:

@@ -141,7 +141,10 @@ class DriveView:
     async def check_write(self, stored_path: str, *, as_folder: bool = False) -> None:
         """Raise an error if the access key may not write to a stored path, or if the name is invalid."""
         await self.guard.check_change(self._view.sight, stored_path, Right.ADD, as_folder=as_folder)
-        await self._view.sight.check_no_default_retention(stored_path)
+        # File managers and editors save through placeholders and temporary files, which they could not remove again.
+        top = stored_path.partition(SEPARATOR)[0]
+        if (rules := await self._view.sight.rules_of(top)) and rules.retention:
+            raise DeniedError(f"{top} retains all that is stored in it, so WebDAV cannot write there.", "Use S3.")
         check_put_path(stored_path)
         if (
             name_of_path(name := last_part(stored_path)) is None

@@ -156,8 +156,6 @@ class FileView:
         now = sight.connection.clock.now()
         if until := make_put_options(now, options).retain_until:
             guard.key.check_lock(until, now)
-        else:
-            await sight.check_no_default_retention(path)
 
     async def copy(
         self,
@@ -194,7 +192,6 @@ class FileView:
                 await sight.check_not_lockable(source)
             guard.key.check_reach(target)
             await guard.check_change(sight, target, Right.ADD, as_folder=True)
-            await sight.check_no_default_retention(target)
             if await sight.rules_of(target) and (await sight.contents.look_up(source)).current:
                 raise DeniedError(f"This would replace the settings of the bucket {target}.", "Name a folder in it.")
         return source, target

@@ -70,12 +70,6 @@ class CatalogContext:
         if (rules := await self.rules_of(path)) and rules.lockable:
             raise DeniedError(f"{path} is a bucket with Object Lock.", "Empty it, then remove it through S3.")
 
-    async def check_no_default_retention(self, path: str) -> None:
-        """Raise `DeniedError` if a path is in a bucket with a default retention, which this write would not apply."""
-        top = as_stored_path(path).partition(SEPARATOR)[0]
-        if (rules := await self.rules_of(top)) and rules.retention:
-            raise DeniedError(f"{top} retains all that programs store in it.", "Give a retention, or use S3.")
-
 
 LoadCatalog: TypeAlias = Callable[[], Awaitable[CatalogContext]]
 """A function that returns the current catalog, together with an unlocked connection."""

@@ -31,6 +31,7 @@ from capsa.core.catalog.labels import (
     Labels,
     Tags,
     Versioning,
+    end_of_retention,
     labels_of,
     stable_version_id,
     with_labels,
@@ -181,7 +182,7 @@ class ObjectView:
         view = await self.sight.contents.look_up(path)
         _check_target(view, name, condition)
         files = self.sight.files
-        return await files.destination_after(path, view.current, PutOptions(retain_until=retain_until))
+        return await files.destination_after(path, view.current or view.hidden, PutOptions(retain_until=retain_until))
 
     async def write(
         self,
@@ -211,7 +212,11 @@ class ObjectView:
     async def with_default_retention(self, name: str, to: Destination) -> Destination:
         """Apply the bucket's default retention to an upload that has no retention of its own."""
         seconds = (await self.rules(name)).retention
-        return replace_fields(to, retain_until=int(self.now) + 1 + seconds) if seconds and not to.retain_until else to
+        return (
+            replace_fields(to, retain_until=end_of_retention(seconds, self.now))
+            if seconds and not to.retain_until
+            else to
+        )
 
     async def arrive(self, name: str, intake: Intake, to: Destination, content: Content, labels: Labels) -> NewVersion:
         """Turn a fully received S3 upload into a file version that is ready to be committed to the catalog.

@@ -133,7 +133,11 @@ async def remove_top_folder(view: ObjectView, name: str) -> None:
         if one.versions:
             hint = at_terminal("Files in it are only hidden: `capsa rm -r --hidden {name}` removes them.", name=name)
             raise NotEmptyError(f"{name} is not empty.", "" if one.current else hint)
-    await view.submit(Change(path, lambda now: Edit(tuple(history_of(now)) if _is_folder(now.current) else ())))
+
+    def decide(now: PathView) -> Edit:
+        return Edit(tuple(history_of(now)) if _is_folder(now.current) else ())
+
+    await view.submit(Change(path, decide, sets_rules=True))
 
 
 @asynccontextmanager
@@ -163,7 +167,7 @@ async def _write_rules(view: ObjectView, path: str, before: VersionEntry | None,
             raise ChangedError(f"{path} was changed meanwhile.", "Try again.")
         return Edit((now.current,) if now.current and now.current.retain_until <= view.now else ())
 
-    await view.submit(Change(path, decide, arrival, needs_holder=True))
+    await view.submit(Change(path, decide, arrival, needs_holder=True, sets_rules=True))
 
 
 def _is_folder(version: VersionEntry | None) -> bool:

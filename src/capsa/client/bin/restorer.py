@@ -25,6 +25,7 @@ from capsa.client.files.blocks import BlockInfo, blocks_of
 from capsa.client.scan.jobs import Progress, Stored, ignore_progress
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.labels import end_of_retention
 from capsa.core.catalog.lookup import PathStatus
 from capsa.core.catalog.moves import is_shared
 from capsa.core.catalog.notes import copy_version, with_packing
@@ -143,7 +144,7 @@ class BinRestorer:
 
         The metadata of their parent folders is not restored.
         """
-        restoring = [replace(one, new_metadata=True) for one in await self._open(wanted)]
+        restoring = [replace(one, new_metadata=True) for one in await self._open_as_newest(wanted)]
         return await self.finish(restoring, progress)
 
     async def reinstate(
@@ -210,7 +211,19 @@ class BinRestorer:
     async def _restore_as_newest(
         self, wanted: Sequence[RestoreRequest], progress: Progress, *, further: bool = False
     ) -> list[Stored]:
-        return await self.finish([replace(one, further=further) for one in await self._open(wanted)], progress)
+        return await self.finish(
+            [replace(one, further=further) for one in await self._open_as_newest(wanted)], progress
+        )
+
+    async def _open_as_newest(self, wanted: Sequence[RestoreRequest]) -> list[PendingRestore]:
+        """Begin to restore versions as new writes, which get the default retention of their buckets."""
+        path_statuses = await (await self._catalog.contents()).survey(one.path for one in wanted)
+        restoring = await self._open(wanted)
+        for one in restoring:
+            if not one.version.is_folder_metadata:
+                until = end_of_retention(path_statuses[one.path].retention, self._clock.now())
+                one.claim.retain_until = max(one.claim.retain_until, until)
+        return restoring
 
     async def _open(self, wanted: Sequence[RestoreRequest]) -> list[PendingRestore]:
         claims = await self._journal.open_again([(one.path, one.version.claim) for one in wanted])

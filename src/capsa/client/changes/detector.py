@@ -24,6 +24,7 @@ from capsa.client.scan.jobs import Job, PutOptions, check_put_path
 from capsa.client.scan.sources import READ_SIZE, STEP_SIZE, Fingerprint
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.labels import end_of_retention
 from capsa.core.catalog.lookup import PathStatus
 from capsa.core.catalog.notes import attributes_of
 from capsa.core.files.pages import MODE_MAX, Kind, Root
@@ -63,6 +64,12 @@ class FileStatus(Struct, frozen=True):
     """The file's new fingerprint, if its content is unchanged but its time or permissions differ from the catalog."""
     not_private: bool = False
     """Whether a private put was requested, but the stored version, which may have the same content, is not private."""
+    hidden: VersionEntry | None = None
+    """The path's newest version, if a delete marker hides it."""
+    retain_until: int = 0
+    """The Unix time until which the file's bucket retains a new version; 0 if it does not, or the put names a time."""
+    lacks_retention: bool = False
+    """Whether the bucket's default retention applies, but the stored version is not retained now."""
 
 
 class ChangeDetector:
@@ -127,6 +134,10 @@ class ChangeDetector:
                 statuses[status.job.path] = status
         # A stream that was not read yet may turn out to equal its stored version, whose data must then still exist.
         await self._catalog.prove(unread)
+        now = self._clock.now()
+        for path, path_status in path_statuses.items():
+            if path_status.retention or path_status.view.markers:
+                statuses[path] = _with_protections(statuses[path], path_status, options, now)
         return [statuses[job.path] for job in jobs]
 
     async def _recall(self, held: Sequence[_Pair], reread_devices: Container[int]) -> dict[str, Fingerprint | None]:
@@ -266,6 +277,14 @@ class _Comparison:
                 self.same = self._read == version.size and self._hasher.digest() == version.digest
                 return False
         return True
+
+
+def _with_protections(status: FileStatus, path_status: PathStatus, options: PutOptions, now: float) -> FileStatus:
+    """Add what a new version inherits from: a hidden version, and the default retention of its bucket."""
+    is_exempt = options.retain_until or status.job.folder_metadata
+    until = 0 if is_exempt else end_of_retention(path_status.retention, now)
+    lacks_retention = bool(until) and status.version is not None and status.version.retain_until <= now
+    return replace(status, hidden=path_status.view.hidden, retain_until=until, lacks_retention=lacks_retention)
 
 
 def _has_its_mode(status: FileStatus) -> bool:

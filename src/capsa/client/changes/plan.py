@@ -68,7 +68,7 @@ class PutRules:
         if self._has_new_metadata(status):
             # A packed file is read again to get its new metadata. Its chunks are deduplicated.
             (plan.to_send if version.packing else plan.to_redate).append(status)
-        elif has_enough and not status.not_private:
+        elif has_enough and not status.not_private and not status.lacks_retention:
             plan.unchanged.append(version)
         else:
             plan.to_send.append(status)
@@ -91,13 +91,14 @@ class PutRules:
         least as many copies as its previous version.
         """
         version, options, copies = status.version, self._options, self.least.copies
+        retain_until = options.retain_until or status.retain_until
         if version is None:
-            return StoragePolicy(copies, options.retain_until, private)
+            return StoragePolicy(copies, retain_until, private)
         retained = version.retain_until if status.what in (ChangeKind.UNCHANGED, ChangeKind.LOST) else 0
         before = version.copies if status.what is ChangeKind.UNCHANGED else self._owner.lowered_goal(version.copies)
         return StoragePolicy(
             max(copies, before) if status.what is ChangeKind.UNCHANGED or options.copies is None else copies,
-            max(options.retain_until, retained),
+            max(retain_until, retained),
             private,
             beside=version.digest if status.not_private else None,
             follows=version,

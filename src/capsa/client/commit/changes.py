@@ -15,7 +15,14 @@ from capsa.client.commit.folders import folders_around, forget_folders
 from capsa.client.commit.holders import NoHolderError, lacks_remote_copy, require_target
 from capsa.client.commit.recorder import CatalogTransaction, HeadReplication, PiggybackedFiles, Recorder
 from capsa.core.catalog.entries import Dot, VersionEntry
-from capsa.core.catalog.histories import Edit, check_unretained, current_without, lamport_for_renewal
+from capsa.core.catalog.histories import (
+    Edit,
+    check_bucket_kept,
+    check_default_retention,
+    check_unretained,
+    current_without,
+    lamport_for_renewal,
+)
 from capsa.core.catalog.lookup import PathStatus
 from capsa.core.catalog.notes import describe, note_on
 from capsa.core.catalog.view import PathView
@@ -67,6 +74,8 @@ class Change(Struct, frozen=True):
     """Whether this is a conditional write, which is refused while a part of the catalog is unreadable."""
     needs_holder: bool = False
     """Whether the write fails unless a holder has its blocks and its catalog entry. Ignored if no copies are wanted."""
+    sets_rules: bool = False
+    """Whether the change is meant to set or remove a bucket's settings. No other may end its default retention."""
 
     @property
     def is_promised(self) -> bool:
@@ -220,6 +229,7 @@ def _decide(
     shown = change.arrival.entry if change.arrival else None if edit.marker else current_without(view, edit.ended)
     if shown and shown != view.current and not edit.renews and (other := status.clash(shown.kind)):
         raise ClashError(change.path, other)
+    _check_bucket(change, status, edit, shown)
     transaction.check_clock(change.path, edit.ended)
     check_unretained(change.path, edit.ended, now)
     if before.gaps and (change.arrival or edit.marker) and not edit.renews:
@@ -232,6 +242,16 @@ def _decide(
             f"{change.path} has too many versions to remove at once.", advise("Try again, or use `capsa rm PATH`.")
         )
     return edit
+
+
+def _check_bucket(change: Change, status: PathStatus, edit: Edit, shown: VersionEntry | None) -> None:
+    """Raise an error if an edit evades a bucket's default retention. `shown` is the version that becomes current."""
+    if edit.has_already or edit.renews or (shown is not None and shown.is_folder_metadata):
+        return
+    if not change.sets_rules:
+        check_bucket_kept(status.view, shown)
+    if change.arrival:
+        check_default_retention(change.arrival.entry, status.retention)
 
 
 def _add(transaction: CatalogTransaction, change: Change, edit: Edit, status: PathStatus) -> Changed:

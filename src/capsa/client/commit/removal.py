@@ -22,7 +22,7 @@ from capsa.client.commit.folders import forget_folders
 from capsa.client.commit.recorder import CatalogTransaction, Recorder
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.histories import Edit, check_unretained
+from capsa.core.catalog.histories import Edit, check_bucket_kept, check_unretained, current_without
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView
 from capsa.core.files.names import nothing_under
@@ -184,12 +184,13 @@ class Remover:
 def _choose(view: PathView, wanted: str | None, now: float) -> tuple[VersionEntry, ...]:
     """Return the versions of a path to remove, newest first: all, or only the version `wanted`.
 
-    Raises `RefusedError` if a version is retained, and the errors of `pick`.
+    Raises `RefusedError` if a version is retained or has a bucket's default retention, and the errors of `pick`.
     """
     if not view.versions:
         raise nothing_under(view.path)
     chosen = view.versions if wanted is None else (pick(view, wanted),)
     check_unretained(view.path, chosen, now)
+    check_bucket_kept(view, current_without(view, chosen))
     return chosen
 
 

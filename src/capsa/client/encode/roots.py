@@ -8,15 +8,21 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
+from contextlib import closing
 from typing import Final
 
 from capsa.client.claim.journal import Journal
+from capsa.client.encode.sealer import FileSealer, SealOptions, seal_small
 from capsa.client.link import ControlClient
+from capsa.client.scan.jobs import Job
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.labels import labels_of
+from capsa.core.encryption import sealed_size
 from capsa.core.files.caps import Cap
 from capsa.core.files.chunks import open_root
-from capsa.core.files.pages import INLINE_SIZE_MAX, Root, Shape
+from capsa.core.files.names import last_part
+from capsa.core.files.pages import INLINE_SIZE_MAX, Kind, Root, Shape
 from capsa.core.files.private import SECRET_SIZE
 from capsa.core.files.tree import SealedPage, seal_page
 from capsa.core.ids import BlockId
@@ -88,21 +94,51 @@ class RootReader:
                 break
         return roots
 
-    async def find_private(self, versions: Sequence[VersionEntry]) -> set[str]:
-        """Return the paths of the versions that are encrypted with a random secret, judged by the available root pages.
+    async def find_private(self, versions: Sequence[VersionEntry], *, or_unreadable: bool = False) -> set[str]:
+        """Return the paths of the versions that are encrypted with a random secret.
 
-        The journal remembers them, so that a daily private put does not read the root page of each unchanged file.
+        With `or_unreadable`, the versions whose root pages are not available count as private too.
         """
-        versions = [one for one in versions if not one.packing]
+        private, unreadable = await self.judge_privacy(versions)
+        return private | unreadable if or_unreadable else private
+
+    async def judge_privacy(self, versions: Sequence[VersionEntry]) -> tuple[set[str], set[str]]:
+        """Return the paths of the private versions, and of those that may be private but cannot be read now.
+
+        The journal remembers the first, so that a daily private put does not read the root page of each unchanged file.
+        """
+        versions = [one for one in versions if not one.packing and labels_of(one).may_be_private]
         known = await self._journal.recall_private(versions)
         left = [one for one in versions if one.key not in known]
         found: set[str] = set()
+        unreadable: set[str] = set()
         for some in batched(left, size_max=ROOTS_SIZE, size=lambda one: min(one.size, INLINE_SIZE_MAX)):
             # A write must not wait for a node that is known to be offline.
             roots = await self.search(some, skips_gone=True)
             found |= await self._workers.run(Lane.SEAL, self._private_of, some, roots)
+            unreadable.update(one.key for one in some if one.claim not in roots)
         await self._journal.remember_private([one for one in left if one.key in found])
-        return known | found
+        return known | found, unreadable
+
+    async def is_plain_form_of(self, job: Job, version: VersionEntry) -> bool:
+        """Whether a local file proves that an unreadable version is not private. Nothing is stored.
+
+        Convergent encryption is deterministic, so the file then gives the version's root block again. This reads the
+        whole file. A file whose permissions have changed, or that cannot be read, proves nothing.
+        """
+        name = last_part(job.path)
+        options = SealOptions(self._convergence, name, 0, self._shape, job.folder_metadata, mtime_ns=version.mtime_ns)
+        with (
+            suppress_and_log(CapsaError, reason="The put reports the error when it reads the file itself."),
+            closing(await self._workers.run(Lane.SEAL, job.open)) as source,
+        ):
+            if source.kind is not Kind.FILE:
+                return seal_small(source, 0, options).cap.root == version.root
+            sealer, buffer = FileSealer(source, options), bytearray(sealed_size(self._shape.chunk_size))
+            while chunks := await self._workers.run(Lane.SEAL, sealer.read, 1):
+                await self._workers.run(Lane.SEAL, sealer.seal, chunks, [buffer])
+            return sealer.finish().cap.root == version.root
+        return False
 
     def _private_of(self, versions: Sequence[VersionEntry], roots: Mapping[bytes, Root]) -> set[str]:
         known = [version for version in versions if version.claim in roots]

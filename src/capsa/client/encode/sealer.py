@@ -102,10 +102,12 @@ class SealOptions:
     shape: Shape
     folder_metadata: bool = False
     """Whether only the metadata of a non-empty folder is stored."""
+    mtime_ns: int | None = None
+    """The modification time to store instead of the source's own."""
 
     def metadata(self, source: Source, head: bytes) -> Metadata:
         """Return the name, media type, time and mode for a file's root page. `head` is the file's first bytes."""
-        mtime_ns = source.mtime_ns if source.mtime_ns is not None else self.now_ns
+        mtime_ns = next(one for one in (self.mtime_ns, source.mtime_ns, self.now_ns) if one is not None)
         return Metadata(name_on_page(self.name), self._media_type(source.kind, head), mtime_ns, source.mode)
 
     def _media_type(self, kind: Kind, head: bytes) -> str:

@@ -33,7 +33,6 @@ from capsa.client.scan.jobs import (
     ignore_progress,
 )
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.labels import labels_of
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.files.private import SECRET_SIZE
 from capsa.runtime import Clock, Entropy, Workers
@@ -109,10 +108,13 @@ class FileWriter:
         return self.dropper.put(self._put, jobs, options, progress)
 
     async def destination_after(self, path: str, before: VersionEntry | None, options: PutOptions) -> Destination:
-        """Return the storage options for a new version, which by default inherits privacy and copies from `before`."""
+        """Return the storage options for a new version, which by default inherits privacy and copies from `before`.
+
+        If `before` cannot be read, and so may be private, the new version is private.
+        """
         owner, private, copies = self.recorder.owner, options.private, options.copies
-        if private is None and before is not None and labels_of(before).may_be_private:
-            private = bool(await self.roots.find_private([before]))
+        if private is None and before is not None:
+            private = bool(await self.roots.find_private([before], or_unreadable=True))
         if copies is None:
             copies = max(owner.copies, owner.lowered_goal(before.copies) if before else 0)
         secret = self.entropy.take(SECRET_SIZE) if private else owner.keys.convergence

@@ -32,7 +32,7 @@ from capsa.client.files.media import media_type_after
 from capsa.client.scan.jobs import Stored, check_put_path
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.labels import with_name_form, without_rules
+from capsa.core.catalog.labels import end_of_retention, with_name_form, without_rules
 from capsa.core.catalog.lookup import PathStatus
 from capsa.core.catalog.moves import (
     Route,
@@ -240,11 +240,13 @@ class Mover:
             if not views:
                 return None
             steps, whole = _steps_for_one_commit(await self._plan(contents, route, views, expected))
-            versions = [(step.target, version) for step in steps for version in step.carried]
-            claims = await self._journal.open_again([(path, one.claim) for path, one in versions]) if versions else []
+            versions = [(step, version) for step in steps for version in step.carried]
+            opened = [(step.target, one.claim) for step, one in versions]
+            claims = await self._journal.open_again(opened) if opened else []
+            now = self._recorder.clock.now()
             carried = [
-                self._begin(one, copy_version(one if route.move else without_rules(one), path, claim, 0))
-                for (path, one), claim in zip(versions, claims, strict=True)
+                self._begin(one, _at_destination(route, step, one, claim, now))
+                for (step, one), claim in zip(versions, claims, strict=True)
             ]
             by_path = {view.path: view for view in views}
             for one in carried:
@@ -279,7 +281,7 @@ class Mover:
         ):
             raise SurpriseError(route.target)
         if route.replaces:
-            statuses = {path: PathStatus(PathView.of(path, ())) for path in targets}
+            statuses = {path: PathStatus(PathView.of(path, ()), retention=statuses[path].retention) for path in targets}
         steps = [plan_step(route, view, statuses[path], now) for view, path in zip(present, targets, strict=True)]
         same = [
             (copied_version(route, view), step.there) for view, step in zip(present, steps, strict=True) if step.there
@@ -295,7 +297,8 @@ class Mover:
     async def _find_less_private(self, pairs: Sequence[tuple[VersionEntry, VersionEntry]]) -> set[str]:
         """Given pairs of source and destination, return the destinations that are not private though the source is."""
         pairs = [(source, there) for source, there in pairs if source.kind is Kind.FILE and source.cap != there.cap]
-        private = await self._roots.find_private([source for source, _ in pairs]) if pairs else set()
+        sources = [source for source, _ in pairs]
+        private = await self._roots.find_private(sources, or_unreadable=True) if pairs else set()
         targets = [there for source, there in pairs if source.key in private]
         return {one.key for one in targets} - await self._roots.find_private(targets) if targets else set()
 
@@ -538,6 +541,12 @@ class Mover:
                 stored = Stored.of(newest.new, newest.claim.durable, known_by).with_goal(self._owner.lowered_goal)
                 outcomes.append(Moved(step.source, stored, len(versions)))
         return outcomes
+
+
+def _at_destination(route: Route, step: Step, version: VersionEntry, claim: ClaimId, now: float) -> VersionEntry:
+    """Return the new catalog entry of a copied or moved version, with the default retention of its new bucket."""
+    retain_until = 0 if version.is_folder_metadata else end_of_retention(step.retention, now)
+    return copy_version(version if route.move else without_rules(version), step.target, claim, retain_until)
 
 
 def _ranges(route: Route) -> list[PathRange]:

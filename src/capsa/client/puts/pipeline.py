@@ -212,12 +212,29 @@ class PutPipeline:
 
         By default, a file whose previous version is private stays private.
         """
-        before = [status.version for status in statuses if status.version and self._options.private is None]
-        private = await self._stages.roots.find_private(before)
+        private = await self._find_private(statuses) if self._options.private is None else set()
         return [
             (one.job, self._rules.policy(one, private=self._options.private or one.job.path in private))
             for one in statuses
         ]
+
+    async def _find_private(self, statuses: Sequence[FileStatus]) -> set[str]:
+        """Return the paths of the files whose previous version is private, or is unreadable and may be private."""
+        roots = self._stages.roots
+        private, unreadable = await roots.judge_privacy(
+            [before for one in statuses if (before := one.version or one.hidden)]
+        )
+        for one in statuses:
+            # An ordinary file that is stored again must get the same blocks, which its caps and snapshots refer to.
+            is_same = one.what in (ChangeKind.UNCHANGED, ChangeKind.LOST) and one.job.repeatable
+            if (
+                one.job.path in unreadable
+                and is_same
+                and one.version
+                and await roots.is_plain_form_of(one.job, one.version)
+            ):
+                unreadable.remove(one.job.path)
+        return private | unreadable
 
     async def _store_metadata(self, plan: BatchPlan) -> list[Stored]:
         """Store new times, permissions and attributes; a file with missing blocks is sent again."""

@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from capsa.advice import at_terminal
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.labels import Versioning, labels_of
+from capsa.core.catalog.labels import Versioning, default_retention, labels_of
 from capsa.core.catalog.removals import Marker
 from capsa.core.catalog.view import PathView
 from capsa.core.files.pages import Kind
@@ -89,6 +89,29 @@ def check_unretained(path: str, layers: tuple[HistoryItem, ...], now: float) -> 
     """Raise `RetainedError` if any of the given versions is still protected from removal at the Unix time `now`."""
     if (until := max(map(_retained_until, layers), default=0)) > now:
         raise RetainedError(path, until)
+
+
+def check_bucket_kept(view: PathView, after: VersionEntry | None) -> None:
+    """Raise `RefusedError` if a change to a bucket's own entry would end or shorten its default retention.
+
+    `after` is the version that would be current at the path; None if it would be removed, hidden or moved away.
+    """
+    if (seconds := default_retention(view.current)) and default_retention(after) < seconds:
+        raise RefusedError(
+            f"{view.path} is a bucket with a default retention, so it cannot be removed, moved or replaced.",
+            "Name the files or folders in it, or first end its default retention through S3.",
+        )
+
+
+def check_default_retention(new: VersionEntry, seconds: int) -> None:
+    """Raise `RefusedError` if a new version has no retention, although its bucket has a default of `seconds`.
+
+    The retention is a part of the version's signed claim, so it cannot be added when the version is committed.
+    """
+    if seconds and not new.retain_until and not new.is_folder_metadata:
+        raise RefusedError(
+            f"{new.key} was not stored, because its bucket has got a default retention meanwhile.", "Store it again."
+        )
 
 
 def put(

@@ -18,7 +18,7 @@ from capsa.core.catalog.notes import attributes_of, describe
 from capsa.core.encoding import without_added
 from capsa.core.files.attributes import ATTRIBUTES_SIZE_MAX
 from capsa.core.files.filenames import escape_filename, unescape_path
-from capsa.core.files.names import last_part
+from capsa.core.files.names import SEPARATOR, last_part
 from capsa.errors import RefusedError, UsageError
 
 _TAG: Final = -1
@@ -134,6 +134,17 @@ def labels_of(version: VersionEntry) -> Labels:
         return _DECODER.decode(encoded)
     except (ValueError, RecursionError):
         return NO_LABELS
+
+
+def default_retention(bucket: VersionEntry | None) -> int:
+    """Return for how many seconds the entry of a top-level folder retains the new versions in it; 0 if it does not."""
+    rules = None if bucket is None or SEPARATOR in bucket.key else labels_of(bucket).rules
+    return 0 if rules is None else rules.retention
+
+
+def end_of_retention(seconds: int, now: float) -> int:
+    """Return the Unix time until which a default retention keeps a version that is stored now; 0 if there is none."""
+    return int(now) + 1 + seconds if seconds else 0
 
 
 def with_labels(version: VersionEntry, labels: Labels) -> VersionEntry:

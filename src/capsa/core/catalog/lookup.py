@@ -7,6 +7,7 @@ from collections.abc import Container, Iterable
 from msgspec import Struct
 
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.labels import default_retention
 from capsa.core.catalog.pages import PageRef, Steps
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView, UnionCursor
@@ -22,6 +23,8 @@ class PathStatus(Struct, frozen=True):
     """An ancestor of this path that is stored as a file or link rather than as a folder, if any."""
     below: str | None = None
     """Any stored path below this path. It is not searched for if this path is a file or link."""
+    retention: int = 0
+    """The default retention of the S3 bucket that contains this path, in seconds; 0 if there is none."""
 
     @property
     def current(self) -> VersionEntry | None:
@@ -62,8 +65,14 @@ def survey(roots: Iterable[PageRef | None], paths: Iterable[str]) -> Steps[dict[
             if view is not None:
                 below[place[:-1]] = view.path
     barring = {folder for folder in folders if not _may_hold_paths(currents.get(folder))}
+    retentions = {folder: seconds for folder in folders if (seconds := default_retention(currents.get(folder)))}
     return {
-        path: PathStatus(views.get(path) or PathView(path, (), (), 0), _first_of(path, barring), below.get(path))
+        path: PathStatus(
+            views.get(path) or PathView(path, (), (), 0),
+            above=_first_of(path, barring),
+            below=below.get(path),
+            retention=retentions.get(path.partition(SEPARATOR)[0], 0) if retentions and SEPARATOR in path else 0,
+        )
         for path in asked
     }
 

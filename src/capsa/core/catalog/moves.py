@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from capsa.advice import at_terminal
 from capsa.core.catalog.entries import REMOVES_MAX, Dot, VersionEntry
+from capsa.core.catalog.histories import check_bucket_kept
 from capsa.core.catalog.lineage import Lineage
 from capsa.core.catalog.lookup import PathStatus
 from capsa.core.catalog.removals import shared_roots
@@ -80,6 +81,8 @@ class Step(Struct, frozen=True):
     """The versions to remove from the source."""
     there: VersionEntry | None = None
     """The destination's current version, if it is equivalent to the source and so makes the copy unnecessary."""
+    retention: int = 0
+    """For how many seconds the destination's bucket retains the new versions; 0 if it does not."""
 
 
 def copied_version(route: Route, view: PathView) -> VersionEntry:
@@ -91,16 +94,20 @@ def plan_step(route: Route, view: PathView, target: PathStatus, now: float, *, l
     """Plan the copy or move of one path, given its history and the status of its destination.
 
     `less_private` says that the destination's version is less private than the source, and so cannot stand in for the
-    copy even if its content is the same. Raises `RefusedError` if the step would remove a retained version, hide
-    different content, or turn a file into a folder.
+    copy even if its content is the same. Raises `RefusedError` if the step would remove a retained version or a
+    bucket's default retention, hide different content, or turn a file into a folder.
     """
     path = route.target_of(view.path)
     versions = view.versions if route.move else view.versions[:1]
     if route.version is not None:
         versions = (route.version,)
     there = _check(route, versions, path, target, now) if versions else None
-    if less_private:
+    if less_private or (there is not None and target.retention and there.retain_until <= now):
         there = None
+    if route.move:
+        check_bucket_kept(view, None)
+    if versions and there is None:
+        check_bucket_kept(target.view, None)
     renamed = route.move and last_part(path) != last_part(view.path)
     if route.move and any(len(former_roots(view, one)) + renamed > RENAMES_MAX for one in versions):
         raise RefusedError(
@@ -111,7 +118,7 @@ def plan_step(route: Route, view: PathView, target: PathStatus, now: float, *, l
     is_free = not target.metadata and target.above is None and _is_folder(target.current)
     metadata = view.metadata[:1] if is_free and route.version is None else ()
     ended = (*view.versions, *(one for one in view.metadata if one.retain_until <= now)) if route.move else ()
-    return Step(view.path, path, (*metadata, *(() if there else reversed(versions))), ended, there)
+    return Step(view.path, path, (*metadata, *(() if there else reversed(versions))), ended, there, target.retention)
 
 
 def _check(
