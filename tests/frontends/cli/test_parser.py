@@ -193,3 +193,9 @@ def test_a_repeatable_option_collects_its_values() -> None:
 def test_an_abbreviation_is_no_way_to_repeat_an_option() -> None:
     with pytest.raises(UsageError, match="'--fold' is not understood"):
         parse(["access", "add", "app", "--folder", "one", "--fold", "two"])
+
+
+@pytest.mark.parametrize("words", ["restore docs --dismiss --in-place", "unlock --keychain --unattended"])
+def test_contradicting_flags_are_refused(tmp_path, words: str) -> None:
+    refused = run(tmp_path, *words.split())
+    assert refused.code == 2 and refused.last["error"]["hint"] == "Leave out one of them."

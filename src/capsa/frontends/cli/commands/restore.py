@@ -143,6 +143,8 @@ def add_options(parser: ArgumentParser) -> None:
 async def main(options: Namespace, screen: Screen) -> Exit:
     """Restore a folder or a file."""
     options.overwrite |= options.overwrite_all
+    if options.dismiss and (options.in_place or options.output or options.into):
+        raise UsageError("--dismiss restores nothing, so it takes no destination.", "Leave out one of them.")
     if options.dismiss:
         return await _dismiss(options, screen)
     if options.in_place + bool(options.output) + bool(options.into) != 1:

@@ -80,6 +80,8 @@ def main(options: Namespace, screen: Screen) -> None:
 
 def _open(options: Namespace, screen: Screen) -> None:
     root: Path = home_root(options)
+    if options.token and (options.lan or options.time is not None):
+        raise UsageError("--token cannot be combined with --lan or --for.", "Leave out one of them.")
     if options.token:
         token = read_token(DataDirectory.open(root).root)
         screen.document({"token": token})
