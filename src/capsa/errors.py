@@ -116,7 +116,7 @@ class LostConnectionError(UnreachableError):
 
 
 class IncompleteError(UnreachableError):
-    """The newest catalog of another of the owner's computers cannot be read, or a recovery lacks data."""
+    """The newest catalog of another of the owner's computers cannot be read, or a recovery or backup lacks data."""
 
     kind = "incomplete"
     devices: tuple[str, ...] = ()

@@ -21,6 +21,8 @@ _DEBOUNCE_S_MAX: Final = 600.0
 """The longest delay, in seconds, before a watched folder that keeps changing is backed up anyway."""
 BUSY_S: Final = 3600.0
 """The seconds after which `put --watch` stores a file that never stops changing, such as a log, as it is."""
+REREAD_S: Final = 3600.0
+"""The seconds after which `put --watch` reads the files without a change time again, although they look unchanged."""
 RESCAN_S: Final = 2700.0
 """The interval, in seconds, of full scans of a watched folder, since no system reports every change.
 
@@ -69,8 +71,11 @@ def may_snapshot(
 
     A watched folder gets its scheduled snapshots, at most hourly. Besides these, all watched folders together get one
     snapshot an hour. `watched` is their number.
+
+    Such a run also reads all files that have no change time. It then counts as a snapshot even if it found no change,
+    because otherwise every event in the folder would repeat the reading.
     """
-    last = history.snapshot
+    last = max(history.snapshot, history.reread)
     if not settings.watch or not 0 < last <= now:
         return True
     if now >= next_time(settings, last, zone) and (settings.at is not None or now >= last + _SNAPSHOT_S):
@@ -107,6 +112,8 @@ class RunOrder(Struct, frozen=True):
     """Whether the run may make a regular snapshot, and remove deleted files from the catalog."""
     forget: KeepRules = KeepRules()
     """The keep rules to apply afterwards, unless the backup has its own."""
+    is_requested: bool = False
+    """Whether the user has asked for this run, rather than the schedule or a change."""
 
 
 class BackupTimers(Struct, frozen=True):

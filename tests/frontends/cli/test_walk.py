@@ -317,6 +317,7 @@ def walk_the_bin(walk: Walk, out: Path) -> None:
     assert walk("ann", "acknowledge", "drafts") == [{"left": 0}]
     assert walk("ann", "acknowledge", "--lost-catalogs") == [{"lost_catalogs": []}]
     assert walk("ann", "acknowledge", "--unreadable-records", "--yes") == [{"unreadable_records": []}]
+    assert walk("ann", "acknowledge", "--attributes") == [{"attributes": 0}]
     assert walk("ann", "acknowledge", "--bad-sectors") == [{"bad_sectors": []}]
 
 
@@ -327,7 +328,7 @@ def walk_the_backups(walk: Walk, out: Path) -> None:
     what = (desk, "--as", "papers", "--exclude", "*.tmp", "--one-file-system", "--caches")
     assert walk("ann", "backup", *what, "--dry-run")[-1]["backup"]["new"] == 1
     hooks = ("--before", f"echo a dump > {desk}/dump", "--after", f"echo $CAPSA_EXIT > {out}/ping")
-    how = ("--copies", "1", "--retain", "1d", "--local-copy", "yes", "--acknowledge", "--adopt")
+    how = ("--copies", "1", "--retain", "1d", "--local-copy", "yes", "--acknowledge", "--adopt", "--reread-weekly")
     made = walk("ann", "backup", *what, *hooks, *how)[-1]["snapshot"]
     has(made, "id time files bytes complete")
     assert (made["files"], made["complete"], (out / "ping").read_text()) == (2, True, "0\n")

@@ -54,6 +54,11 @@ class BackupArguments(TypedDict, total=False):
     """Leave out larger files: bytes, or a size such as `2GB`."""
     reread: bool
     """Read all files, also those whose size and times are unchanged."""
+    reread_weekly: bool
+    """On a file system without change times, read the files that look unchanged only once a week.
+
+    Until then, the backups miss a change that keeps a file's size and modification time.
+    """
     verbose: bool
     """Name the new, changed and gone files in the summary's `changes`."""
     stdin_from: str

@@ -10,6 +10,7 @@ from typing import Any, Final, cast
 
 from msgspec.structs import replace
 
+from capsa.advice import Advice
 from capsa.api.backup.arguments import (
     EXCLUSIONS,
     BackupArguments,
@@ -78,6 +79,7 @@ async def backup(
     on_busy: Callable[[str], None] = lambda stored_path: None,
     on_target: Callable[[AddedTarget], None] = lambda added: None,
     on_copying: Progress = ignore_progress,
+    on_notice: Callable[[Advice], None] = lambda notice: None,
     exclude_files: ExcludeFiles | None = None,
     before_scheduling: Callable[[RetentionPreview], Awaitable[bool]] = _log_forgetting,
 ) -> BackupSummary:
@@ -105,6 +107,7 @@ async def backup(
     flags: dict[str, Any] = {name: options.get(name, False) for name in ("dry_run", "reread", "verbose")}
     flags["acknowledged"] = options.get("acknowledge", False) or options.get("meant", False)
     flags["exclude_files"] = exclude_files or ExcludeFiles()
+    flags["on_notice"] = on_notice
     request = BackupRequest(settings, report=report, progress=progress, begin=begin, on_copying=on_copying, **flags)
     if "time" in options:
         # Without the lock, a concurrent put of the same paths would treat the import's claims as abandoned.

@@ -11,6 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from capsa.api.backup.dropped_attributes import list_dropped
 from capsa.api.backup.request import BackupRequest, BackupSummary
 from capsa.api.backup.run import name_holders
 from capsa.api.backup.sources import sources_of
@@ -102,6 +103,8 @@ async def import_folder(connection: CommandContext, request: BackupRequest, time
     done.changes = tally.changes or {}
     done.failed = int(done.snapshot.damaged)
     done.unmatched, done.warnings = tuple(sources.exclusions.idle), tuple(sources.exclusions.warnings)
+    done.dropped_attributes = sources.dropped
+    done.warnings += list_dropped(sources.dropped, verbose=request.verbose)
     await name_holders(connection, done)
     return done
 

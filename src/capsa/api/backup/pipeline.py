@@ -6,16 +6,20 @@ file version leaves the catalog only once a snapshot contains it, with the same 
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.advice import advise
+from capsa.api.backup.dropped_attributes import advise_on_dropped, list_dropped, note_dropped, read_dropped
 from capsa.api.backup.losses import Losses, find_losses, read_cached_losses
 from capsa.api.backup.mass_changes import note_folder_change
 from capsa.api.backup.request import BackupRequest, BackupSummary, SnapshotRule
 from capsa.api.backup.stages.changes import FolderChanges
 from capsa.api.backup.stages.deletions import Deletions
+from capsa.api.backup.stages.rereads import BackupRereads
 from capsa.api.backup.stages.upkeep import apply_retention, collect_garbage, find_late_backup, forget_replaced
 from capsa.api.backup.stages.upload import store_changes
 from capsa.api.copies.local_copy import fetch_local_copy
@@ -46,6 +50,8 @@ _WAITING_SHARE: Final = 10
 
 async def run_pipeline(connection: CommandContext, request: BackupRequest, sources: PutSources) -> BackupSummary:
     """Store what has changed in a folder, make its snapshot, and forget old ones."""
+    rereads = BackupRereads(connection.home.root, request, connection.clock.now())
+    sources = replace(sources, rereads=rereads)
     settings, policy, deletions = request.settings, request.policy, Deletions(connection, request, sources)
     snapshot = await RunSnapshot.open(
         connection, sources, settings.folder, interim=request.is_interim, acknowledged=request.acknowledged
@@ -58,12 +64,18 @@ async def run_pipeline(connection: CommandContext, request: BackupRequest, sourc
     compares_all = request.reread or losses.are_suspected or (losses.are_old and policy.repairs_old_snapshots)
     await changes.scan(trust_cache=not compares_all, quiet_s=0.0 if request.is_interim else request.quiet_s)
     await snapshot.check_not_emptied()
-    rereads = None if request.is_interim else changes.plan_rereads()
+    for notice in rereads.advice:
+        request.on_notice(notice)
     if settings.watch and not request.dry_run:
         await snapshot.checkpoint()
 
     # Encode, claim and commit them.
     summary = await store_changes(connection, request, changes, deletions.make_way)
+    summary.reread = tuple(rereads.systems.values())
+    summary.warnings += tuple(notice.text for notice in rereads.advice)
+    if not request.dry_run:
+        rereads.remember()
+    _report_dropped_attributes(connection.home.root, request, changes, summary)
     if not (HAS_OWNERS or snapshot.before or settings.stdin_from):
         summary.warnings += (_NOT_STORED_ON_WINDOWS,)
     if summary.files <= 1 and await snapshot.is_all_excluded():  # an empty folder counts as one file
@@ -89,11 +101,23 @@ async def run_pipeline(connection: CommandContext, request: BackupRequest, sourc
             raise
         summary.left_undone = error.message
     summary.warnings += tuple(deletions.notices)
-    if rereads and not request.dry_run:
-        summary.warnings += rereads.warnings
-        # The node logs a run's warnings only if the run made a snapshot, so they must be repeated otherwise.
-        rereads.remember(has_announced=summary.snapshot is not None)
     return summary
+
+
+def _report_dropped_attributes(
+    root: Path, request: BackupRequest, changes: FolderChanges, summary: BackupSummary
+) -> None:
+    """Add the files that were stored without some of their attributes to the summary, and to the health status."""
+    stored_path, findings = request.settings.key, changes.findings
+    dropped = {path: names for path, names in changes.sources.dropped.items() if findings.has(path)}
+    # The next backup has to report these files again, although they will look unchanged.
+    for path in dropped:
+        findings.mark_for_recheck(path)
+    if not request.dry_run:
+        note_dropped(root, stored_path, dropped)
+    if files := replace(read_dropped(root, stored_path), dropped=dropped).unacknowledged:
+        summary.dropped_attributes = files
+        summary.warnings += (*list_dropped(files, verbose=request.verbose), advise_on_dropped(stored_path).text)
 
 
 class _FinalSteps(Struct):

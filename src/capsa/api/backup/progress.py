@@ -11,6 +11,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import Advice
 from capsa.api.backup.request import BackupRequest, Stage
 from capsa.api.snapshots.notes import lock_of, note_in_lock, read_lock_notes
 from capsa.core.time_left import TimeLeft
@@ -34,6 +35,8 @@ class BackupProgress(Struct, frozen=True):
     """The total bytes of the current stage; None if unknown."""
     seconds_left: tuple[int, int] | None = None
     """The lowest and highest estimate of the current stage's remaining seconds; None if there is no estimate."""
+    notice: str = ""
+    """Why this backup takes longer than usual; empty if there is no known reason."""
 
 
 class ProgressNotes:
@@ -44,6 +47,7 @@ class ProgressNotes:
 
     def __init__(self, root: Path, stored_path: str, now: Callable[[], float], ticks: Callable[[], float]) -> None:
         self._root, self._stored_path, self._now, self._ticks = root, stored_path, now, ticks
+        self._notice = ""
         self.enter("preparing", None)
 
     def follow(self, request: BackupRequest) -> BackupRequest:
@@ -56,9 +60,12 @@ class ProgressNotes:
 
             return count
 
-        return replace(
-            request, progress=counted(request.progress), on_copying=counted(request.on_copying), on_stage=self.enter
-        )
+        def note(notice: Advice) -> None:
+            request.on_notice(notice)
+            self._notice = notice.web
+
+        progress, on_copying = counted(request.progress), counted(request.on_copying)
+        return replace(request, progress=progress, on_copying=on_copying, on_stage=self.enter, on_notice=note)
 
     def enter(self, stage: Stage, total: int | None) -> None:
         """Begin a stage, and reset the byte count, so that bytes skipped earlier do not inflate the estimated speed."""
@@ -77,7 +84,7 @@ class ProgressNotes:
     def _write(self) -> None:
         self._written = self._ticks()
         left = self._time_left.estimate(self._done, self._written)
-        note = BackupProgress(self._stored_path, self._stage, self._now(), self._done, self._total, left)
+        note = BackupProgress(self._stored_path, self._stage, self._now(), self._done, self._total, left, self._notice)
         note_in_lock(self._root, lock_of(self._stored_path), msgspec.json.encode(note))
 
 

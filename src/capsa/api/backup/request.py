@@ -8,6 +8,7 @@ from typing import Final, Literal, TypeAlias
 
 from msgspec import Struct, field
 
+from capsa.advice import Advice
 from capsa.api.files.put_run import PutResult
 from capsa.api.results import Copies
 from capsa.api.snapshots.listing import Snapshot
@@ -96,6 +97,10 @@ class BackupRequest(Struct, frozen=True):
     """Is called when a stage begins, with the bytes that it will report as progress, if these are known."""
     exclude_files: ExcludeFiles = field(default_factory=ExcludeFiles)
     """The exclude files that have been read, for all passes of this backup and for the command's other sources."""
+    reread_between_snapshots: bool = False
+    """Whether even an interim run of a watched folder reads the files that have no change time."""
+    on_notice: Callable[[Advice], None] = lambda notice: None
+    """A callback that receives the reason why the backup will take longer. The summary's warnings repeat it."""
 
     @property
     def is_interim(self) -> bool:
@@ -188,11 +193,18 @@ class BackupSummary(Struct):
     """The total size of the backup's files in bytes, before compression and deduplication."""
     would_forget: tuple[str, ...] = ()
     """After a dry run, the short ids of the older snapshots that the keep rules would remove."""
+    reread: tuple[str, ...] = ()
+    """A stored path on each file system whose files were all read, because it has no change times."""
+    dropped_attributes: dict[str, tuple[str, ...]] = {}
+    """The names of the extended attributes that were too large or unreadable, by the stored path of their file.
+
+    Those that were accepted with `capsa acknowledge --attributes` are left out. Any other makes the exit status 1.
+    """
 
     @property
     def exit_code(self) -> int:
         """Return 0 if all is stored with all copies, 4 if copies are still to come, else 1."""
-        if self.failed or self.unacknowledged:
+        if self.failed or self.unacknowledged or self.dropped_attributes:
             return 1
         if any(one.id == self.target and one.state != "current" for one in self.targets):
             return 1

@@ -10,6 +10,7 @@ from msgspec.structs import asdict, replace
 
 from capsa.api.files.sources import PutSources
 from capsa.client.scan.jobs import Job
+from capsa.client.scan.rereads import Rereads
 from capsa.client.scan.walk import Found, Select, select_all
 from capsa.core.text.quantities import count_of
 from capsa.errors import UsageError, from_os_error
@@ -46,9 +47,13 @@ class SettledSources(PutSources, frozen=True, kw_only=True):
     """The stored paths of the files that were skipped because they changed too recently."""
 
     @classmethod
-    def of(cls, sources: PutSources, *, clock: Clock, quiet_s: float) -> Self:
-        """Wrap upload sources so that recently modified files are skipped."""
-        return cls(**asdict(replace(sources, unstored=set(), replaces=False)), clock=clock, quiet_s=quiet_s, busy=set())
+    def of(cls, sources: PutSources, *, clock: Clock, quiet_s: float, rereads: bool) -> Self:
+        """Wrap upload sources so that recently modified files are skipped.
+
+        Files without a change time are judged by their size and modification time, unless `rereads` is set.
+        """
+        sources = replace(sources, unstored=set(), replaces=False, rereads=Rereads(lambda system: rereads))
+        return cls(**asdict(sources), clock=clock, quiet_s=quiet_s, busy=set())
 
     def find(self, select: Select = select_all) -> Iterator[Found]:
         """Yield the files to upload, skipping those that changed too recently."""

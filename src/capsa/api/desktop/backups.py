@@ -12,6 +12,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api.backup.arguments import default_settings
+from capsa.api.backup.dropped_attributes import read_dropped, summarize_dropped
 from capsa.api.backup.jobs.editing import continue_backup, read_schedules, save_schedule
 from capsa.api.backup.jobs.listing import list_backups
 from capsa.api.backup.jobs.retention import RetentionPreview, preview_retention, settle_retention
@@ -153,6 +154,7 @@ def _read_backups(root: Path, now: float, *, unattended: bool) -> LocalBackups:
         waits = is_requested(root, job.key) or not (history.kept or history.problem)
         runs, problem = is_lock_held(root, lock_of(job.key)), history.problem or describe_failures(job, history)
         problem = "Your keys were locked." if history.locked else problem and (f"{problem}." + history.advice).web
+        dropped = summarize_dropped(read_dropped(root, job.key).unacknowledged)
         return LocalBackup(
             job.key,
             job.folder,
@@ -161,7 +163,7 @@ def _read_backups(root: Path, now: float, *, unattended: bool) -> LocalBackups:
             _describe_keeping(job.forget or settings.forget, days),
             moment_if(history.kept),
             history.files,
-            f"{problem} {describe_cloud_only(root, job.key)}".strip(),
+            " ".join(filter(None, (problem, describe_cloud_only(root, job.key), dropped))),
             size=history.size,
             runs=tuple(BackupRun(moment(one.began), one.outcome, one.new_bytes, one.reason) for one in history.runs),
             local_copy=keeps_local_copy(root, job.key, job.local_copy),

@@ -19,6 +19,7 @@ from capsa.client.catalog.contents import CatalogView
 from capsa.core.catalog.scan import PathRange
 from capsa.core.files.names import SEPARATOR, folders_of, prefix_spellings, spellings
 from capsa.core.files.restore_paths import Selection
+from capsa.runtime import Lane
 
 
 class BinRow(Struct):
@@ -111,7 +112,8 @@ async def take_back(connection: CommandContext, row: str, *, to_disk: bool = Fal
     is_taken = await _is_taken(contents, stored_path) and not (is_folder and await contents.is_folder(stored_path))
     folders = await BackupFolders.find(connection) if to_disk else BackupFolders({})
     removed = [one.version for one in removed_versions_of(await contents.look_up(stored_path), contents)]
-    is_in_the_way = not is_folder and folders.has_other(stored_path, next(iter(removed), None))
+    newest = next(iter(removed), None)
+    is_in_the_way = not is_folder and await connection.workers.run(Lane.SEAL, folders.has_other, stored_path, newest)
     to = await _free_stored_path(contents, folders, stored_path) if is_taken or is_in_the_way else None
     done = TakenBack(to or stored_path)
     restored = await _count(restore(connection, [(stored_path,)], recursive=is_folder or not is_taken, to=to), done)

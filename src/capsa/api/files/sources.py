@@ -18,10 +18,11 @@ from capsa.api.home.folder import SAVED_FILE
 from capsa.client.changes.findings import Findings
 from capsa.client.changes.placeholders import Placeholders
 from capsa.client.files.disk_paths import own_part, part_of, status_of
-from capsa.client.scan.attributes import AttributeReader
+from capsa.client.scan.attributes import AttributeReader, describe_dropped, find_dropped
 from capsa.client.scan.exclusions import Exclusions
 from capsa.client.scan.jobs import Job, Stored
-from capsa.client.scan.mounts import Mounts, ScanLimits, own_devices, virtual_devices
+from capsa.client.scan.mounts import FileSystems, Mounts, ScanLimits, own_devices, virtual_devices
+from capsa.client.scan.rereads import Rereads
 from capsa.client.scan.sources import FileSource, Readable, StreamSource
 from capsa.client.scan.walk import Found, Select, folder_id, named_exactly, select_all, shown, walk
 from capsa.core.hash_set import HashSet
@@ -58,6 +59,11 @@ class PutSources(Struct, frozen=True):
     """Whether a stored file is removed when a folder has taken its name, and the reverse."""
     takes_changing: bool = False
     """Whether a file that still changes during its second read is stored anyway, and marked as changing."""
+    rereads: Rereads = field(default_factory=Rereads)
+    """Decides which files are read although they look unchanged, because they have no change time."""
+    dropped: dict[str, tuple[str, ...]] = field(default_factory=dict)
+    """The names of the attributes that cannot be stored, for each stored path that a backup has found so far."""
+    _systems: FileSystems = field(default_factory=FileSystems)
     _placeholders: Placeholders = field(default_factory=Placeholders)
 
     @property
@@ -89,9 +95,19 @@ class PutSources(Struct, frozen=True):
         yield from self.streams
         for path in self.paths:
             try:
-                yield from self._found(path, select)
+                for found in self._found(path, select):
+                    if isinstance(found, Job) and (names := find_dropped(found.attributes)):
+                        self._note_dropped(found.path, names)
+                    yield found
             except CapsaError as error:
                 yield Stored(part_of(Path(path).name) or shown(path), error=error)
+
+    def _note_dropped(self, stored_path: str, names: tuple[str, ...]) -> None:
+        is_backup = self.scan_limits.specials
+        if is_backup:
+            self.dropped[stored_path] = names
+        else:
+            self.exclusions.warn(describe_dropped(stored_path, names))
 
     def lies_in_folder(self, stored_path: str) -> bool:
         """Whether a file is stored as part of a folder or a backup, rather than named individually in a put."""
@@ -105,7 +121,9 @@ class PutSources(Struct, frozen=True):
                 self.findings.mounts.setdefault(path, Mounts(path))
             listed = self.findings.folders if self.findings else None
             rules, scan_limits = self.exclusions.of(path), self.scan_limits_of(Path(path))
-            for one in walk(path, stored_path, rules, scan_limits=scan_limits, listed=listed, select=select):
+            for one in walk(
+                path, stored_path, rules, scan_limits=scan_limits, listed=listed, select=select, rereads=self.rereads
+            ):
                 if not (isinstance(one, Job) and one.is_folder and one.path in self.unfinished):
                     yield one
         elif (found := status_of(path)) is not None and found.st_dev in self.scan_limits.made_up:
@@ -114,7 +132,11 @@ class PutSources(Struct, frozen=True):
             )
             raise RefusedError(f"{shown(path)} is a virtual file of the kernel, without a size.", hint)
         else:
-            yield _job_of(path, stored_path, AttributeReader(self.exclusions.warn))
+            job = _job_of(path, stored_path, AttributeReader())
+            if found is not None:
+                system = self._systems.name_of(found, lambda: path)
+                job = replace(job, must_read=bool(self.rereads.select(system, stored_path, found, {path: found})))
+            yield job
 
     def scan_limits_of(self, folder: Path) -> ScanLimits:
         """Return the limits for scanning a folder, such as the file systems to skip.

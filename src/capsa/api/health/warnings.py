@@ -14,6 +14,7 @@ from typing import Any, ClassVar, Final, Generic, Protocol, TypeVar
 
 from msgspec import Struct
 
+from capsa.api.backup.dropped_attributes import DROPPED_ATTRIBUTES, DroppedAttributes
 from capsa.api.backup.jobs.listing import find_backups
 from capsa.api.backup.jobs.status import OTHER_BACKUPS, RUNS
 from capsa.api.backup.mass_changes import FOLDER_CHANGES, WATCH, accept_changes, check_changes, look_for_changes
@@ -56,6 +57,7 @@ class Topic(Enum):
     LOST_CATALOGS = auto()
     UNREADABLE_RECORDS = auto()
     BAD_SECTORS = auto()
+    ATTRIBUTES = auto()
 
 
 class Acknowledged(Struct):
@@ -71,6 +73,8 @@ class Acknowledged(Struct):
     """The paths of the discarded records, within the data directory."""
     bad_sectors: list[str] = []
     """The names of the targets whose corrected sectors were acknowledged."""
+    attributes: int = 0
+    """How many files are now accepted without the attributes that their backup cannot store."""
 
 
 class WarningKind:
@@ -142,6 +146,16 @@ class _FolderWarnings(WarningKind, Generic[R]):
     def _read(self, root: Path, folder: str) -> dict[str, R]:
         records = self._kind.read(root).records
         return {name: record for name, record in records.items() if not folder or is_under(record.key, folder)}
+
+
+class _DroppedAttributes(_FolderWarnings[DroppedAttributes]):
+    """Errors about attributes that a backup cannot store. Accepting them must not acknowledge any changed file."""
+
+    topic = Topic.ATTRIBUTES
+
+    async def acknowledge(self, connection: CommandContext, folder: str, outcome: Acknowledged) -> None:
+        outcome.attributes = sum(len(one.unacknowledged) for one in self._read(connection.home.root, folder).values())
+        await super().acknowledge(connection, folder, outcome)
 
 
 class _LateBackups(WarningKind):
@@ -271,6 +285,7 @@ KINDS: Final[tuple[WarningKind, ...]] = (
     _LateBackups(LINEAGE, check=check_late_backups),
     WarningKind(RESTORES, check=check_restores),
     _FolderWarnings(FILE_WARNINGS, FileWarnings.findings, FileWarnings.accepted),
+    _DroppedAttributes(DROPPED_ATTRIBUTES, DroppedAttributes.findings, DroppedAttributes.accepted),
     WarningKind(*ALERT_FAILURES.values(), check=check_alerts),
     WarningKind(DRILLS, check=lambda root: check_drills(read_drills(root))),
     # `check_changes` covers the next two kinds, so that a mass change which both have noticed is reported once.

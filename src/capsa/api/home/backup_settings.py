@@ -82,6 +82,7 @@ KEEP_SETTINGS: Final = {
     "exclude_larger_than": KeepSetting('"2GB"', about="The size above which a file is excluded. Default: none."),
     "one_file_system": KeepSetting("true", _is_flag),
     "download_cloud_files": KeepSetting("true", _is_flag),
+    "reread_weekly": KeepSetting("true", _is_flag),
     "mirror": KeepSetting(
         "true", about="Whether a snapshot removes the stored files that you have deleted. Default: `false`."
     ),

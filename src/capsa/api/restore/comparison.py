@@ -30,7 +30,7 @@ from capsa.client.scan.attributes import AttributeReader
 from capsa.client.scan.evaluator import Inclusion
 from capsa.client.scan.exclusions import Rules
 from capsa.client.scan.jobs import Job, Stored
-from capsa.client.scan.mounts import Mounts
+from capsa.client.scan.mounts import FileSystems, Mounts, kind_of
 from capsa.client.scan.walk import Skipped, job_at, shown, walk
 from capsa.core.catalog.disk_names import full_path, is_within
 from capsa.core.catalog.entries import VersionEntry
@@ -43,6 +43,7 @@ from capsa.core.files.restore_paths import RestorePath
 from capsa.core.hash_set import HashSet
 from capsa.errors import CapsaError, RefusedError
 from capsa.platform.folders import join_device, read_link
+from capsa.platform.machine.mounts import lacks_change_time
 from capsa.platform.status import Status, is_placeholder, is_same_file, read_status
 from capsa.runtime import Lane
 from capsa.suppression import log_suppressed, suppress_and_log
@@ -98,7 +99,8 @@ class DiskComparison:
         """The stored paths of folders that also hold unrelated files, which a restored mode could expose to others."""
         self.kept = KeptFolders(created=[plan.summary.key])
         self.same = HashSet()
-        """The stored paths of the files whose content on the disk matches the backup."""
+        """The stored paths of the files that match the backup, and whose change times would reveal a later change."""
+        self._systems = FileSystems()
         self.different: dict[str, Path] = {}
         """The existing files and links that differ from the backup or cannot be read, by stored path."""
         self.obstacles = set[str]()
@@ -267,7 +269,9 @@ class DiskComparison:
                 while existence is None:
                     existence = await self._connection.workers.run(Lane.SEAL, found.look.compare)
         if existence is Existence.SAME and not self._is_linked_wrongly(version, status):
-            self.same.add(stored_path)
+            system = self._systems.name_of(status, lambda: self._tree.path_of(self._order.place(version)))
+            if not lacks_change_time(kind_of(system), status):
+                self.same.add(stored_path)
             self._plan.summary.unchanged += 1
             return
         self.different[stored_path] = self._tree.path_of(self._order.place(version))

@@ -6,10 +6,12 @@ A backup follows its folder, so a file that is back in the catalog alone would b
 from __future__ import annotations
 
 import os
+import stat
 from collections.abc import AsyncIterator, Collection, Mapping
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 
+from blake3 import blake3
 from msgspec import Struct
 
 from capsa.advice import at_terminal
@@ -21,11 +23,14 @@ from capsa.api.restore.run import restore_folder
 from capsa.api.results import FailedFile
 from capsa.api.snapshots.listing import find_recorded_snapshots
 from capsa.client.files.disk_paths import name_of, status_of
+from capsa.client.scan.sources import READ_SIZE, FileSource
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.names import SEPARATOR, folders_of, is_under
 from capsa.core.files.pages import Kind
 from capsa.errors import CapsaError, NotFoundError, RefusedError
+from capsa.platform.status import is_placeholder
 from capsa.runtime import Lane
+from capsa.suppression import suppress_and_log
 
 
 class BackupFolders(Struct, frozen=True):
@@ -61,12 +66,15 @@ class BackupFolders(Struct, frozen=True):
         return self.paths[backup].joinpath(*map(name_of, stored_path.removeprefix(backup + SEPARATOR).split(SEPARATOR)))
 
     def has_other(self, stored_path: str, version: VersionEntry | None) -> bool:
-        """Whether the disk has a file at a stored path's location that differs from a version in size or time."""
+        """Whether the disk has a file at a stored path's location that differs from a version. This may read it."""
         if (path := self.path_of(stored_path)) is None or (found := status_of(path, follow=False)) is None:
             return False
         if version is None or version.kind is Kind.FOLDER:
             return version is None or not os.path.isdir(path)  # noqa: PTH112 - pathlib may raise
-        return found.st_size != version.size or found.st_mtime_ns != version.mtime_ns
+        if found.st_size != version.size or found.st_mtime_ns != version.mtime_ns:
+            return True
+        # Reading a cloud placeholder would download it.
+        return stat.S_ISREG(found.st_mode) and not is_placeholder(found) and _read_digest(path) != version.digest
 
     def find_lacking(self, asked: Collection[str], restored: Mapping[str, VersionEntry]) -> list[str]:
         """Return the stored paths that must be written to the disk after files were restored from the bin.
@@ -120,6 +128,17 @@ async def _check_mounted(connection: CommandContext, backup: str, folder: Path, 
         async for view in (await connection.contents()).scan(backup + SEPARATOR):
             if view.path not in restored:
                 raise NotFoundError(f"The folder {folder} is empty; its disk may not be mounted.")
+
+
+def _read_digest(path: Path) -> bytes | None:
+    """Return the digest of a local file's content; None if it cannot be read."""
+    hasher, buffer = blake3(), memoryview(bytearray(READ_SIZE))
+    with suppress_and_log(CapsaError, reason="A file that cannot be read counts as different."):
+        with closing(FileSource(path, follow=False)) as source:
+            while count := source.read_into(buffer):
+                hasher.update(buffer[:count])
+        return hasher.digest()
+    return None
 
 
 def _is_empty(folder: Path) -> bool:

@@ -125,12 +125,13 @@ async def run_scheduled_backup(connection: CommandContext, order: RunOrder) -> R
     waits: list[float] = []
     policy = SCHEDULED if order.snapshot else WATCHED
     how = BackupRequest(job, policy, order.quiet_s, history.files, on_wait=_write_heartbeat, on_waited=waits.append)
+    how = msgspec.structs.replace(how, reread_between_snapshots=order.is_requested)
     summary = await run_with_hooks(connection, how)
     for warning in summary.warnings if summary.snapshot else ():
         _log.warning("%s", warning)
     done = msgspec.structs.replace(run_of(summary), waited_s=sum(waits))
     if order.snapshot:
-        return done
+        return msgspec.structs.replace(done, reread=connection.clock.now() if summary.reread else 0.0)
     return msgspec.structs.replace(done, changed=done.changed or history.changed, kept_back=history.kept_back)
 
 

@@ -260,7 +260,8 @@ class Scheduler:
             return Run(problem=_STALLED)
         watched = sum(other.watch for other in self._jobs.values())
         snapshot = may_snapshot(job, history, self._clock.now(), watched=watched)
-        order = RunOrder(str(self._root), job, history, quiet_s, snapshot, self._forget)
+        # Only a run that the user has asked for does not wait for the folder to be quiet.
+        order = RunOrder(str(self._root), job, history, quiet_s, snapshot, self._forget, is_requested=not quiet_s)
         return await _run_process(order, partial(self._processes.__setitem__, job.key))
 
 

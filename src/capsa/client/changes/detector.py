@@ -117,7 +117,7 @@ class ChangeDetector:
                 unread += [] if current is None else [current]
             else:
                 held.append((job, current))
-        known = {} if options.reread else await self._recall(held, options.reread_devices)
+        known = {} if options.reread else await self._recall(held)
         for path in await self._catalog.find_lost([version for job, version in held if job.path in known]):
             del known[path]
         doubted = (version for job, version in held if contents.partial or job.path not in known)
@@ -140,7 +140,7 @@ class ChangeDetector:
                 statuses[path] = _with_protections(statuses[path], path_status, options, now)
         return [statuses[job.path] for job in jobs]
 
-    async def _recall(self, held: Sequence[_Pair], reread_devices: Container[int]) -> dict[str, Fingerprint | None]:
+    async def _recall(self, held: Sequence[_Pair]) -> dict[str, Fingerprint | None]:
         """Find the files that are unchanged according to the fingerprints in the journal.
 
         The result maps each path to None, or to the file's fingerprint if its time or permissions differ from the
@@ -149,7 +149,7 @@ class ChangeDetector:
         fingerprinted = {
             job.path: (job.fingerprint, version)
             for job, version in held
-            if job.fingerprint is not None and job.fingerprint.device not in reread_devices
+            if job.fingerprint is not None and not job.must_read
         }
         seen = [SeenFile(path, fingerprint, version.id) for path, (fingerprint, version) in fingerprinted.items()]
         same = await self._journal.recall(seen)

@@ -57,6 +57,8 @@ class Job(Struct, frozen=True):
     """The file's encoded owner, permissions and extended attributes; empty if unknown."""
     local_path: str = ""
     is_folder: bool = False
+    must_read: bool = False
+    """Whether the file is read even if the journal has its fingerprint, because it has no change time."""
 
 
 class PutOptions(Struct, frozen=True):
@@ -91,8 +93,6 @@ class PutOptions(Struct, frozen=True):
     Its blocks are then claimed only when all have arrived.
     """
     route: Route = Route.HOME
-    reread_devices: frozenset[int] = frozenset()
-    """The device numbers of the file systems whose files are read whatever their fingerprints are."""
     is_disk_full: bool = False
     """Whether the local store has too little space for blocks to wait in, so that `route` also applies to streams."""
 

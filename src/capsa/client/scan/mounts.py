@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 from typing import Final, TypeAlias
 
@@ -163,6 +163,26 @@ class Mounts:
             found = None if self._tells else status_of(path)
             place = self.place(place, part_of(name), path, found.st_dev if found else 0)
         return place
+
+
+class FileSystems:
+    """Names the file systems of single files. The mount table is read once for each file system."""
+
+    def __init__(self) -> None:
+        self._names: dict[int, str] = {}
+
+    def name_of(self, status: Status, path: Callable[[], str | Path]) -> str:
+        """Return the name of the file system of a file with this status. `path` is called only if it is needed."""
+        if status.st_dev not in self._names:
+            # A link may lead to another file system.
+            place = Path(path()).parent if stat.S_ISLNK(status.st_mode) else path()
+            self._names[status.st_dev] = Mounts(str(place)).top.system
+        return self._names[status.st_dev]
+
+
+def kind_of(system: str) -> str:
+    """Return the kind of a file system, such as `ext4`, from its name."""
+    return system.partition(" ")[0]
 
 
 def _numbered(device: int) -> str:

@@ -2,7 +2,8 @@
 
 A scan hashes each result to a *stamp*, and compares the stamps of each folder with the *row* that the last scan cached
 for that folder. A file with the same stamp is not examined further, unless it is *doubtful*: the last backup could not
-store it properly, or its entries in the catalog have changed. This code blocks.
+store it properly, or its entries in the catalog have changed. A file without a change time is always examined, if the
+walk says so (`capsa.client.scan.rereads`). This code blocks.
 """
 
 from __future__ import annotations
@@ -114,12 +115,14 @@ class Scan:
         for folder, row in self.rows.items():
             yield from (_path_of(folder, part) for part, stamp in _decode(row).items() if stamp != _SUBFOLDER)
 
-    def _select(self, folder: str, status: Status, entries: Mapping[str, Status]) -> Container[str]:
+    def _select(
+        self, folder: str, status: Status, entries: Mapping[str, Status], unproven: Collection[str]
+    ) -> Container[str]:
         """Cache the metadata hashes of a folder's entries, and return the names of those that may have changed."""
         statuses = {part: one for part, one in entries.items() if not stat.S_ISDIR(one.st_mode)} | {ITSELF: status}
         stamps = dict.fromkeys(entries, _SUBFOLDER) | {part: _stamp(one) for part, one in statuses.items()}
         before, self.rows[folder] = _decode(self._cached.pop(folder, None)), msgpack.encode(stamps)
-        selected = self._doubted.pop(folder, set()) & statuses.keys()
+        selected = self._doubted.pop(folder, set()).union(unproven) & statuses.keys()
         if stamps != before:
             selected.update(part for part in statuses if stamps[part] != before.get(part))
             if stamps.keys() != before.keys():

@@ -8,7 +8,7 @@ from __future__ import annotations
 import errno
 import os
 import stat
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import accumulate
@@ -25,6 +25,7 @@ from capsa.client.scan.evaluator import Evaluator, FoundTag, Inclusion
 from capsa.client.scan.exclusions import IGNORE_SIZE_MAX, NO_RULES, Rules
 from capsa.client.scan.jobs import Job, Stored, check_put_path
 from capsa.client.scan.mounts import NO_SCAN_LIMITS, FolderId, FolderPlace, Mounts, ScanLimits
+from capsa.client.scan.rereads import Rereads
 from capsa.client.scan.sources import FileSource, FolderSource, LinkSource, Source, SpecialSource
 from capsa.core.files.attributes import SPECIAL_KINDS, with_name
 from capsa.core.files.filenames import escape_non_ascii, plain
@@ -83,16 +84,17 @@ def only_in_cloud(stored_path: str) -> RefusedError:
 
 Found: TypeAlias = Job | Skipped | Stored
 """A file to put, something that is skipped, or something that cannot be put (with its error)."""
-Select: TypeAlias = Callable[[str, Status, Mapping[str, Status]], Container[str]]
+Select: TypeAlias = Callable[[str, Status, Mapping[str, Status], Collection[str]], Container[str]]
 """A filter for a directory walk, which returns the names of a folder's entries to yield.
 
-It gets the folder's stored path, its `stat` result, and those of its entries by stored name.
+It gets the folder's stored path, its `stat` result, those of its entries by stored name, and the names whose `stat`
+results cannot show that they are unchanged.
 """
 ITSELF: Final = ""
 """The name by which a walk's filter selects the folder itself, rather than one of its entries."""
 
 
-def select_all(folder: str, status: Status, entries: Mapping[str, Status]) -> Container[str]:
+def select_all(folder: str, status: Status, entries: Mapping[str, Status], unproven: Collection[str]) -> Container[str]:
     return {ITSELF, *entries}
 
 
@@ -116,6 +118,8 @@ class _Folder(Struct):
     evaluator: Evaluator
     place: FolderPlace
     rest: Iterator[_DirEntry]
+    unproven: Collection[str] = ()
+    """The stored names of the entries that must be read even if they look unchanged."""
 
     def path_of(self, name: str) -> str:
         return f"{self.path}{name}" if self.path.endswith(os.sep) else f"{self.path}{os.sep}{name}"
@@ -169,6 +173,7 @@ def walk(
     on_enter: Callable[[str], None] = lambda path: None,
     select: Select = select_all,
     only_folders: bool = False,
+    rereads: Rereads | None = None,
 ) -> Iterator[Found]:
     """Walk a folder recursively, and yield each entry as a job to store, as skipped, or as an error.
 
@@ -179,12 +184,14 @@ def walk(
     to be excluded.
 
     `scan_limits` says what to skip. `on_enter` gets the path of each folder before it is listed. `select` filters
-    the results, but all folders are entered. With `only_folders`, other entries are not examined or yielded. One
-    listing per level of the tree is held in memory.
+    the results, but all folders are entered. With `only_folders`, other entries are not examined or yielded. `rereads`
+    decides which files must be read even if they look unchanged. One listing per level of the tree is held in memory.
     """
     start = len(prefix) + 1 if prefix else 0
-    attributes = AttributeReader(rules.warn)
-    begun = _Walk(scan_limits, Mounts(folder), start, listed, on_enter, select, only_folders, attributes)
+    attributes = AttributeReader()
+    begun = _Walk(
+        scan_limits, Mounts(folder), start, listed, on_enter, select, only_folders, attributes, rereads or Rereads()
+    )
     return begun.run(folder, prefix, Evaluator(rules, scan_limits))
 
 
@@ -199,6 +206,7 @@ class _Walk:
         select: Select,
         only_folders: bool,
         attributes: AttributeReader,
+        rereads: Rereads,
     ) -> None:
         """Prepare a walk. `start` is the offset in a stored path at which the part below the top folder begins."""
         self._scan_limits = scan_limits
@@ -209,6 +217,7 @@ class _Walk:
         self._select = select
         self._only_folders = only_folders
         self._attributes = attributes
+        self._rereads = rereads
         # An explicit stack replaces recursion, because a tree may be deeper than Python's stack.
         self._open: list[_Folder] = []
 
@@ -236,6 +245,7 @@ class _Walk:
                 job = _job(
                     here.path_of(entry.name), stored_path, entry.status, self._attributes, here.place.text_of(part)
                 )
+                job = replace(job, must_read=True) if part in here.unproven else job
                 yield replace(job, open=partial(_open_local, job, self._scan_limits)) if HAS_PLACEHOLDERS else job
 
     def _enter(
@@ -261,7 +271,9 @@ class _Walk:
         yield from reported
         names = {} if _are_plain(by_name) else by_part(by_name)
         entries = {part: by_name[name] for part, name in names.items()} if names else by_name
-        selected = self._select(stored_path, status, entries)
+        if unproven := self._rereads.select(here.place.system, stored_path, status, entries):
+            here.unproven = {ITSELF, *unproven}
+        selected = self._select(stored_path, status, entries, here.unproven)
         if wanted := [part for part, one in entries.items() if part in selected or stat.S_ISDIR(one.st_mode)]:
             here.rest = iter(sorted(_DirEntry.of(part, names.get(part, part), entries[part]) for part in wanted))
             self._open.append(here)

@@ -65,6 +65,8 @@ class FolderHistory(Struct, frozen=True):
     """The last `PAST_RUNS_MAX` runs, in the order in which they were made."""
     advice: Advice = Advice()
     """What to do about the `problem`."""
+    reread: float = 0.0
+    """When the last run ended that read files because they have no change time; 0 if a later snapshot needed none."""
 
     @property
     def last_backup(self) -> float:
@@ -119,6 +121,10 @@ class Run(Struct, frozen=True):
     """Whether the run reached too few backup targets, on a computer that has no other nodes to hold its copies."""
     advice: Advice = Advice()
     """What to do about the `problem`."""
+    reread: float = 0.0
+    """When the run ended, if it read files because they have no change time; otherwise 0."""
+    dropped: str = ""
+    """Which attributes the run could not store; empty if there are none, or the owner has accepted that."""
 
     def after(self, history: FolderHistory, began: float) -> FolderHistory:
         """Return a backup's history with this run added. `began` is the Unix time at which the run started."""
@@ -137,14 +143,16 @@ class Run(Struct, frozen=True):
             kept_back=self.kept_back,
             size=self.size,
             runs=runs,
+            reread=self.reread or (0.0 if self.snapshot else history.reread),
         )
 
     def _as_past_run(self, began: float) -> PastRun:
         reason = "Your keys were locked" if self.locked else self.problem or self.failure or self.kept_back
+        reason = reason or self.dropped
         if len(reason) > _REASON_LENGTH_MAX:
             reason = f"{reason[: _REASON_LENGTH_MAX - 1]}…"
         if self.problem:
             return PastRun(began, "failed", reason=reason)
-        if self.failed or self.kept_back:
+        if self.failed or self.kept_back or self.dropped:
             return PastRun(began, "incomplete", self.new_bytes, reason)
         return PastRun(began, "uncopied" if self.lacks_targets else "stored", self.new_bytes)

@@ -26,7 +26,7 @@ from capsa.errors import FormatError
 
 VERSION: Final = 1
 SETTLED_MAX: Final = 500
-_EARLIER_FOLDER_LENGTHS: Final = (20, 16)
+_EARLIER_FOLDER_LENGTHS: Final = (21, 20, 16)
 """How many fields a `FolderRecord` had in earlier versions. In release 0.3.0, it had 16."""
 _MARK_SIZE: Final = 8
 _FAILURE_LAG_S: Final = 3600
@@ -78,6 +78,7 @@ class FolderRecord(msgspec.Struct, frozen=True, array_like=True):
     is_output: bool = False
     """Whether the output of a command is backed up."""
     download_cloud_files: bool = False
+    reread_weekly: bool = False
 
     @classmethod
     def of(cls, settings: BackupSettings, path: str = "", history: FolderHistory | None = None) -> FolderRecord:

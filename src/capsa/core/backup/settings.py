@@ -71,6 +71,8 @@ class BackupSettings(Struct, frozen=True):
     """A command whose output is backed up as if it were the file `folder`. It runs in the folder above that."""
     download_cloud_files: bool = False
     """Whether cloud placeholders are read, which downloads them."""
+    reread_weekly: bool = False
+    """Whether the files on a file system without change times are read only once a week if they look unchanged."""
 
 
 def is_tag(text: str) -> bool:

@@ -21,6 +21,8 @@ ATTRIBUTES_SIZE_MAX: Final = 7900
 """The maximum size of a file's encoded attributes in bytes, which is about twice what ext4 can store."""
 ACCESS_ACL: Final = b"system.posix_acl_access"
 DEFAULT_ACL: Final = b"system.posix_acl_default"
+ALL_EXTENDED: Final = b"*"
+"""The name in `Extras.unread` that says that a file's extended attributes could not even be listed."""
 SPECIAL_KINDS: Final = {0o010000: "fifo", 0o140000: "socket", 0o060000: "device", 0o020000: "device"}
 """The names of the special file types, keyed by the file type bits of stat(2)."""
 

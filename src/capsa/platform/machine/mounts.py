@@ -27,6 +27,8 @@ _PATH_SIZE_MAX: Final = 1024
 _VOLUMES: Final = Path("/dev/disk/by-uuid")
 _WITHOUT_CHANGE_TIME: Final = ("vfat", "msdos", "exfat", "fuse.sshfs", "fuse.rclone", "fuse.gvfsd-fuse", "webdav")
 """The kinds of file systems that store no change time, and make up inode numbers whenever they are mounted."""
+_PASSING_ON: Final = ("cifs", "smb3", "smbfs", "nfs", "nfs4", "9p", "virtiofs", "vboxsf")
+"""The kinds of file systems, other than those of FUSE, that show the files of another, unknown file system."""
 _COARSE_TICK_NS: Final = 10**7
 """The resolution of times on exFAT. Those of FAT, SFTP and WebDAV are multiples of it."""
 _OCTAL: Final = re.compile(r"\\([0-7]{3})")
@@ -83,14 +85,23 @@ def devices_of(kinds: Container[str], folders: Sequence[str]) -> frozenset[int]:
     return frozenset(devices)
 
 
-def lacks_change_time(kind: str, status: Status) -> bool:
-    """Whether a file system has no change time, given its kind and the status of any file or folder on it.
+def lacks_extended_attributes(kind: str) -> bool:
+    """Whether a kind of file system is known to have no extended attributes, however it answers a request for them.
 
-    The kind tells nothing on Windows, or behind FUSE. There, such a file system repeats its coarse modification time.
+    Some versions of rclone answer with `EIO` instead of `ENOTSUP`.
+    """
+    return kind in _WITHOUT_CHANGE_TIME
+
+
+def lacks_change_time(kind: str, status: Status) -> bool:
+    """Whether a file or folder has no change time, given the kind of its file system and its status.
+
+    The kind tells nothing on Windows, on a network share or behind FUSE. There, such a file repeats its coarse
+    modification time.
     """
     if kind in _WITHOUT_CHANGE_TIME:
         return True
-    is_unknown = sys.platform == "win32" or ("fuse" in kind and kind != OWN_KIND)
+    is_unknown = sys.platform == "win32" or kind in _PASSING_ON or ("fuse" in kind and kind != OWN_KIND)
     return is_unknown and status.st_ctime_ns == status.st_mtime_ns and not status.st_mtime_ns % _COARSE_TICK_NS
 
 

@@ -131,7 +131,7 @@ def test_a_longer_resource_fork_is_replaced_as_a_whole(tmp_path, mac):
 def test_a_large_fork_and_an_acl_are_reported_by_the_backup_and_the_restore(ann, mac):
     mac.of(ann.docs / "a").update({FORK: bytes(8000), TAGS: b"Red"})
     mac.acls[status(ann.docs / "b").st_ino] = STANDARD_ACL + GUEST_ACL
-    said = ann("backup", "docs").stderr
+    said = ann("backup", "docs", code=1).stderr
     assert f"docs/a is stored without user.{FORK}." in said and "docs/b is stored without its ACL." in said
     assert ann.restore("docs", "-o", "out")["lacking"] == {f"user.{FORK}": 1, "ACL": 1}
     assert (mac.of("out/docs/a")[TAGS], status("out/docs/b").st_mode & 0o077) == (b"Red", 0)

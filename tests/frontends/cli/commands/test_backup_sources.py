@@ -5,18 +5,12 @@ from __future__ import annotations
 import bz2
 import gzip
 import lzma
-import os
 import sys
-import time
 from pathlib import Path
 
 import pytest
-from msgspec.structs import replace
 
-from capsa.api.runtime import SystemClock
-from capsa.client.scan import mounts, scanner, sources
 from capsa.client.scan.mounts import ScanLimits
-from capsa.client.scan.sources import Fingerprint
 from tests.frontends.cli.commands.backing import ann, read, write
 from tests.frontends.cli.commands.nights import MANY, night
 from tests.restores.options import exclude_file
@@ -158,25 +152,6 @@ def test_an_empty_compressed_stream_counts_as_no_output(ann, module):
 def test_a_pipeline_in_another_shell_fails_or_is_warned_of(ann):
     ann("backup", "--as", "dump", "--stdin-from", "/bin/sh", "-ec", "(echo half; false) | cat", code=1)
     assert "pipefail" in ann("backup", "--as", "dump", "--stdin-from", "xargs", "sh", "-c", "echo all | cat").stderr
-
-
-@pytest.mark.parametrize("mounted", ["docs", "docs/sub"])
-def test_files_without_change_times_are_read_again_each_week_after_one_warning(ann, monkeypatch, mounted):
-    real, now = Fingerprint.of, time.time()
-    monkeypatch.setattr(sources, "RACY_NS", 0)
-    monkeypatch.setattr(mounts, "name_file_systems", lambda: {"/": "ext4 1 /", str(ann.folder / mounted): "exfat 2 /"})
-    monkeypatch.setattr(Fingerprint, "of", lambda *found: replace(real(*found), ctime_ns=0))
-    monkeypatch.setattr(scanner, "_stamp", lambda status: status.st_mtime_ns | 1)
-
-    def back_up(day, content):
-        monkeypatch.setattr(SystemClock, "now", lambda _: now + day * 86400 + 60)
-        write(ann.docs, {"sub/c": content})
-        os.utime("docs/sub/c", (1e9, 1e9))
-        done = ann.backup()
-        return done["changed"], sum("--reread" in one for one in done["warnings"])
-
-    days = [(0, "1"), (1, "1"), (2, "2"), (6.99, "2"), (8, "2"), (9, "3"), (14, "3")]
-    assert [back_up(*day) for day in days] == [(0, 1), (0, 0), (0, 0), (1, 0), (0, 0), (0, 0), (1, 0)]
 
 
 @pytest.mark.parametrize("folder", ["docs", "docs/sub"])

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from capsa.advice import advise
+from capsa.api.backup.dropped_attributes import summarize_dropped
 from capsa.api.backup.jobs.listing import RESUME_LOCK, list_backups
 from capsa.api.backup.jobs.status import as_note
 from capsa.api.backup.request import BackupSummary
@@ -34,6 +35,7 @@ def run_of(done: BackupSummary) -> Run:
         size=done.size,
         new_bytes=done.sent,
         lacks_targets=done.has_enough_targets is False,
+        dropped=as_note(summarize_dropped(done.dropped_attributes)),
     )
 
 

@@ -8,7 +8,6 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.api.backup.stages.rereads import Rereads
 from capsa.api.backup.stages.scan_cache import CachedScan, ScanCache
 from capsa.api.files.sources import PutSources, is_folder
 from capsa.api.home.connection import CommandContext
@@ -73,8 +72,6 @@ class FolderChanges:
         self._local_copy = True
         self._cached: CachedScan | None = None
         self._stored_state: FolderState | None = None
-        self.reread_devices = frozenset[int]()
-        """The device numbers of the file systems on which no file is taken for unchanged without reading it."""
 
     async def scan(self, *, trust_cache: bool, quiet_s: float = 0.0) -> None:
         """Scan the folder for changed files.
@@ -104,17 +101,6 @@ class FolderChanges:
             # Each stage reads more leaves than fit, so none would be found again. The cache keeps its size beside a
             # running node, because that node's servers may share it.
             self._connection.catalog.pages.items_max = _CACHED_ENTRIES_MIN
-
-    def plan_rereads(self) -> Rereads:
-        """Schedule the weekly full read of file systems that have no change time (ctime), if it is due.
-
-        Call after `scan`.
-        """
-        rereads = Rereads(self._connection.home.root, self._settings, self.findings.scan, self._began)
-        self.reread_devices = frozenset(rereads.due)
-        if rereads.due and (scan := self.findings.scan) and scan.is_incremental:
-            scan.compare_all()
-        return rereads
 
     async def _read_cache(self) -> set[str]:
         """Load the previous scan, and return the paths that must be compared again despite it.

@@ -26,6 +26,8 @@ from capsa.runtime import Lane
 
 VALID_SECONDS: Final = 7 * 86400
 _TAG_SIZE: Final = 16
+_VERSION: Final = b"2"
+"""Increase this when a scan marks further kinds of files as doubtful, so that earlier caches are not used."""
 
 
 class CachedScan(Struct, frozen=True, array_like=True):
@@ -64,6 +66,7 @@ class ScanCache:
         mounts = Mounts(settings.folder)
         copies = connection.facts.copies if settings.copies is None else settings.copies
         self._settings = [ascii((mounts.top, sorted(mounts.disks.items()), copies, settings.mirror is None)).encode()]
+        self._settings.append(_VERSION)
 
     async def read(self) -> CachedScan | None:
         """Return the cached scan; None if it is missing, damaged or outdated."""

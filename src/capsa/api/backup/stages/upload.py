@@ -95,7 +95,6 @@ async def _options_for(connection: CommandContext, request: BackupRequest, chang
         copies=settings.copies,
         wait=request.policy.waits_for_each_file,
         reread=request.reread,
-        reread_devices=changes.reread_devices,
         local_copy=request.dry_run or await wants_local_copy(connection, unnoted, settings.local_copy, changes.size),
         movable=settings.movable or not request.policy.is_limited_by_schedule,
         route=Route.HOME if request.is_interim else Route.HOME_AND_TARGETS,

@@ -5,7 +5,8 @@ or without a terminal. `meant` is an alias of this command, and `--meant` of the
 
 JSON: `left` (the number of removed or changed files in other folders that are still reported); with `--lost-catalogs`,
 `lost_catalogs[]` (the names of the computers); with `--unreadable-records`, `unreadable_records[]` (their paths within
-the data directory); with `--bad-sectors`, `bad_sectors[]` (the names of the targets)
+the data directory); with `--bad-sectors`, `bad_sectors[]` (the names of the targets); with `--attributes`,
+`attributes` (the number of files)
 
 If conflicts were accepted, `conflicts` is their number.
 """
@@ -56,6 +57,9 @@ EXPLANATION: Final = (
     "nothing else.\n\n"
     "If a target had bad sectors or other damage, 'capsa status' advises you to replace its disk. --bad-sectors "
     "ends that warning until further damage is found, and acknowledges nothing else.\n\n"
+    "If a backup cannot store some extended attributes or ACLs, it exits with status 1, and 'capsa status' reports a "
+    "risk. --attributes accepts that for the files and attributes that the last backup has found, and acknowledges "
+    "nothing else.\n\n"
     "At a terminal, the command lists the warnings that it would end, and asks first."
 )
 EXAMPLES: Final = (
@@ -71,6 +75,7 @@ def add_options(parser: ArgumentParser) -> None:
     instead("--lost-catalogs", action="store_true", help="accept that revoked computers' catalogs are lost")
     instead("--unreadable-records", action="store_true", help="discard the unreadable records of warnings and choices")
     instead("--bad-sectors", action="store_true", help="keep using targets that had bad sectors or other damage")
+    instead("--attributes", action="store_true", help="do without the attributes that backups could not store")
     parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
     add_passphrase_options(parser)
 
@@ -83,6 +88,8 @@ async def main(options: Namespace, screen: Screen) -> None:
         await _discard_records(options, screen)
     elif options.bad_sectors:
         await _accept_bad_sectors(options, screen)
+    elif options.attributes:
+        await _accept_dropped_attributes(options, screen)
     else:
         await _accept_changes(options, screen)
 
@@ -128,6 +135,16 @@ async def _accept_bad_sectors(options: Namespace, screen: Screen) -> None:
         screen.say(f"The bad sectors of {one_line(join(names))} are acknowledged. Further ones will be reported.")
     else:
         screen.say("There is no bad sector to acknowledge.")
+
+
+async def _accept_dropped_attributes(options: Namespace, screen: Screen) -> None:
+    async with connect_command(options, keys=True) as connection:
+        count = (await _acknowledge(connection, options, screen, Topic.ATTRIBUTES)).attributes
+    screen.document({"attributes": count})
+    if count:
+        screen.say(f"The missing attributes of {count_of(count, 'file')} are accepted. Further ones will be reported.")
+    else:
+        screen.say("There is no missing attribute to acknowledge.")
 
 
 async def _accept_lost_catalogs(options: Namespace, screen: Screen) -> None:

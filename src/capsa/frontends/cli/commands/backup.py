@@ -9,6 +9,7 @@ Exit statuses:
 - 4: Everything is stored, but some copies are still missing.
 - 1: The snapshot is partial, because a file could not be read.
 - 1: A [cloud placeholder](systems.md#cloud-placeholders) is not backed up, and you have not acknowledged that.
+- 1: An [attribute](folders.md#attributes) is too large or unreadable, and you have not acknowledged that.
 - 1: One of several folders failed, or the target of `--to` could not be updated.
 - 7: The folder was [refused](backups.md#what-a-backup-guards-against), for example because it has become empty.
 - 9: You asked for a schedule, but the node would find the keys locked.
@@ -25,6 +26,8 @@ for each folder, `snapshot{…}` with the fields of [`snapshot`](#snapshot), and
 - `placeholders`, `not_backed_up`, `unacknowledged`: The number of [cloud placeholders](systems.md#cloud-placeholders),
   the stored paths of those that are not backed up, and how many of those paths you have not acknowledged.
 - `failed`, `failure`: The number of files that failed, and the reason for the first one.
+- `dropped_attributes`: Maps each stored path to the names of its attributes that were not stored, unless you have
+  acknowledged them.
 - `busy`, `changing[]`: The number and the paths of the files that changed while they were read.
 - `copies`, `holders[]`: The copies of the file that has the fewest, and the computers that hold them.
 - `full[]`: The computers that have no space for the missing copies.
@@ -43,6 +46,7 @@ for each folder, `snapshot{…}` with the fields of [`snapshot`](#snapshot), and
 - `targets[]`, `target`: The result for each target, in the form of `update` of [`target`](#target); the id of the
   target of `--to`.
 - `alone`: Whether the network has no other node.
+- `reread[]`: A stored path on each file system whose files were all read, because it has no change times.
 - `warnings[]`: Warnings, as text.
 
 JSON of `--list`: `key, folder, schedule, stopped, keep, last, due, problem`
@@ -58,7 +62,7 @@ from typing import Any, Final, cast
 
 from msgspec.structs import asdict, replace
 
-from capsa.advice import advise, at_terminal
+from capsa.advice import Advice, advise, at_terminal
 from capsa.api.backup.arguments import BackupArguments
 from capsa.api.backup.command import backup
 from capsa.api.backup.jobs.editing import continue_backup, read_schedules, stop_backup
@@ -104,8 +108,9 @@ EXPLANATION: Final = (
     "Backups are incremental: capsa stores only new and changed files, with their owners, permissions and extended "
     "attributes, and creates one snapshot of the whole folder. Without FOLDER, all scheduled backups run now. The "
     "exit status is 0 if everything is stored with all its copies, 4 if some copies are still missing, and 1 if a "
-    "file could not be read, in which case the snapshot is marked as partial. A file that keeps changing is stored as "
-    "it was read, and is reported.\n\n"
+    "file could not be read, in which case the snapshot is marked as partial. The status is also 1 if an extended "
+    "attribute is too large or unreadable, until you run 'capsa acknowledge --attributes'. A file that keeps changing "
+    "is stored as it was read, and is reported.\n\n"
     "--to names a target: a disk, a network share or an S3 bucket that receives a complete copy of all files of this "
     "computer (see 'capsa help target'). The backup fails if that target is not available. As long as the network has "
     "no other node, an up-to-date target is enough for exit status 0, unless it shares a disk with your files.\n\n"
@@ -166,6 +171,11 @@ def add_options(parser: ArgumentParser) -> None:
     add("--exclude-if-present", action="append", metavar="NAME", help="exclude folders that contain this file")
     add("--exclude-larger-than", metavar="SIZE", help="exclude files larger than this, such as 2GB or 500MiB")
     add("--reread", action="store_true", help="read all files, even those that look unchanged")
+    add(
+        "--reread-weekly",
+        action="store_true",
+        help="without change times, as on FAT or sshfs, read files that look unchanged only weekly; can miss changes",
+    )
     add("--verbose", action="store_true", help="list each new, changed or deleted file")
     add("--time", metavar="TIME", help="import the folder as a snapshot of this time, such as '2024-03-01 22:08'")
     add("--stdin-from", action=TakesCommand, nargs=REMAINDER, metavar="CMD", help="back up the output of a command")
@@ -329,6 +339,12 @@ async def _back_up(
             show_added(added, screen)
             shown_warnings.update(added.warnings)
 
+        def explain(notice: Advice) -> None:
+            if notice.text not in shown_warnings:
+                shown_warnings.add(notice.text)
+                with progress.hidden():
+                    screen.warn(notice.text)
+
         def wait(name: str) -> None:
             screen.note(safe_line(f"Waiting for the running backup or restore of {name}."))
 
@@ -355,6 +371,7 @@ async def _back_up(
                 on_busy=wait,
                 on_target=add_target,
                 on_copying=copy,
+                on_notice=explain,
                 exclude_files=exclude_files,
                 before_scheduling=prepare,
             )
@@ -396,6 +413,7 @@ def _summary(
         done.failed
     )
     counts += f", {len(done.not_backed_up):,} not backed up" * bool(done.not_backed_up)
+    counts += f", {len(done.dropped_attributes):,} without some attributes" * bool(done.dropped_attributes)
     if dry_run or done.snapshot is None:
         return [f"{done.key}: {counts}; up to {show_size(done.sent)} would be stored"]
     made = done.snapshot

@@ -39,7 +39,7 @@ from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
 from capsa.core.files.names import typed_new_path
 from capsa.core.members.statements import COPIES_MAX
-from capsa.core.schedule import describe_slower
+from capsa.core.schedule import REREAD_S, describe_slower
 from capsa.core.snapshots.moments import parse_retention
 from capsa.core.text.quantities import means_minutes
 from capsa.errors import CapsaError, UsageError
@@ -53,6 +53,7 @@ from capsa.frontends.cli.output import Screen, one_line
 from capsa.frontends.cli.reports import PutReport, warn_if_lowered
 from capsa.frontends.cli.start import connect_command, wait_out_outages
 from capsa.platform.machine.paths import in_disk_case
+from capsa.runtime import loop_time
 
 EXPLANATION: Final = (
     "Use 'capsa backup' for backups with snapshots and schedules; this command stores individual files and folders. "
@@ -62,7 +63,8 @@ EXPLANATION: Final = (
     "The stored paths of a folder's files begin with the folder's name, unless the folder is given as '.'. Symbolic "
     "links are stored as links, and empty folders are kept. Sockets, devices and kernel file systems such as /proc "
     "are skipped and reported. Files that match --exclude or a pattern in .capsaignore (with the syntax of "
-    ".gitignore) are excluded. A file whose size, times and inode are unchanged is read again only with --reread. A "
+    ".gitignore) are excluded. A file whose size, times and inode are unchanged is read again only with --reread, "
+    "or if its file system has no change times, as with FAT and sshfs. A "
     "file that fails does not stop the others.\n\n"
     "With -r and --new-version, a file that has become a folder, or a folder that has become a file, is stored in its "
     "new form. The old file or folder is moved to the bin, as with 'capsa rm'.\n\n"
@@ -233,6 +235,8 @@ async def _put(
             report.print_summary()
         for warning in sources.exclusions.warnings:
             screen.warn(warning)
+        for notice in sources.rereads.notices:
+            screen.note(one_line(notice))
         for pattern in sources.exclusions.idle:
             screen.note(f"--exclude {pattern!r} matched nothing: check how it is written.")
     return report.exit
@@ -312,13 +316,22 @@ async def _watch(options: Namespace, sources: PutSources, how: PutOptions, scree
             note(folder, problem=error.message)
         screen.complain(error)
 
+    reread_at = 0.0
+
     async def put(quiet_s: float) -> bool:
+        nonlocal reread_at
         there = [folder for folder in sources.paths if is_there(folder)]
         if not there:
             return False
-        settled = SettledSources.of(replace(sources, paths=there), clock=connection.clock, quiet_s=quiet_s)
+        settled = SettledSources.of(
+            replace(sources, paths=there), clock=connection.clock, quiet_s=quiet_s, rereads=loop_time() >= reread_at
+        )
         opened = await unlock_with(None)(connection.home, connection.link) if lent else connection.opened
         report = await _put_once(with_keys(connection, opened=opened), options, settled, how, screen)
+        if settled.rereads.systems:
+            for notice in () if reread_at else settled.rereads.notices:
+                screen.note(one_line(notice))
+            reread_at = loop_time() + REREAD_S
         for folder in there:
             note(folder, problem="")
         if report.has_news:

@@ -32,7 +32,7 @@ function describe({ stage, done, total, seconds_left: left }) {
 // The bar has a value only while the end of the stage is known, so that it never rests at 100 %.
 export const progressLines = (progress) => [
   h("progress", { "aria-label": `Backup of ${progress.key}`, max: 1, value: progress.done < progress.total ? progress.done / progress.total : null }),
-  h("p", {}, describe(progress)),
+  h("p", {}, `${describe(progress)} ${progress.notice ?? ""}`.trim()),
 ];
 
 // Return a card for the copies that the node has yet to send; nothing if there are none. More come while `isStoring`.

@@ -98,6 +98,8 @@ async def follow_remedy(call: Call, body: ChosenRemedy) -> RemedyOutcome:
             return await _acknowledge(call, Topic.CHANGES, "", body.confirmed)
         case ["acknowledge", option] if option in _TOPICS:
             return await _acknowledge(call, _TOPICS[option], "", body.confirmed)
+        case ["acknowledge", "--attributes", folder] | ["acknowledge", "--attributes", "--", folder]:
+            return await _acknowledge(call, Topic.ATTRIBUTES, folder, body.confirmed)
         case ["acknowledge", folder] | ["acknowledge", "--", folder]:
             return await _acknowledge(call, Topic.CHANGES, folder, body.confirmed)
     raise UsageError("The web UI cannot carry out this remedy.")
