@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import subprocess
 import sys
-import warnings
-from contextlib import closing
+from contextlib import closing, contextmanager
 
 import fsspec
 import pytest
@@ -24,21 +24,22 @@ from tests.frontends.cli.inprocess import run, run_well
 from tests.frontends.cli.networks import until_alive
 from tests.frontends.dav.conftest import Drive
 from tests.frontends.http.conftest import Site
+from tests.frontends.s3.conftest import Program
+from tests.releases.capsas import until
 
 pytestmark = pytest.mark.big
 
 
-@pytest.fixture(scope="module")
-def desktop(tmp_path_factory):
+@contextmanager
+def desktop_in(folder):
     """A desktop that keeps nothing for others. It has read the laptop's first put, and only heard of its second."""
-    folder = tmp_path_factory.mktemp("gaps")
     home, laptop = folder / "desktop", folder / "laptop"
     phrase = capsa.create_home(home, name="Ann", copies=1).phrase
     (folder / "docs").mkdir()
     for name in ("thesis", "draft"):
         (folder / "docs" / name).write_text(name)
     options = ("--listen", "tcp://127.0.0.1:0", "--http", "127.0.0.1:0", "--capacity", "0")
-    with NodeProcess.started(home, *options, "--dav", "127.0.0.1:0") as node:
+    with NodeProcess.started(home, *options, "--dav", "127.0.0.1:0", "--s3", "127.0.0.1:0") as node:
         until_alive(home, 1)
         assert run(home, "put", "-r", str(folder / "docs")).code == 4
         assert run(home, "snapshot", "docs", "--name", "first").code in (0, 4)
@@ -52,6 +53,12 @@ def desktop(tmp_path_factory):
             assert run_well(home, "find", "early").documents
             client.write("note", b"note")
         yield Site(home, str(node.http))
+
+
+@pytest.fixture(scope="module")
+def desktop(tmp_path_factory):
+    with desktop_in(tmp_path_factory.mktemp("gaps")) as site:
+        yield site
 
 
 @pytest.mark.parametrize(
@@ -88,7 +95,7 @@ def test_files_are_fetched(desktop, tmp_path):
     assert [path.read_text() for path in tmp_path.rglob("*") if path.is_file()] == ["thesis", "thesis"]
 
 
-def test_a_mount_gives_known_files_but_no_shorter_listing_and_says_so_while_it_runs(desktop, tmp_path):
+def test_a_mount_gives_only_the_files_of_snapshots_and_says_why_while_it_runs(desktop, tmp_path):
     words = [sys.executable, "-m", "capsa", "--home", desktop.home, "--json", "mount", tmp_path]
     with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as mount:
         try:
@@ -96,11 +103,11 @@ def test_a_mount_gives_known_files_but_no_shorter_listing_and_says_so_while_it_r
             for folder in ("now", "now/docs", "snapshots", "snapshots/latest"):
                 with pytest.raises(OSError, match="Input/output error"):
                     list((tmp_path / folder).iterdir())
-            with pytest.raises(OSError, match="Input/output error"):
-                (tmp_path / "now/note").stat()
-            assert (tmp_path / "now/early").stat().st_size == 5
+            for file in ("now/note", "now/early", "now/docs/thesis", "snapshots/latest/docs/thesis"):
+                with pytest.raises(OSError, match="Input/output error"):
+                    (tmp_path / file).read_bytes()
             assert {one.name for one in (tmp_path / "snapshots/first/docs").iterdir()} == {"thesis", "draft"}
-            assert (tmp_path / "now/docs/thesis").read_text() == "thesis"
+            assert (tmp_path / "snapshots/first/docs/thesis").read_text() == "thesis"
         finally:
             mount.terminate()
         said = mount.communicate()[1]
@@ -113,10 +120,21 @@ def test_an_access_key_is_created_with_a_warning(desktop):
     assert "from laptop" in outcome.stderr
 
 
-def test_webdav_gives_files_but_no_listing_and_no_404(desktop):
+@pytest.mark.safety
+def test_s3_gives_no_object_that_may_be_outdated(desktop):
+    key = run_well(desktop.home, "access", "add", "for s3", "--all-folders").last
+    program = Program(desktop.home, saved_address(desktop.home, "s3"), key=key)
+    assert [program.ask(method, "/docs/thesis").status for method in ("GET", "HEAD")] == [503, 503]
+    assert program.ask("PUT", "/docs/copy", headers={"x-amz-copy-source": "docs/thesis"}).status == 503
+    assert program.ask("HEAD", "/docs").status == 200
+
+
+@pytest.mark.safety
+def test_webdav_gives_no_file_or_listing_that_may_be_outdated(desktop):
     drive = Drive(desktop.home, saved_address(desktop.home, "dav"), "--all-folders")
     assert drive.ask("PROPFIND", "/docs/", depth="1").status == drive.ask("GET", "/note").status == 503
-    assert drive.ask("GET", "/docs/thesis").body == b"thesis"
+    assert drive.ask("GET", "/docs/thesis").status == drive.ask("PROPFIND", "/docs/thesis", depth="0").status == 503
+    assert drive.ask("PROPFIND", "/docs/", depth="0").status == 207
 
 
 def test_put_works_but_mirrors_nothing(desktop, tmp_path):
@@ -155,10 +173,13 @@ def test_status_and_doctor_name_the_computer(desktop):
     assert "from laptop" in str(doctor.documents)
 
 
-def test_a_program_gets_what_there_is_and_is_told(desktop):
+@pytest.mark.safety
+def test_a_program_gets_no_result_that_may_be_outdated_unless_it_asks_for_one(desktop, tmp_path):
     with capsa.Client(desktop.home) as client:
-        with pytest.warns(IncompleteWarning, match="from laptop"):
-            assert client.read("docs/thesis") == b"thesis"
+        for read in (client.read, client.info, client.history, lambda path: client.get(path, tmp_path)):
+            with pytest.raises(IncompleteError, match="from laptop"):
+                read("docs/thesis")
+        assert (tmp_path / "thesis").read_text() == "thesis"
         listed = []
         with pytest.raises(IncompleteError, match="from laptop"):
             listed.extend(file.key for file in client.ls("docs/"))
@@ -173,16 +194,30 @@ def test_a_program_gets_what_there_is_and_is_told(desktop):
     told = []
     with capsa.Client(desktop.home, on_incomplete=told.append) as client:
         assert [file.key for file in client.ls("docs/")] == ["docs/thesis"]
-    assert [len(error.devices) for error in told] == [1]
+        assert client.read("docs/thesis") == b"thesis"
+    assert [len(error.devices) for error in told] == [1, 1]
 
 
-def test_http_answers_with_a_header(desktop):
-    answer = desktop.file("GET", "docs/thesis")
-    assert (answer.status, answer.body) == (200, b"thesis")
-    assert answer.headers["capsa-incomplete"]
-    for path in ("/files", "/trash", "/snapshots"):
-        answer = desktop.call("GET", path)
-        assert (answer.status, bool(answer.headers["capsa-incomplete"])) == (200, True), path
+def test_the_command_that_the_error_names_ends_it_if_the_computer_is_lost(tmp_path):
+    with desktop_in(tmp_path) as desktop, capsa.Client(desktop.home) as client:
+        with pytest.raises(IncompleteError) as refusal:
+            client.read("docs/thesis")
+        [laptop] = re.findall(r"revoke (\w+)", refusal.value.hint)
+        run(desktop.home, "revoke", laptop, "--yes")
+        assert (client.read("docs/thesis"), desktop.file("GET", "docs/thesis").body) == (b"thesis", b"thesis")
+
+
+@pytest.mark.safety
+def test_http_gives_a_result_that_may_be_outdated_only_on_request_and_to_the_web_ui(desktop):
+    secret = run_well(desktop.home, "access", "add", "for http", "--all-folders").last["secret"]
+    assert desktop.ask("GET", "/api/v1/files/docs/thesis", None, {"Authorization": f"Bearer {secret}"}).status == 503
+    assert desktop.file("GET", "docs/thesis", capsa_allow_incomplete="true").body == b"thesis"
+    for path in ("/files/docs/thesis", "/files", "/trash", "/snapshots"):
+        refusal = desktop.call("GET", path)
+        assert (refusal.status, refusal.json["kind"]) == (503, "incomplete"), path
+        for answer in (desktop.call("GET", path, capsa_allow_incomplete="true"), desktop.local("GET", path)):
+            assert (answer.status, bool(answer.headers["capsa-incomplete"])) == (200, True), path
+    assert [desktop.call("GET", path).status for path in ("/status", "/health")] == [200, 200]
     assert desktop.file("PUT", "by http", b"stored").status == 201
     refused = (
         desktop.file("GET", "note"),
@@ -192,15 +227,34 @@ def test_http_answers_with_a_header(desktop):
     assert [(answer.status, answer.json["kind"]) for answer in refused] == [(503, "incomplete")] * 3
 
 
-def test_fsspec_reads_and_writes_with_a_warning(desktop):
-    files = fsspec.filesystem("capsa", home=desktop.home, skip_instance_cache=True)
-    with closing(files):
+def test_a_restore_in_the_web_ui_delivers_the_files_and_fails(desktop, tmp_path):
+    asked = {"key": "docs", "at": "first", "into": str(tmp_path)}
+    assert desktop.local("POST", "/local/backups/restore", asked).status < 300
+    jobs = []
+
+    def has_ended():
+        jobs[:] = desktop.local("GET", "/restorations").json["restorations"]
+        return jobs[0]["state"] in ("done", "failed")
+
+    until(has_ended, "the restore to end")
+    assert (jobs[0]["state"], (tmp_path / "docs/thesis").read_text()) == ("failed", "thesis")
+    assert "from laptop" in jobs[0]["problem"]
+
+
+@pytest.mark.safety
+def test_fsspec_stores_files_but_gives_none_that_may_be_outdated_unless_that_is_allowed(desktop, tmp_path):
+    options = {"home": desktop.home, "skip_instance_cache": True}
+    with closing(fsspec.filesystem("capsa", **options)) as files:
+        for read in (files.cat, files.info, files.isfile, files.open, files.ls, files.find, files.isdir, files.exists):
+            for path in ("docs/thesis", "docs", "note"):
+                with pytest.raises(IncompleteError, match="from laptop"):
+                    read(path)
+        with pytest.raises(IncompleteError):
+            files.pipe_file("note", b"mine", mode="create")
+        (tmp_path / "second").write_bytes(b"second")
+        with fsspec.open("capsa://by fsspec/first", "wb", **options) as file:
+            file.write(b"first")
+        files.put(str(tmp_path / "second"), "by fsspec")
+        lenient = fsspec.filesystem("capsa", allow_incomplete=True, **options)
         with pytest.warns(IncompleteWarning, match="from laptop"):
-            assert files.cat("docs/thesis") == b"thesis"
-        with pytest.warns(IncompleteWarning):
-            assert files.ls("docs", detail=False) == ["docs/thesis"]
-        with warnings.catch_warnings(action="ignore", category=IncompleteWarning):
-            files.pipe("by fsspec", b"stored")
-            for unknown in (files.exists, files.cat, lambda path: files.pipe_file(path, b"mine", mode="create")):
-                with pytest.raises(IncompleteError):
-                    unknown("note")
+            assert lenient.cat("by fsspec/*") == {"by fsspec/first": b"first", "by fsspec/second": b"second"}

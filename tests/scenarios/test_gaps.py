@@ -59,6 +59,25 @@ def test_a_silent_computer_is_waited_for_once_and_not_by_every_read():
     simulate(main, 0)
 
 
+@pytest.mark.parametrize("is_reachable", [True, False])
+def test_a_catalog_that_is_just_being_written_is_no_gap(is_reachable):
+    async def main(world):
+        grid = Grid(world, ["ann", "ben"], bare=["ann"], copies=1)
+        await grid.gather()
+        await settle_again(grid, "laptop", of="ann", via="ben", capacity=0)
+        await grid.wait_connected()
+        if not is_reachable:
+            world.network.partition(["laptop"], ["ann"])
+            await asyncio.sleep(60)
+        writing = asyncio.create_task(grid.put("laptop", {"note": b"note"}))
+        while (view := await seen(grid)) != ({"note"}, []):
+            assert view == (set(), [])
+            await asyncio.sleep(0.02)
+        await writing
+
+    simulate(main, 0)
+
+
 def test_the_newest_head_that_can_be_read_is_taken_though_it_is_not_complete():
     async def main(world):
         grid = await household(world)

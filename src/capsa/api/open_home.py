@@ -71,9 +71,9 @@ class OpenHome:
         function that asks for the passphrase. By default, `CAPSA_PASSPHRASE` or the keys that `capsa unlock` has
         unlocked are used.
 
-        If the newest catalog of another of your computers cannot be read, methods return a partial result with an
-        `IncompleteWarning`, and iterators raise `IncompleteError` at their end. If `on_incomplete` is given, it is
-        called instead.
+        If the newest catalog of another of your computers cannot be read, methods that read it do what they can, and
+        then raise `IncompleteError`. To accept partial results, give a function as `on_incomplete`: it is called with
+        the error, and the method returns its result.
         """
         self._root = home_folder(home)
         self._passphrase = passphrase

@@ -18,7 +18,7 @@ import fsspec
 import pytest
 
 import capsa
-from capsa.errors import HomeError, IncompleteError, IncompleteWarning, LockedError, UsageError
+from capsa.errors import HomeError, LockedError, UsageError
 from tests.node.network import noise
 
 
@@ -333,20 +333,3 @@ def test_links_and_empty_folders_are_fetched_unless_they_lead_out(fs, root, tmp_
         fs.get("links/out", str(tmp_path / "out"))
     fs.mv("links", "linked", recursive=True)
     assert (fs.info("linked/out")["type"], fs.isdir("linked/empty"), fs.exists("links")) == ("link", True, False)
-
-
-@pytest.mark.full
-def test_a_list_that_cannot_be_read_stops_neither_listing_nor_storing(fs, tmp_path, monkeypatch):
-    def ls(*args, whole=capsa.Client.ls, **options):
-        yield from whole(*args, **options)
-        raise IncompleteError("The laptop's list cannot be read.", "Switch it on.")
-
-    (tmp_path / "b").write_bytes(b"b")
-    fs.pipe_file("gap/a", b"a")
-    monkeypatch.setattr(capsa.Client, "ls", ls)
-    with pytest.warns(IncompleteWarning, match="laptop"):
-        fs.put(str(tmp_path / "b"), "gap/b")
-    with pytest.warns(IncompleteWarning, match="laptop"):
-        assert fs.cat("gap/*") == {"gap/a": b"a", "gap/b": b"b"}
-    with pytest.raises(IncompleteError):
-        fs.exists("gap/c")

@@ -1,8 +1,7 @@
-"""Warn that a result may be incomplete, because the newest catalog of one of the owner's computers is unreadable."""
+"""Fail if a result may be incomplete, because the newest catalog of one of the owner's computers is unreadable."""
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine
 from contextlib import aclosing
 from functools import wraps
@@ -10,13 +9,13 @@ from typing import Any, Protocol, TypeAlias, TypeVar, cast
 
 from capsa.client.gaps import GapLog
 from capsa.core.catalog.gaps import incomplete
-from capsa.errors import IncompleteError, IncompleteWarning, NotFoundError
+from capsa.errors import IncompleteError, NotFoundError
 
 # The decorators return their argument's own type, so that editors show its parameters and its docstring.
 C = TypeVar("C", bound=Callable[..., Coroutine[Any, Any, Any]])
 G = TypeVar("G", bound=Callable[..., AsyncIterator[Any]])
 OnIncomplete: TypeAlias = Callable[[IncompleteError], None] | None
-"""Called for a result that may be incomplete; it may raise the error."""
+"""Called instead of raising the error for a result that may be incomplete, which is then returned."""
 
 
 class GapReporter(Protocol):
@@ -28,15 +27,16 @@ class GapReporter(Protocol):
     def gaps(self) -> GapLog: ...
 
 
-def warn(error: IncompleteError) -> None:
-    """Issue an `IncompleteWarning` with the text of this error."""
-    warnings.warn(f"{error.message} {error.hint}", IncompleteWarning, stacklevel=3)
+def _refuse(error: IncompleteError) -> None:
+    error.advice += "To get what can be read, create the client with `on_incomplete`."
+    raise error
 
 
 def may_be_incomplete(method: C) -> C:
-    """Decorate a client method to warn if a catalog could not be read during the call.
+    """Decorate a client method to raise `IncompleteError` at its end if a catalog could not be read during the call.
 
-    In that case, `NotFoundError` becomes `IncompleteError`, because the file may be in the unreadable catalog.
+    A client with `on_incomplete` gets the result instead. For any client, `NotFoundError` then becomes
+    `IncompleteError`, because the file may be in the unreadable catalog.
     """
 
     @wraps(method)
@@ -51,7 +51,7 @@ def may_be_incomplete(method: C) -> C:
             home.gaps.explain(error)
             raise
         if met := gaps.since(mark):
-            (home.on_incomplete or warn)(incomplete(met))
+            (home.on_incomplete or _refuse)(incomplete(met))
         return result
 
     return cast(C, call)
@@ -74,8 +74,6 @@ def may_end_incomplete(method: G) -> G:
             home.gaps.explain(error)
             raise
         if met := gaps.since(mark):
-            if home.on_incomplete is None:
-                raise incomplete(met)
-            home.on_incomplete(incomplete(met))
+            (home.on_incomplete or _refuse)(incomplete(met))
 
     return cast(G, each)

@@ -29,7 +29,7 @@ from capsa.api.view.tree import Item, Tree
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.listings.snapshots import read_snapshots
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.gaps import incomplete
+from capsa.core.catalog.gaps import refuse_read
 from capsa.core.files.filenames import plain
 from capsa.core.files.names import SEPARATOR, last_part
 from capsa.core.files.pages import INLINE_SIZE_MAX, Kind, Root
@@ -54,7 +54,6 @@ _RETRY_SECONDS: Final = 10.0
 _ROOTS_MAX: Final = 128
 _ROOTS_SIZE_MAX: Final = 2 * 1024 * 1024
 _ROOTS_SECONDS: Final = 3.0
-_INCOMPLETE: Final = "Files may be missing or out of date"
 _NO_INDEX: Final = ("/.metadata_never_index", "/.trackerignore")
 """Empty files that are not listed. They keep out Spotlight and GNOME's search, which would fetch everything."""
 
@@ -122,7 +121,7 @@ class Volume:
     def incompleteness(self) -> IncompleteError | None:
         """Return an error if files or snapshots may be missing because another computer's catalog is unreadable."""
         gaps = self._connection.link.gaps.since(self._gap_mark)
-        return incomplete(gaps, _INCOMPLETE) if gaps else None
+        return refuse_read(gaps) if gaps else None
 
     def known(self, path: str) -> Stat | None:
         """Return a path's stat result from the cache; None if it is absent or stale. This is thread-safe."""
@@ -144,9 +143,10 @@ class Volume:
             entries = await self._with_roots(path, place)
         else:
             entries = {path: self._stats.of(place.scope, place.item)}
-        self._remember(shown, entries)
-        if path not in entries:
+        # The fixed folders, and the folder of each snapshot, exist whatever an unreadable catalog contains.
+        if path not in entries or (self._gaps and place is not None and place.item.path):
             await self._check_complete(path)
+        self._remember(shown, entries)
         return entries.get(path)
 
     async def listing(self, path: str, start: str = "") -> Listing | None:
@@ -198,7 +198,7 @@ class Volume:
     async def open(self, path: str) -> tuple[OpenFile, Stat] | None:
         """Open the file at a path for reading through the `SpanCache`; None if there is no regular file."""
         await self._refresh()
-        if (place := await self._find(path)) is None:
+        if (place := await self._find(path)) is None or self._gaps:
             await self._check_complete(path)
         if place is None or (version := place.item.version) is None or version.kind is not Kind.FILE:
             return None
@@ -216,7 +216,7 @@ class Volume:
             (folders := await self._snapshots()).check_readable(name)
             depends_on_catalog = name == LATEST or name not in folders.scopes
         if depends_on_catalog and self._gaps:
-            raise incomplete(self._gaps.values(), _INCOMPLETE)
+            raise refuse_read(self._gaps.values())
 
     async def _refresh(self) -> None:
         if self._time() < self._fresh_until:

@@ -113,8 +113,9 @@ class DriveView:
         """
         if inside or (item is not None and item.kind is Kind.FILE):
             self.guard.key.need(Right.READ)
-        if item is None or (inside and item.kind is Kind.FOLDER):
-            self._view.sight.contents.check_whole("The answer could be incomplete")
+        # A known folder is still described, because clients look at it before they store a file in it.
+        if item is None or inside or item.kind is not Kind.FOLDER:
+            self._view.sight.contents.check_read()
 
     async def children(self, folder: str, start: str = "") -> Children:
         """Return one batch of a folder's entries. Call `check_readable` first."""

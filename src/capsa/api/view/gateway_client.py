@@ -12,6 +12,7 @@ from dataclasses import replace
 from typing import Final, Self
 
 from capsa.api.async_client import AsyncClient
+from capsa.api.catalog.gaps import OnIncomplete
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.running_node import IN_PROCESS_NODE
 from capsa.api.keystore.held import UnlockedKeys
@@ -52,8 +53,8 @@ class GatewayClient(AsyncClient):
     Use it with `async with`.
     """
 
-    def __init__(self, home: str | os.PathLike[str]) -> None:
-        super().__init__(home, on_incomplete=lambda error: None)
+    def __init__(self, home: str | os.PathLike[str], *, on_incomplete: OnIncomplete = None) -> None:
+        super().__init__(home, on_incomplete=on_incomplete)
         self.clock = SystemClock()
         self.access_keys = AccessKeys(self._root)
         self.uploads = Uploads(self._root)

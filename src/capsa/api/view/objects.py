@@ -135,6 +135,8 @@ class ObjectView:
         layers = _layers(await self.sight.contents.look_up(path), _is_folder(name))
         if not layers or isinstance(layers[0], Marker):
             self.sight.contents.check_whole(_UNKNOWN)
+        if right is Right.READ:
+            self.sight.contents.check_read()
         return layers
 
     async def open(self, version: VersionEntry) -> AsyncStoredFile:

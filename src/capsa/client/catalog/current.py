@@ -21,7 +21,7 @@ from capsa.client.catalog.contents import CatalogPageCache, CatalogView
 from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.catalog.branches import count_missing_entries
-from capsa.core.catalog.gaps import Gap, incomplete, matters, prune
+from capsa.core.catalog.gaps import Gap, incomplete, matters, prune, refuse_read
 from capsa.core.catalog.heads import Head, newest, open_root
 from capsa.core.catalog.pages import Inner, Page, PageRef
 from capsa.core.control.catalog import DescribeDevice, DeviceReport
@@ -181,6 +181,11 @@ class CurrentContents(CatalogView):
         """Raise `IncompleteError` if a part of the catalog is unreadable. `consequence` begins the error's message."""
         if self.gaps:
             raise incomplete(self.gaps.values(), consequence)
+
+    def check_read(self) -> None:
+        """Raise `IncompleteError` if a file that was found may have been changed or removed in an unreadable part."""
+        if self.gaps:
+            raise refuse_read(self.gaps.values())
 
     def check_current(self) -> None:
         """Raise `IncompleteError` if an earlier catalog stands in for one that may have an acknowledged write."""

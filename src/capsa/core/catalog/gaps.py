@@ -13,7 +13,7 @@ from blake3 import blake3
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.advice import Hint, advise, join_advice
+from capsa.advice import Hint, advise, at_terminal, join_advice
 from capsa.core.catalog.pages import Child, Inner, Page, PageRef, Steps, fetch_root
 from capsa.core.ids import BlockId, NodeId, format_id
 from capsa.core.text.quantities import join
@@ -55,7 +55,12 @@ def describe(gaps: Iterable[Gap]) -> str:
 def remedy(gaps: Iterable[Gap]) -> Hint:
     """Return advice on what to do about other computers' catalogs that cannot be read."""
     if not (members := [gap for gap in gaps if not gap.revoked]):
-        return "Try again when the computers with its copies are on."
+        return advise(
+            "Try again when the computers with its copies are on. If they are gone for good, `capsa revoke NAME` "
+            "ends the wait for them.",
+            web="Try again when the computers with its copies are on. If they are gone for good, remove them under "
+            "Network.",
+        )
     if_lost = (advise_if_lost(gap.device, gap.called if members[1:] else "it") for gap in members)
     return join_advice("Switch on that computer, or those with its copies.", *if_lost)
 
@@ -79,6 +84,13 @@ def incomplete(
     gaps = tuple(gaps)
     error = IncompleteError(f"{consequence}: {describe(gaps)}.", remedy(gaps))
     error.devices = tuple(format_id(gap.device) for gap in gaps)
+    return error
+
+
+def refuse_read(gaps: Iterable[Gap]) -> IncompleteError:
+    """Return the error for a frontend whose protocol cannot deliver a result and call it incomplete too."""
+    error = incomplete(gaps, "Files may be missing or out of date")
+    error.advice += at_terminal("Meanwhile, `capsa get` and `capsa restore` deliver what can be read.")
     return error
 
 

@@ -23,7 +23,6 @@ from fsspec.spec import AbstractFileSystem, make_instance
 from fsspec.utils import isfilelike
 
 from capsa.api import Client, File
-from capsa.api.catalog.gaps import warn
 from capsa.api.files.disk_names import is_renamed, target_of
 from capsa.api.files.put import PutArguments
 from capsa.api.keywords import check_keywords
@@ -91,8 +90,8 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
       with a warning, those that may point outside the destination.
     - Transactions: Writes, `copy`, `mv` and `rm` are carried out in order at the end of the transaction. None is
       carried out if the block raises an exception, or if a file was not closed, which raises `UsageError`.
-    - An unreadable catalog: While another computer's catalog cannot be read, storing works, and listings and patterns
-      return the known files with an `IncompleteWarning`. `exists` and `open` raise an error for an unknown name.
+    - An unreadable catalog: While another computer's catalog cannot be read, storing works, but reading, listing and
+      `exists` raise `IncompleteError`. With `allow_incomplete`, they use the known files, with an `IncompleteWarning`.
     - Refusals: A call that changes something refuses unknown options. `rm` and `mv` refuse an empty path and the root
       folder; write `*` to mean all files.
     """
@@ -101,18 +100,25 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
     transaction_type = WholeTransaction
 
     def __init__(
-        self, home: str | os.PathLike[str] | None = None, passphrase: Any = None, at: When | None = None, **options: Any
+        self,
+        home: str | os.PathLike[str] | None = None,
+        passphrase: Any = None,
+        at: When | None = None,
+        *,
+        allow_incomplete: bool = False,
+        **options: Any,
     ) -> None:
         """Create a file system for a data directory, which is opened on first use.
 
         `home` and `passphrase` have the same meaning as for `Client`. With `at`, the file system is a read-only view of
-        the snapshots of that time. `options` may contain fsspec's general options, and options of `Client.put`, which
-        apply to all written files. If it contains an unknown option, all changes are refused.
+        the snapshots of that time. `allow_incomplete` accepts results beside an unreadable catalog. `options` may
+        contain fsspec's general options, and options of `Client.put`, which apply to all written files. If it contains
+        an unknown option, all changes are refused.
         """
         super().__init__(**options)
         self.at = at
         self._options = _without_ignored(options)
-        self._client = SharedClient(home, passphrase)
+        self._client = SharedClient(home, passphrase, allow_incomplete=allow_incomplete)
 
     @property
     def _home(self) -> Client:
@@ -194,16 +200,19 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
             return False
         return True
 
-    def isdir(self, path: str) -> bool:
-        """Whether a path is a known folder. Unlike `exists`, this only warns if a catalog cannot be read."""
-        return _as_far_as_known(super().isdir, path)
+    def isfile(self, path: str) -> bool:
+        # fsspec's own method would answer False after any error.
+        with suppress(FileNotFoundError):
+            return bool(self.info(path)["type"] == "file")
+        return False
 
-    def lexists(self, path: str, **_: Any) -> bool:
-        """Whether a path is a known file, link or folder.
-
-        Unlike `exists`, this only warns if a catalog cannot be read.
-        """
-        return _as_far_as_known(self.exists, path)
+    def _is_known_folder(self, path: str) -> bool:
+        """Whether a path is a folder, as far as the catalog can be read, so that storing works beside a gap."""
+        with suppress(IncompleteError):
+            return bool(self.isdir(path))
+        with suppress(IncompleteError):
+            return next(self._home.ls(path + SEPARATOR), None) is not None
+        return False
 
     def glob(self, path: str, maxdepth: int | None = None, detail: bool = False, **options: Any) -> Any:
         found = paths.glob(self, os.fspath(path), maxdepth, **options)
@@ -236,14 +245,14 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         forms = spellings(path)
         with _as_os_errors():
             # The first result is enough, because a path sorts before all longer paths that begin with it.
-            first = next(self._home.ls(path, at=self.at), None)
+            first = next(iter(self._home.browse(path, delimiter="", limit=1, at=self.at).files), None)
         return first if first is not None and first.key in forms else None
 
     def _below(self, path: str, maxdepth: int | None) -> dict[str, Info]:
         """Return the details of the files and folders in a folder, by path, down to `maxdepth` levels."""
         found: dict[str, Info] = {}
         above = path.count(SEPARATOR) + 1 if path else 0
-        for file in self._known(path + SEPARATOR if path else ""):
+        for file in self._home.ls(path + SEPARATOR if path else "", at=self.at):
             parts = file.key.split(SEPARATOR)
             deepest = len(parts) if maxdepth is None else above + maxdepth
             for depth in range(above + 1, min(len(parts) - 1, deepest) + 1):
@@ -252,13 +261,6 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
             if len(parts) <= deepest:
                 found[file.key] = _info(file)
         return found
-
-    def _known(self, prefix: str) -> Iterator[File]:
-        try:
-            yield from self._home.ls(prefix, at=self.at)
-        except IncompleteError as error:
-            # One computer's unreadable catalog must not hide the files of all other computers.
-            warn(error)
 
     # --- reading and writing
 
@@ -374,7 +376,15 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         # fsspec would treat an empty path as the current folder.
         if not all(map(os.fspath, paths.listed(lpath))):
             raise UsageError("A path is empty.", "Write . for the current folder.")
-        pairs = paths.pair_up(LocalFileSystem(), lpath, self, rpath, recursive=recursive, maxdepth=maxdepth)
+        pairs = paths.pair_up(
+            LocalFileSystem(),
+            lpath,
+            self,
+            rpath,
+            recursive=recursive,
+            maxdepth=maxdepth,
+            is_target_folder=self._is_known_folder,
+        )
         super().put([one.source for one in pairs], [one.target for one in pairs], callback=callback, **options)
 
     def put_file(
@@ -628,14 +638,6 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         # An empty folder has its own catalog entry, and so can be removed like a file.
         if self._file(path) is None:
             raise FileNotFoundError(f"{path} is a folder, not a file. Give recursive=True.")
-
-
-def _as_far_as_known(question: Callable[[str], bool], path: str) -> bool:
-    try:
-        return question(path)
-    except IncompleteError as error:
-        warn(error)
-        return False
 
 
 def _is_exclusive(mode: str) -> bool:

@@ -88,18 +88,26 @@ def expand(fs: AbstractFileSystem, paths: Any, *, recursive: bool, maxdepth: int
 
 
 def pair_up(
-    here: AbstractFileSystem, source: Any, there: AbstractFileSystem, target: Any, *, recursive: bool, maxdepth: Any
+    here: AbstractFileSystem,
+    source: Any,
+    there: AbstractFileSystem,
+    target: Any,
+    *,
+    recursive: bool,
+    maxdepth: Any,
+    is_target_folder: Callable[[str], bool] | None = None,
 ) -> list[Pair]:
     """Expand the sources of a copy or move, and pair each with its destination.
 
     `here` is the source's file system, and `there` is the destination's. Raises `UsageError` if two files would get the
-    same destination.
+    same destination. `is_target_folder` replaces the destination's `isdir`.
     """
     if isinstance(target, str | os.PathLike):
         found = expand(here, source, recursive=recursive, maxdepth=maxdepth)
         if not (isinstance(source, str) and recursive and maxdepth is None):
             found = {name: False for name, is_folder in found.items() if not is_folder}
-        targets = _targets(here, source, [*found], there, os.fspath(target)) if found else []
+        isdir = is_target_folder or there.isdir
+        targets = _targets(here, source, [*found], there, os.fspath(target), isdir) if found else []
         pairs = [Pair(name, goal, found[name]) for name, goal in zip(found, targets, strict=True)]
     else:
         names = source if isinstance(source, list) else [*expand(here, source, recursive=recursive, maxdepth=maxdepth)]
@@ -121,7 +129,14 @@ def normal(name: str) -> str:
     return unicodedata.normalize("NFC", name)
 
 
-def _targets(here: AbstractFileSystem, source: Any, names: list[str], there: AbstractFileSystem, to: str) -> list[str]:
+def _targets(
+    here: AbstractFileSystem,
+    source: Any,
+    names: list[str],
+    there: AbstractFileSystem,
+    to: str,
+    isdir: Callable[[str], bool],
+) -> list[str]:
     goal = there._strip_protocol(to)
     named: Callable[[str], str] = str
     if HAS_WINDOWS_NAMES and isinstance(there, LocalFileSystem):
@@ -140,7 +155,7 @@ def _targets(here: AbstractFileSystem, source: Any, names: list[str], there: Abs
         into = not source.endswith(SEPARATOR)
     else:
         into = True
-    if into and (to.endswith(SEPARATOR) or there.isdir(goal)):
+    if into and (to.endswith(SEPARATOR) or isdir(goal)):
         goal = _joined(goal, named(last_part(top)))
     return [_joined(goal, named(name[len(top) :].lstrip(SEPARATOR))) for name in names]
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from contextvars import ContextVar
 from dataclasses import dataclass
 from itertools import groupby
 from pathlib import Path
@@ -24,7 +25,7 @@ from capsa.api.open_home import connection_of
 from capsa.api.view.files import FileView
 from capsa.core.access import DeniedError
 from capsa.core.ids import format_id
-from capsa.errors import UsageError
+from capsa.errors import IncompleteError, UsageError
 from capsa.frontends.http.strictness import SAFE_METHODS, check_head, decode_strictly
 from capsa.frontends.request_metrics import OPERATION
 
@@ -32,6 +33,8 @@ PROGRAM: Final = "capsa.program"
 """The ASGI scope entry with the client and the restricted file view for a request that uses an access key."""
 CHECK_HOST: Final = "capsa.check_host"
 """The ASGI scope entry of a request with the token: a coroutine function that raises if this host was revoked."""
+_allows_incomplete: Final = ContextVar("allows_incomplete", default=True)
+"""Whether the current request accepts a result beside an unreadable catalog. Background jobs check that themselves."""
 LOCAL: Final = "capsa.local"
 """The ASGI scope entry of a browser's request, with a function that returns whether its session is local."""
 SESSION_KEY: Final = "capsa.session_key"
@@ -158,6 +161,13 @@ def is_from_web_ui(request: Request) -> bool:
     return LOCAL in request.scope
 
 
+def refuse_unless_allowed(error: IncompleteError) -> None:
+    """Fail the current request because its result may be incomplete, unless the request accepts such a result."""
+    if not _allows_incomplete.get():
+        error.advice += "To get what can be read, send the header Capsa-Allow-Incomplete: true."
+        raise error
+
+
 def make_routes(operations: Iterable[Operation], client: AsyncClient) -> list[Route]:
     """Build Starlette routes for the operations: one route for each path, which handles all methods of that path."""
     by_path = sorted(operations, key=lambda operation: operation.path)
@@ -204,6 +214,8 @@ async def _answer(operation: Operation, client: AsyncClient, request: Request) -
         data = await _read(request)
         given["body"] = _decode_or_refuse(lambda: decode_strictly(data or b"{}", operation.takes))
     arguments = {name: value for name, value in given.items() if not isinstance(value, Nothing)}
+    # Like a command, the web UI shows what can be read, together with the error.
+    _allows_incomplete.set(is_from_web_ui(request) or request.headers.get("capsa-allow-incomplete") == "true")
     mark, reads = client.gaps.mark, client.gaps.reads
     result = await operation.handler(call, **arguments)
     if request.method == "HEAD" and isinstance(result, StreamingResponse):

@@ -19,6 +19,7 @@ from capsa.api.restore.choice import describe_diverged, describe_flaws, describe
 from capsa.api.restore.visits import OnWait
 from capsa.api.results import Backup, Restoration
 from capsa.api.snapshots.listing import Snapshot
+from capsa.core.catalog.gaps import incomplete
 from capsa.core.files.names import last_part
 from capsa.core.files.windows_names import describe_renamed
 from capsa.core.text.quantities import count_of
@@ -132,7 +133,10 @@ class Restorations:
 
         try:
             self._note(path, state="running")
+            mark = self._client.gaps.mark
             await work(on_wait)
+            if self.jobs[path].state == "done" and (gaps := self._client.gaps.since(mark)):
+                raise incomplete(gaps, "The restored files may be incomplete or out of date")
         except CapsaError as error:
             self._note(path, state="failed", waiting_for=(), problem=(error.message + error.advice).web)
         except Exception as error:  # noqa: BLE001 - one failed restore must not stop the web UI or the other restores

@@ -14,8 +14,8 @@ from capsa.api.open_home import connection_of
 from capsa.api.runtime import SystemEntropy
 from capsa.api.thumbnails.scheduler import keep_thumbnails_updated
 from capsa.api.view.gateway_client import GatewayClient
-from capsa.errors import IncompleteError
 from capsa.frontends.http.app import make_app
+from capsa.frontends.http.operations import refuse_unless_allowed
 from capsa.frontends.http.phones import Phones
 from capsa.frontends.http.restorations import Restorations
 from capsa.frontends.http.server import END_SECONDS
@@ -33,8 +33,8 @@ async def serve(
     Running requests then get `end_seconds` to finish. `codes` are secret one-time sign-in codes to accept.
     """
     async with (
-        AsyncClient(root, passphrase=only_unlocked, on_incomplete=_leave_to_header) as client,
-        GatewayClient(root) as gateway,
+        AsyncClient(root, passphrase=only_unlocked, on_incomplete=refuse_unless_allowed) as client,
+        GatewayClient(root, on_incomplete=refuse_unless_allowed) as gateway,
         TaskGroup() as tasks,
     ):
         (await connection_of(client, keys=False)).link.shortcut = IN_PROCESS_NODE.get()
@@ -57,7 +57,3 @@ async def serve(
             storing.cancel()
             restoring.cancel()
             thumbnails.cancel()
-
-
-def _leave_to_header(error: IncompleteError) -> None:
-    """Ignore an unreadable catalog, so that the request succeeds. The header `capsa-incomplete` reports it instead."""

@@ -38,7 +38,7 @@ from capsa.core.control.copies import Finding, Verified, Verify
 from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import format_id
 from capsa.core.snapshots.runs import RunRecord
-from capsa.errors import IncompleteError, IncompleteWarning, NotFoundError, RefusedError, UnreachableError, UsageError
+from capsa.errors import IncompleteError, NotFoundError, RefusedError, UnreachableError, UsageError
 from capsa.frontends.cli.demo import processes
 from capsa.node.blocks.fetcher import Fetcher
 from tests.api.backup.jobs.lost_computer import NIGHTLY, house, running, tree
@@ -442,7 +442,7 @@ async def test_no_schedule_is_guessed_while_its_record_is_on_a_computer_that_is_
         with monkeypatch.context() as patch:
             patch.setattr(ControlClient, "fetch", fetch_unless_away)
             patch.setattr(ControlClient, "fetch_several", lambda link, ids: fetch_several(link, [*{*ids} - {away}]))
-            with pytest.warns(IncompleteWarning):
+            with pytest.raises(IncompleteError):
                 await client.restore_backup("documents", new.documents)
             with pytest.raises(IncompleteError, match="not resumed"):
                 await client.resume_backup("documents", new.documents)

@@ -1,10 +1,12 @@
 // Ask the node. What it refuses is thrown as a `Problem`, with the sentences that it gave.
 // Where the keys are locked, the person is asked for the passphrase, and the question is put again.
 
+import { notify } from "./dom.js";
 import { apiUrl, rememberSession } from "./session.js";
 import { unlock } from "./unlocking.js";
 
 const STATUS_MS = 14000;
+const INCOMPLETE_SECONDS = 60;
 
 export class Problem extends Error {
   constructor({ title, hint = "", status = 0, kind = "failed", retryable = false, buttons = [] }) {
@@ -36,7 +38,16 @@ async function send(path, options) {
     throw error.name === "AbortError" ? error : away();
   }
   if (!response.ok) throw problemOf(response.status, await response.text());
+  if (response.headers.has("capsa-incomplete")) reportIncomplete();
   return response;
+}
+
+// The views ask again and again, so the notice is renewed only when it has gone.
+let reportedUntil = -Infinity;
+function reportIncomplete() {
+  if (performance.now() < reportedUntil) return;
+  reportedUntil = performance.now() + INCOMPLETE_SECONDS * 1000;
+  notify("Files may be missing or out of date, because the newest catalog of one of your computers cannot be read. Switch that computer on, or remove it under Network if it is lost.", { kind: "bad", seconds: INCOMPLETE_SECONDS });
 }
 
 export async function call(method, path, body, options = {}) {
