@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from capsa.core.catalog.entries import Dot, RemovalEntry, VersionEntry, encode_entry, read_entry
 from capsa.core.catalog.labels import Labels, with_labels
-from capsa.core.catalog.removals import VersionVector
+from capsa.core.catalog.removals import Marker, VersionVector
 from capsa.core.catalog.view import PathView
 from capsa.core.conflicts import (
     as_tracked,
@@ -26,7 +26,8 @@ def play(story):
     """Return the entries of all computers after some steps.
 
     `a=x`: computer a writes x. `a~x`: it does so with an earlier release. `a<b`: it hears from b. `a-x`: it removes x.
-    `a^x`: it records x again, as compaction and the bin do. `a!`: it acknowledges.
+    `a^x`: it records x again, as compaction and the bin do. `a!`: it acknowledges. `a/`: it adds a delete marker,
+    and `a%` does so with an earlier release.
     """
     known = {name: [] for name in "abc"}
     for sequence, step in enumerate(story.split(), 1):
@@ -48,6 +49,11 @@ def play(story):
             case "^":
                 entries.append(replace(old, dot=dot, claim=bytes([sequence]) * 16))
                 named = [old.dot] if old in view.versions else []
+            case "/":
+                entries.append(Marker("k", as_tracked(dot), new.lamport, bytes(16), 0).as_entry())
+                seen = vector_for_write(view, device)
+            case "%":
+                entries.append(Marker("k", dot, new.lamport, bytes(16), 0).as_entry())
             case "!":
                 seen = vector_for_acknowledgement(view)
         if seen:
@@ -81,6 +87,15 @@ STORIES = {
     "an earlier release writes last": ("a=1 b<a b~2", ""),
     "an earlier release loses": ("a~1 b=2", "1"),
     "after an upgrade": ("a~1 b<a b~2 b=3", ""),
+    "a marker hides an unseen write": ("a=1 b<a a=2 b/", "2"),
+    "a marker hides the first write": ("a=1 b=2 b/", "1"),
+    "a marker after the write": ("a=1 b<a b/", ""),
+    "a marker over the own write": ("a=1 a/", ""),
+    "both delete it": ("a=1 b<a a=2 a/ b=3 b/", ""),
+    "the deletion is acknowledged": ("a=1 b<a a=2 b/ c<a c<b c!", ""),
+    "a write after the marker": ("a=1 b<a a=2 b/ a<b a=3", ""),
+    "the hidden version is compacted": ("a=1 b<a a=2 b=3 b/ b<a b^2", "2"),
+    "a marker of an earlier release": ("a=1 b<a b%", ""),
 }
 
 

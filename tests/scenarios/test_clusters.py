@@ -11,7 +11,7 @@ from unittest.mock import AsyncMock
 import pytest
 from msgspec.structs import replace
 
-from capsa.api.catalog.conflicts import acknowledge_conflicts
+from capsa.api.catalog.conflicts import acknowledge_conflicts, find_hidden_conflicts
 from capsa.api.copies.holders import find_holders
 from capsa.api.copies.verification import verify_copies
 from capsa.api.copies.wait import wait_for_copies
@@ -19,6 +19,8 @@ from capsa.api.files.bin import restore_at
 from capsa.api.files.remove import remove
 from capsa.api.health.assessment import assess
 from capsa.api.results import Copies
+from capsa.api.view.files import hide
+from capsa.api.view.guard import CatalogContext
 from capsa.client.scan.jobs import PutOptions
 from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.control.status import Status, StatusReply
@@ -150,6 +152,34 @@ def test_a_later_put_that_loses_is_a_conflict_on_all_nodes_until_it_is_ended(in_
             await grid.put("n1", {"plan": b"merged"}, NEW_VERSION)
         else:
             assert await servers.command("n2", acknowledge_conflicts) == 1
+        assert not (await agreed(servers)).conflicts
+
+    in_cluster(story, nodes=2, copies=1)
+
+
+@pytest.mark.safety
+def test_a_write_that_a_concurrent_delete_marker_hides_is_a_conflict_on_all_nodes(in_cluster):
+    async def hide_both(connection):
+        for path in ("plan", "in turn"):
+            await hide(CatalogContext(connection, await connection.contents()), path, None, recursive=False)
+
+    async def hidden_conflicts(connection):
+        return await find_hidden_conflicts(connection, ("",), 0)
+
+    async def story(servers, grid):
+        await grid.put("n2", {"plan": b"first", "in turn": b"first"})
+        await agreed(servers)
+        await grid.cut_power("n1")
+        await grid.put("n2", {"plan": b"unseen"}, NEW_VERSION)
+        await grid.cut_power("n2")
+        servers.start("n1")
+        await grid.put("n1", {"other": b"advances the logical clock"})
+        await servers.command("n1", hide_both)
+        servers.start("n2")
+        answers = await agreed(servers)
+        assert (answers.conflicts, [file.key for file in answers.listed]) == (1, ["other"])
+        assert await servers.command("n2", hidden_conflicts) == ["plan"]
+        assert await servers.command("n2", acknowledge_conflicts) == 1
         assert not (await agreed(servers)).conflicts
 
     in_cluster(story, nodes=2, copies=1)

@@ -4,6 +4,7 @@ This does not change the order of the versions.
 
 A *tracked* write records which versions of other devices it has seen, in a note with a version vector. An
 acknowledgement is the same note without a write. A version that no note covers conflicts with a tracked current one.
+A delete marker counts as a write, because it also hides the versions that its writer has not seen.
 
 Most writes have seen no version of another device, and need no note. So a bit in the dot tells a tracked write from one
 of an earlier release, about which a missing note says nothing.
@@ -18,8 +19,9 @@ from msgspec.structs import replace
 
 from capsa.core.catalog.branches import writer_of
 from capsa.core.catalog.entries import Dot, VersionEntry
+from capsa.core.catalog.histories import HistoryItem, history_of
 from capsa.core.catalog.labels import labels_of
-from capsa.core.catalog.removals import WRITER_SIZE
+from capsa.core.catalog.removals import WRITER_SIZE, Marker
 from capsa.core.catalog.view import PathView
 from capsa.core.files.pages import Kind
 from capsa.core.ids import NodeId
@@ -42,16 +44,19 @@ def as_tracked(dot: Dot) -> Dot:
     return replace(dot, index=dot.index | _TRACKED)
 
 
-def is_tracked(version: VersionEntry) -> bool:
-    """Whether the writer of a version has recorded which other versions it had seen."""
-    return bool(version.dot.index & _TRACKED)
+def is_tracked(item: HistoryItem) -> bool:
+    """Whether the writer of a version or a delete marker has recorded which other versions it had seen."""
+    return bool(item.dot.index & _TRACKED)
 
 
 def conflicting_versions(view: PathView) -> list[VersionEntry]:
     """Return the versions that the current version superseded although its writer had not seen them, newest first.
 
-    Only the newest version of each device counts, and not if it has the same content as the current one.
+    Only the newest version of each device counts, and not if it has the same content as the current one. If a
+    delete marker hides the path, the versions that the marker's writer had not seen are returned.
     """
+    if view.markers and view.hidden:
+        return _hidden_unseen(view)
     if len(view.versions) < 2 or (current := view.current) is None:
         return []
     originals = _originals(view)
@@ -63,6 +68,22 @@ def conflicting_versions(view: PathView) -> list[VersionEntry]:
         is_same = (version.kind, version.digest) == (current.kind, current.digest)
         if writer not in writers and version.lamport > seen.get(writer, -1) and not is_same:
             found.append(version)
+        writers.add(writer)
+    return found
+
+
+def _hidden_unseen(view: PathView) -> list[VersionEntry]:
+    """Return each other device's newest version that a delete marker hides unseen, unless that device deleted it."""
+    marker, *older = history_of(view)
+    if not is_tracked(marker):
+        return []
+    originals, seen = _originals(view), _seen(view)
+    writers = {_writer(view, marker)}
+    found = []
+    for item in older:
+        writer = _writer(view, item if isinstance(item, Marker) else originals[item])
+        if isinstance(item, VersionEntry) and writer not in writers and item.lamport > seen.get(writer, -1):
+            found.append(item)
         writers.add(writer)
     return found
 
@@ -127,10 +148,10 @@ def _highest(times: Iterable[tuple[bytes, int]]) -> Vector:
     return dict(sorted(times))
 
 
-def _writer(view: PathView, version: VersionEntry) -> bytes:
+def _writer(view: PathView, item: HistoryItem) -> bytes:
     # Only merging a fork creates removals with the Lamport time 0, and these sort last.
     has_forked = bool(view.removals) and not view.removals[-1].lamport
-    return (writer_of(version, view.removals) if has_forked else version.dot.device)[:WRITER_SIZE]
+    return (writer_of(item, view.removals) if has_forked else item.dot.device)[:WRITER_SIZE]
 
 
 def _originals(view: PathView) -> dict[VersionEntry, VersionEntry]:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from capsa.api.home.connection import CommandContext
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
+from capsa.client.copies.replication import cached_summary
 from capsa.core.catalog.view import PathView
 from capsa.core.conflicts import conflicting_versions, vector_for_acknowledgement
 from capsa.core.files.names import Spellings
@@ -25,6 +26,19 @@ async def find_conflicts(connection: CommandContext, path: Spellings) -> AsyncIt
         async for view in contents.scan_folder(await contents.spelling(path)):
             if conflicting_versions(view):
                 yield view
+
+
+async def find_hidden_conflicts(connection: CommandContext, prefix: Spellings, listed: int) -> list[str]:
+    """Return the paths with a prefix that a listing leaves out, because a delete marker hides a conflicting version.
+
+    This reads the catalog again, so it is done only if the node has counted more conflicts than the `listed` ones.
+    """
+    if not isinstance(contents := await connection.shown(), CurrentContents):
+        return []
+    if (await cached_summary(connection.link)).conflicts <= listed:
+        return []
+    views = contents.scan_all(await contents.spelling(prefix, prefix=True))
+    return [view.path async for view in views if view.hidden and conflicting_versions(view)]
 
 
 async def acknowledge_conflicts(connection: CommandContext, path: str = "") -> int:

@@ -12,6 +12,7 @@ from capsa.advice import Advice, at_terminal
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.labels import labels_of
 from capsa.core.catalog.view import PathView
+from capsa.core.conflicts import conflicting_versions
 from capsa.core.encoding import encode
 from capsa.core.files.names import nothing_under
 from capsa.core.ids import format_id
@@ -161,4 +162,5 @@ def _hidden(view: PathView) -> NotFoundError:
     hint = at_terminal(
         "`capsa bin restore {path}` restores it, and `capsa history {path}` lists its versions.", path=view.path
     )
-    return NotFoundError(f"A program has deleted {view.path}.", hint)
+    conflict = ", without knowing of a version that another computer stored" if conflicting_versions(view) else ""
+    return NotFoundError(f"A program has deleted {view.path}{conflict}.", hint)

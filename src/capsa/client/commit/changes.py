@@ -274,9 +274,7 @@ def _add(transaction: CatalogTransaction, change: Change, edit: Edit, status: Pa
     if edit.relabelled:
         transaction.entries.append(note_on(edit.relabelled, transaction.next_dot, transaction.lamport))
     if edit.marker:
-        marker = replace(edit.marker, dot=transaction.next_dot, lamport=transaction.lamport)
-        transaction.entries.append(marker.as_entry())
-        edit = replace(edit, marker=marker)
+        edit = replace(edit, marker=transaction.add_marker(edit.marker))
     return Changed(edit, version)
 
 

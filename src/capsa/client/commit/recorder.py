@@ -27,7 +27,7 @@ from capsa.core.catalog.folds import MERGES_MAX, MergeProgress, seen_by
 from capsa.core.catalog.heads import Head, make_head
 from capsa.core.catalog.histories import HistoryItem, RetainedError
 from capsa.core.catalog.pages import NewPage
-from capsa.core.catalog.removals import CapRoot, Tombstone, VersionVector, tombstones_in
+from capsa.core.catalog.removals import CapRoot, Marker, Tombstone, VersionVector, tombstones_in
 from capsa.core.catalog.update import Update, insert
 from capsa.core.claims import RELEASE_CLAIMS_MAX, make_release, page_claim
 from capsa.core.conflicts import Vector, as_tracked, is_tracked, vector_for_write
@@ -311,6 +311,7 @@ class CatalogTransaction:
         Together with the replaced catalog pages, there may be at most `RELEASED_MAX`.
         """
         self._copied: Sequence[Entry] = ()
+        self._hidden_paths: list[str] = []
         self._superseded: list[ReplacedClaim] = []
         self._retired: list[ReplacedClaim] = []
 
@@ -351,6 +352,13 @@ class CatalogTransaction:
         entry = replace(version, dot=dot, lamport=self.lamport if lamport is None else lamport)
         self.entries.append(entry)
         return entry
+
+    def add_marker(self, marker: Marker) -> Marker:
+        """Add a delete marker, and return it with its dot (unique id)."""
+        placed = replace(marker, dot=as_tracked(self.next_dot), lamport=self.lamport)
+        self.entries.append(placed.as_entry())
+        self._hidden_paths.append(marker.path)
+        return placed
 
     def add_cap_roots(self, version: VersionEntry, blocks: Iterable[BlockId]) -> None:
         """Record the root blocks to which caps of a version point, so that every device keeps these caps valid.
@@ -432,12 +440,12 @@ class CatalogTransaction:
         )
 
     async def _note_seen_versions(self) -> None:
-        """Record a version vector for each written path, so that concurrent writes can be detected as conflicts.
+        """Record a version vector for each written or hidden path, so that concurrent writes count as conflicts.
 
         The vector names the other computers' versions that this computer has seen (`capsa.core.conflicts`).
         """
         paths = [one.key for one in self.entries if isinstance(one, VersionEntry) and is_tracked(one)]
-        for path, view in (await self.before.look_up_all(paths)).items():
+        for path, view in (await self.before.look_up_all([*paths, *self._hidden_paths])).items():
             self.add_version_vector(path, vector_for_write(view, self._recorder.owner.device))
 
     async def join_branches(self, ended: Sequence[bytes]) -> bool:

@@ -229,9 +229,10 @@ async def count_files(
                 # A released schedule record cannot be claimed again, and its computer's next backup rewrites it.
                 continue
             shares.add(replication, is_file=need.is_current, is_version=need.is_current or need.is_file_version)
+            if need.view is not None and need.view.versions and need.entry is need.view.versions[0]:
+                conflicts += bool(conflicting_versions(need.view))
             if need.is_current:
                 files[replication.grade] += 1
-                conflicts += bool(need.view and conflicting_versions(need.view))
             else:
                 # Data of snapshots never counts as lost here, because `grading.damaged` decides that below.
                 rest = max(rest, min(replication.grade, Grade.UNKNOWN) if need.snapshots else replication.grade)

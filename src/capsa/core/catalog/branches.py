@@ -24,7 +24,7 @@ from capsa.core.catalog.entries import (
 )
 from capsa.core.catalog.notes import describe
 from capsa.core.catalog.pages import Inner, Page, PageRef, Place, Steps, fetch_at, fetch_root, places_in
-from capsa.core.catalog.removals import Tombstone, removed_by, tombstones_in
+from capsa.core.catalog.removals import Marker, Tombstone, removed_by, tombstones_in
 from capsa.core.catalog.scan import Cursor, PathRange
 from capsa.core.ids import NodeId
 from capsa.errors import IntegrityError
@@ -134,16 +134,17 @@ def separate(ours: Iterable[StoredEntry], theirs: Iterable[StoredEntry]) -> list
     return [entry for dot, entry in added.items() if dot not in sides[0]]
 
 
-def writer_of(version: VersionEntry, removals: Sequence[Tombstone]) -> NodeId:
-    """Return the device that originally stored a version, even if merging a fork has changed the version's dot.
+def writer_of(item: VersionEntry | Marker, removals: Sequence[Tombstone]) -> NodeId:
+    """Return the device that originally stored a version or a delete marker, even if merging a fork changed its dot.
 
-    `removals` are the tombstones of the version's path.
+    `removals` are the tombstones of its path.
     """
     for clashing in sorted(removed_by(one for one in removals if not one.lamport)):
-        original = replace(describe(version, b""), dot=clashing)
-        if _under_new_dot(original).dot == version.dot:
+        original = replace(item, dot=clashing)
+        entry = original.as_entry() if isinstance(original, Marker) else describe(original, b"")
+        if _under_new_dot(entry).dot == item.dot:
             return writer_of(original, removals)
-    return version.dot.device
+    return item.dot.device
 
 
 def _removal_of_clashing_dot(path: str, dot: Dot) -> Entry:

@@ -26,6 +26,21 @@ def advise_on_conflict(path: str) -> Advice:
     )
 
 
+def describe_hidden_conflicts(first: str, count: int) -> str:
+    """Return a message that says how many files were deleted and written concurrently, and names the first of them."""
+    files = f"{first} was" if count == 1 else f"{first} and {count_of(count - 1, 'other file')} were"
+    return f"{files} deleted on one of your computers and stored on another, without knowing of each other's change."
+
+
+def advise_on_hidden_conflict(path: str) -> Advice:
+    """Say how to end the conflict between a version and the delete marker that hides it."""
+    return at_terminal(
+        "`capsa history {path}` lists the versions. Restore the file with `capsa bin restore {path}`, or accept the "
+        "deletion with `capsa acknowledge {path}`.",
+        path=path,
+    )
+
+
 def describe_silent(names: Sequence[str]) -> str:
     """Return a warning that a command's result may be outdated, because the named computers of the owner do not
     answer.

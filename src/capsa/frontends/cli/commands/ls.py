@@ -13,6 +13,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
+from capsa.api.catalog.conflicts import find_hidden_conflicts
 from capsa.api.catalog.listing import list_files, spell_prefix
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import AwayLine
@@ -22,7 +23,7 @@ from capsa.core.files.pages import Kind
 from capsa.core.text.quantities import count_of
 from capsa.core.text.times import MOMENT_WIDTH
 from capsa.errors import UsageError
-from capsa.frontends.cli.conflicts import warn_of_conflicts
+from capsa.frontends.cli.conflicts import warn_of_conflicts, warn_of_hidden_conflicts
 from capsa.frontends.cli.inputs import read_text
 from capsa.frontends.cli.line_buffer import buffered_output
 from capsa.frontends.cli.options import add_passphrase_options, expanded
@@ -98,7 +99,9 @@ async def main(options: Namespace, screen: Screen) -> None:
         if not found:
             await _explain_empty_listing(view, asked, screen, is_current=cap is None and options.at is None)
         advice = await _advise_on_copies(context) if lacking else ""
+        hidden = await find_hidden_conflicts(view, asked, conflicts)
     warn_of_conflicts(screen, first_conflict, conflicts)
+    warn_of_hidden_conflicts(screen, hidden)
     if lacking:
         files = count_of(lacking, "file lacks", "files lack")
         screen.note(f"{files} copies. {advice}" if advice else f"{files} copies: 'capsa wait' waits for them.")
