@@ -324,9 +324,9 @@ def test_links_and_empty_folders_are_fetched_unless_they_lead_out(fs, root, tmp_
         list(home.put_folder(tmp_path / "links"))
     back = tmp_path / "back"
     for _ in range(2):
-        with pytest.warns(UserWarning, match="may lead out") as warned:
+        with pytest.raises(PermissionError, match="may lead out") as raised:
             fs.get("links/", str(back), recursive=True)
-        assert len(warned) == 2
+        assert len(raised.value.__notes__) == 1
     assert sorted(one.name for one in back.iterdir()) == ["a", "beside", "empty", "in"]
     assert [str((back / name).readlink()) for name in ("beside", "in/up")] == ["a", "../a"]
     with pytest.raises(PermissionError):

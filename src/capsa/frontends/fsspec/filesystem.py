@@ -86,8 +86,8 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
       the contents of that folder. `rm` and `mv` also do not treat the name of a removed file as a pattern.
     - `copy`, `mv`: They work like `Client.copy` and `Client.move`, and upload no data. Moving a file onto itself does
       nothing. Moving a folder into itself is refused, and so is moving two files to the same destination.
-    - Folders and links: A folder exists for as long as it contains a file. `get` restores symbolic links, but skips,
-      with a warning, those that may point outside the destination.
+    - Folders and links: A folder exists for as long as it contains a file. `get` restores symbolic links, except
+      those that may point outside the destination. For these, it raises `PermissionError` after fetching the rest.
     - Transactions: Writes, `copy`, `mv` and `rm` are carried out in order at the end of the transaction. None is
       carried out if the block raises an exception, or if a file was not closed, which raises `UsageError`.
     - An unreadable catalog: While another computer's catalog cannot be read, storing works, but reading, listing and
@@ -417,7 +417,8 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
     ) -> None:
         """Download files and folders.
 
-        Symbolic links come last, and are skipped with a warning if they may leave `lpath`.
+        Symbolic links come last. One that may lead out of `lpath` is not created, and raises `PermissionError` once
+        everything else is fetched.
         """
         local = LocalFileSystem()
         pairs = paths.pair_up(self, rpath, local, lpath, recursive=recursive, maxdepth=maxdepth)
@@ -432,13 +433,17 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
                 continue
             with callback.branched(one.source, one.target) as child:
                 self.get_file(one.source, one.target, callback=child, **options)
+        failures: list[OSError] = []
         for one in links:
             try:
                 self._get_link(one.source, Path(one.target), top)
             except OSError as error:
-                if len(pairs) == 1 or not (isinstance(error, PermissionError) or error.errno == errno.ENOTSUP):
-                    raise
-                warnings.warn(f"{error} It is skipped.", stacklevel=2)
+                failures.append(error)
+        if failures:
+            first, *others = failures
+            for other in others:
+                first.add_note(str(other))
+            raise first
 
     def get_file(
         self,
