@@ -107,8 +107,8 @@ class ChangeDetector:
             path_status = path_statuses[job.path]
             current = next(iter(path_status.metadata), None) if job.folder_metadata else path_status.current
             reason = await self._clash(job, path_status)
-            if reason is None and once and job.size is None and job.repeatable:
-                # The size may be unknown because the file does not exist, and the caller will not try to open it.
+            if reason is None and once and job.repeatable and (job.size is None or current is None):
+                # The caller will not open the file, so only this can notice that it is missing or unreadable.
                 reason = await self._failure(job)
             if reason is not None:
                 statuses[job.path] = FileStatus(job, error=reason)

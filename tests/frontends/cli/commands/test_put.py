@@ -296,6 +296,24 @@ def test_a_file_makes_no_way_for_what_cannot_be_read(
 
 
 @pytest.mark.gate
+def test_a_dry_run_fails_for_a_new_file_that_cannot_be_read(capsa, photos, monkeypatch):
+    opened = os.open
+
+    def refuse(path, *rest, **more):
+        if str(path).endswith("1.jpg"):
+            raise PermissionError(errno.EACCES, "Permission denied")
+        return opened(path, *rest, **more)
+
+    monkeypatch.setattr(os, "open", refuse)
+
+    code, lines = capsa("put", "-r", "photos", "--dry-run")
+
+    assert code == 1
+    assert "Permission denied" in by_path(lines)["photos/1.jpg"]["error"]["message"]
+    assert by_path(lines)["photos/sea/2.jpg"]["what"] == "new"
+
+
+@pytest.mark.gate
 def test_files_make_no_way_for_a_link(capsa: Capsa, photos: Path) -> None:
     """A folder that was moved to another disk has nothing but its link here: the files are stored nowhere else."""
     assert capsa("put", "-r", "photos")[0] == 0
