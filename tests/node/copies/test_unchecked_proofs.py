@@ -86,6 +86,7 @@ def test_an_unreadable_local_copy_does_not_keep_a_node_from_leaving_if_the_other
         await ann.invite("dan")
         await asyncio.sleep(60)
         fail_local_reads(monkeypatch, "sample", NO_PERMISSION)
+        fail_local_reads(monkeypatch, "get", NO_PERMISSION)
         await ann.at("ben", lambda home: home.link.ask(Leave(LeaveStep.BEGIN), LeaveReply))
         await asyncio.sleep(120)
         reply = await ann.at("ben", lambda home: home.link.ask(Leave(), LeaveReply))

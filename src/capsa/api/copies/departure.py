@@ -11,16 +11,17 @@ from msgspec.structs import replace
 from capsa.advice import advise, at_terminal
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import status_polls
-from capsa.api.members.loss import try_predict_loss
+from capsa.api.members.loss import read_copies, try_predict_loss
 from capsa.api.members.quorum import find_quorum_fault
 from capsa.api.results import Loss
 from capsa.client.members import read_roster
+from capsa.client.scan.jobs import ignore_progress
 from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep, Readiness, judge_readiness
 from capsa.core.members.revocation import time_after
 from capsa.core.members.statements import revoke
 from capsa.core.signatures import encode_signed
 from capsa.core.text.quantities import count_of, show_size
-from capsa.errors import RefusedError
+from capsa.errors import CapsaError, RefusedError
 
 _STALLED_POLLS_MAX: Final = 10
 """The number of polls without progress after which leaving is given up.
@@ -76,6 +77,8 @@ async def leave(connection: CommandContext, *, now: bool = False) -> AsyncIterat
         )
     reply = await connection.link.ask(Leave(LeaveStep.ASK if now else LeaveStep.BEGIN), LeaveReply)
     if not (now or reply.left):
+        if reply.others:
+            await _read_own_copies(connection)
         async for progress in _follow_hand_over(connection, reply, with_own_files=True):
             reply = progress
             yield _departure(progress)
@@ -87,6 +90,18 @@ async def leave(connection: CommandContext, *, now: bool = False) -> AsyncIterat
     if not reply.left:
         reply = await connection.link.ask(Leave(LeaveStep.END, await sign_own_revocation(connection)), LeaveReply)
     yield _departure(reply, loss)
+
+
+async def _read_own_copies(connection: CommandContext) -> None:
+    """Have the holders read the owner's data, so that the node replaces damaged copies before it leaves."""
+    try:
+        await read_copies(connection, ignore_progress)
+    except CapsaError as error:
+        await undo_leaving(connection)
+        raise RefusedError(
+            f"This computer has not left, because the other copies of your files could not be read. {error.message}",
+            error.advice + at_terminal("Or leave with --now, and maybe lose files."),
+        ) from None
 
 
 async def hand_over(connection: CommandContext) -> AsyncIterator[Departure]:

@@ -1,6 +1,7 @@
 """Predict which files would be lost with some nodes, and fetch their last copies beforehand.
 
-The commands `what-if`, `revoke`, `leave --now`, `evict` and `bin empty` report these predictions.
+The commands `what-if`, `revoke`, `leave --now`, `evict` and `bin empty` report these predictions. A prediction goes by
+the records, so a command that gives up copies calls `read_copies` first.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ from capsa.client.copies.answers import ask_holders
 from capsa.client.copies.counts import BATCH_MAX, VersionCopies
 from capsa.client.copies.forecast import RemainingCopies, forecast, prove_remains
 from capsa.client.copies.replication import ask_replication, locate_versions
+from capsa.client.copies.verification import CopyVerifier, VerifiedVersion
 from capsa.client.link import ControlClient
 from capsa.client.needs.walk import NeededData
 from capsa.core.catalog.entries import VersionEntry
@@ -31,6 +33,7 @@ from capsa.core.control.copies import FindLastCopies, LastCopiesFound, Rescue, R
 from capsa.core.control.status import Holders
 from capsa.core.control.targets import TargetLine
 from capsa.core.copies.grades import Grade
+from capsa.core.hash_set import HashSet
 from capsa.core.health.targets import protecting
 from capsa.core.ids import NodeId, format_id
 from capsa.core.messages import LIST_MAX
@@ -219,6 +222,30 @@ async def find_last_copies(
         return (), False
     lines = (LastCopies(format_id(one.owner), one.name, one.size_bytes) for one in reply.owners)
     return tuple(sorted(lines, key=lambda line: (-line.size, line.name))), reply.whole
+
+
+async def read_copies(connection: CommandContext, progress: Callable[[int], None]) -> None:
+    """Read all needed data on this computer, and have the reachable holders read and prove their copies.
+
+    Damaged copies no longer count afterwards. Targets are not read. `progress` gets the bytes that were checked.
+    """
+    needed = await NeededData.open(connection.link, await connection.contents())
+    verifier, seen = CopyVerifier(connection.link, deep=True, progress=progress), HashSet()
+    async for needs in abatched(needed.everything(), BATCH_MAX):
+        versions = {need.version.cap: need.version for need in needs if need.version and need.version.cap not in seen}
+        await verifier.verify_versions(list(versions.values()))
+        for cap in versions:
+            seen.add(cap)
+        if pages := [(need.device, need.claim, need.block) for need in needs if need.version is None]:
+            await verifier.verify_pages(VerifiedVersion(), pages, needed.contents.copies)
+
+
+async def try_read_copies(connection: CommandContext, progress: Callable[[int], None]) -> bool:
+    """Call `read_copies`, and return whether it has succeeded. If not, a prediction of no loss proves nothing."""
+    with suppress_and_log(CapsaError, reason="The caller reports that the loss is unknown."):
+        await read_copies(connection, progress)
+        return True
+    return False
 
 
 async def rescue(link: ControlClient, nodes: Collection[NodeId], progress: Callable[[int], None]) -> tuple[int, Advice]:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from capsa.advice import Advice, advise, at_terminal
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import PeerLine, ask_peers
-from capsa.api.members.loss import rescue, try_predict_loss
+from capsa.api.members.loss import rescue, try_predict_loss, try_read_copies
 from capsa.api.members.lost_catalogs import record_lost_catalogs
 from capsa.api.members.network import ask_balance
 from capsa.api.members.quorum import find_quorum_fault, override_majority
@@ -38,8 +38,8 @@ _PREDICTION_SECONDS: Final = 10.0
 class RevokeArguments(TypedDict, total=False):
     """The options for revoking a member or a device.
 
-    By default, your data that only the revoked computers have is fetched first. `now` and `stolen` skip this step and
-    the check for losses.
+    By default, all copies of your data are read first, and the data that only the revoked computers have intact is
+    fetched. `now` and `stolen` skip these steps and the check for losses.
     """
 
     with_invitees: bool
@@ -58,7 +58,7 @@ class RevokeArguments(TypedDict, total=False):
     `RefusedError` is raised if more are endangered, or if the number cannot be determined.
     """
     progress: Callable[[int], None]
-    """A callback for the bytes of last copies that are fetched."""
+    """A callback for the bytes that are checked or fetched."""
     override_quorum: bool
     """Let the remaining hosts form a quorum, even if they are no majority of the former hosts.
 
@@ -176,8 +176,9 @@ async def revoke(
             await _check_quorum_remains(connection, plan.nodes)
         if preview:
             return replace(found, loss=await _predict_plan_loss(connection, plan))
+        was_read = await try_read_copies(connection, progress)
         fetched, hindrance = await rescue(connection.link, plan.nodes, progress)
-        loss = await _predict_plan_loss(connection, plan)
+        loss = await _predict_plan_loss(connection, plan) if was_read else None
         if lose is not None and (loss is None or loss.endangered > lose):
             raise _loss_error(loss, hindrance)
         # Fetching may have taken hours, so the revocation is planned again to keep members who joined meanwhile.

@@ -15,7 +15,7 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.home.folder import DataDirectory
 from capsa.api.home.node_status import ask_status
 from capsa.api.members.guest import ask_as_guest, direct_addresses
-from capsa.api.members.loss import predict_loss, rescue
+from capsa.api.members.loss import predict_loss, rescue, try_read_copies
 from capsa.api.members.network import ask_balance, make_contact_card
 from capsa.api.network_change.change import FindDestination
 from capsa.api.network_change.conversion import Destination, LocalData
@@ -91,19 +91,24 @@ async def check_can_go_alone(connection: CommandContext) -> None:
 
 
 async def secure_own_data(connection: CommandContext, progress: Progress = ignore_progress) -> OwnData:
-    """Update the targets, fetch what only other members have, and report what this computer and its targets still lack.
+    """Read the copies that stay, fetch what only other members have intact, and report what is still lacking.
 
-    Only a target that could be updated now counts, because a disk in a drawer may have failed.
+    A target counts only if it could be read now. Targets are read only if this computer lacks some data.
     """
+    was_read = await try_read_copies(connection, progress)
     updates = await update_targets(connection, progress=progress)
-    updated = {update.id for update in updates if update.state == "current"}
     others = {node for node in (await connection.roster()).nodes if node != connection.home.node}
+    updated = set[str]()
     checked, loss = await _ask_local_data(connection), await _predict(connection, others, updated)
+    if updates and (loss is None or not loss.safe or any(line.only_there for line in await ask_targets(connection))):
+        updates = await update_targets(connection, check=True, progress=progress)
+        updated = {update.id for update in updates if update.state == "current"}
+        checked, loss = await _ask_local_data(connection), await _predict(connection, others, updated)
     if loss is not None and not loss.safe:
         await rescue(connection.link, others, progress)
         checked, loss = await _ask_local_data(connection), await _predict(connection, others, updated)
     unchecked = [line for line in await ask_targets(connection) if line.only_there and line.id not in updated]
-    return OwnData(loss, unchecked, checked)
+    return OwnData(loss if was_read else None, unchecked, checked)
 
 
 async def _ask_local_data(connection: CommandContext) -> LocalData:

@@ -1,8 +1,8 @@
 """Offload this node's files: delete their local copies once other nodes hold all the wanted copies.
 
-A block is deleted only after the wanted number of nodes have just proven that they hold it. Before that, its claims are
-recorded as offloaded (`capsa.node.state.offloaded`), so that any later remote loss is repaired remotely. If the node
-crashes in between, it deletes the blocks at its next start.
+A block is deleted only after the wanted number of nodes have just read all of it, and proven that. Before that, its
+claims are recorded as offloaded (`capsa.node.state.offloaded`), so that any later remote loss is repaired remotely. If
+the node crashes in between, it deletes the blocks at its next start.
 
 An offloaded claim needs one extra remote copy. A claim that is stored *without a local copy* does not. Its blocks stay
 on this disk until their copies are proven, and are not downloaded again when copies are missing, because they may not
@@ -48,6 +48,8 @@ _log = logging.getLogger(__name__)
 _STEP_SECONDS: Final = 300.0
 """The time limit for one offload request. After it the node replies, and the command asks again to continue."""
 _FETCHED_AT_ONCE: Final = 8
+_DELETED_AT_ONCE: Final = 64
+"""The number of blocks that holders read before these are deleted, so that each request progresses with slow disks."""
 _NOT_GIVEN: Final = (NotFoundError, UnreachableError)
 
 
@@ -426,16 +428,23 @@ class Offloader(Component):
             # Claims that were released, or want fewer copies, have fewer receipts for the same block.
             indexes.sort(key=lambda index: (proven[index], part.blocks[index][2].claim in claims))
             places = {part.ids[index]: index for index in indexes}
-            free = [block for block, index in places.items() if wanted[block].may_drop(proven[index])]
-            if asked := shared.keys() & free:
-                agreed, their_claims = await self._rebalancer.find_surplus(part, asked, hand_over=True)
-                free = [block for block in free if block in agreed or block not in asked]
-                keeping |= their_claims
-            await self._segments.give_up(free, self._config.owner, sorted(keeping))
+            # The samples only select the candidates, because blocks that must stay are asked about again and again.
+            candidates = [index for block, index in places.items() if wanted[block].may_drop(proven[index])]
+            freed = 0
+            for some in batched(candidates, _DELETED_AT_ONCE):
+                their_goals = {index: goals[index] for index in some if index in goals}
+                proven |= await self._prove(part, some, drop_goals=their_goals, inherited=inherited, deep=True)
+                free = [part.ids[index] for index in some if wanted[part.ids[index]].may_drop(proven[index])]
+                if asked := shared.keys() & free:
+                    agreed, their_claims = await self._rebalancer.find_surplus(part, asked, hand_over=True)
+                    free = [block for block in free if block in agreed or block not in asked]
+                    keeping |= their_claims
+                await self._segments.give_up(free, self._config.owner, sorted(keeping))
+                freed += sum(sizes[block] for block in free)
         finally:
             self._relied_on, self.pending_deletion = b"", frozenset()
         short = {index: proven[index] for block, index in places.items() if not wanted[block].may_drop(proven[index])}
-        return sum(sizes[block] for block in free), short
+        return freed, short
 
     async def _find_inherited(self, part: ClaimPart, blocks: Set[BlockId]) -> set[BlockId]:
         """Return those of `blocks` that a revoked computer had stored, if the owner has another computer left.
@@ -577,11 +586,14 @@ class Offloader(Component):
         without: NodeId | None = None,
         drop_goals: Mapping[int, int] | None = None,
         inherited: Set[BlockId] = frozenset(),
+        *,
+        deep: bool = False,
     ) -> dict[int, int]:
         """Ask the online holders for proofs of storage, and return the number of proven copies by block index.
 
         `without` is a node to leave out. `drop_goals` gives the wanted copies of blocks that keep no local copy. If one
-        holder proves such a block now, recent proofs by other holders count too.
+        holder proves such a block now, recent proofs by other holders count too. With `deep`, the holders read whole
+        blocks.
 
         `inherited` are blocks of a revoked computer. For these, one copy on the owner's other computers is not counted:
         that computer regards it as its local copy, and would still count the copy here as the remote one.
@@ -589,7 +601,7 @@ class Offloader(Component):
         held, answering = await self._on_disk(self._copies.held, part.digest), self._liveness.present()
         present = [node for node in held if node != without and node in answering]
         asked = {index: [node for node in present if held[node] >> index & 1] for index in indexes}
-        found = await self._survey.prove(part.ids, asked, for_deletion=True)
+        found = await self._survey.prove(part.ids, asked, deep=deep, for_deletion=True)
         computers = self._members.other_computers() if inherited else set()
 
         def count(index: int) -> int:

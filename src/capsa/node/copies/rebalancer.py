@@ -4,9 +4,9 @@ Surplus copies are deleted when space is short, all blocks of an owner are moved
 and everything is moved before this node leaves the network. With `offload_when_full`, the copies for the owner's other
 hosts are moved too (`capsa.node.copies.overflow`).
 
-A block is deleted only after other nodes have just proven that they hold all wanted copies. While they are asked, this
-node denies holding the block, so that two nodes never rely on each other and both delete it. An index that is rebuilt
-from the segments may find deleted blocks again, which is harmless.
+A block is deleted only after other nodes have just read and proven all wanted copies. While they are asked, this node
+denies holding the block, so that two nodes never rely on each other and both delete it. An index that is rebuilt from
+the segments may find deleted blocks again, which is harmless.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ from capsa.core.copies.watched import WatchedPart
 from capsa.core.ids import ID_SIZE, BlockId, ClaimId, NodeId, OwnerId
 from capsa.core.members.features import REPAIR
 from capsa.core.messages import LIST_MAX, GetPartHolders, GivenUp, PartHolders
-from capsa.errors import CapsaError, ProtocolError, RefusedError
+from capsa.errors import CapsaError, IntegrityError, ProtocolError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.blocks.pause import Pause
@@ -413,7 +413,12 @@ class Rebalancer(Component):
 
     async def _move(self, part: ClaimPart, *, surplus: bool) -> int:
         """Move another owner's blocks off this node. With `surplus`, only excess copies are deleted."""
-        return await self._move_found(part, partial(self._find_elsewhere, surplus=surplus), surplus=surplus)
+        move = partial(self._move_found, part, partial(self._find_elsewhere, surplus=surplus), surplus=surplus)
+        try:
+            return await move()
+        except IntegrityError:
+            # A holder that has just found its copy damaged says now that it lacks the block, and is sent a new copy.
+            return await move()
 
     async def _move_found(
         self, part: ClaimPart, find: _Finder, *, surplus: bool = False, is_urgent: bool = False
@@ -499,10 +504,15 @@ class Rebalancer(Component):
             return needed
 
     async def _prepare_deletion(self, part: ClaimPart, found: _RemoteCopies, indexes: Sequence[int]) -> None:
-        """Prepare to delete blocks: send the claim part to their other holders, and notify the owner's node.
+        """Prepare to delete blocks: have their other holders read them and take the claim part, and notify the owner.
 
         Raises if any step fails, in which case the blocks must be kept.
         """
+        # The holders have proven only samples so far.
+        asked = {index: found.holders.get(index, frozenset()) for index in indexes}
+        intact = (await self._survey.prove(part.ids, asked, deep=True, for_deletion=True)).holders
+        if any(not intact[index].issuperset(holders) for index, holders in asked.items()):
+            raise IntegrityError("Another holder has not proven that its copy is intact.")
         held = defaultdict[NodeId, list[int]](list)
         for index in indexes:
             for node in sorted(found.holders.get(index, ())):

@@ -180,7 +180,8 @@ class Survey(Component):
         """Ask nodes concurrently for proofs of storage. `asked` lists the nodes to ask for each index in `blocks`.
 
         Results are added to `found`, and anything already answered there is not asked again. If `deep` is true, the
-        nodes read whole blocks instead of samples.
+        nodes read whole blocks instead of samples. A sample misses most damage, so a deep proof must precede the
+        deletion of a copy.
 
         `here` is the set of blocks with a local copy, as in `held_by`. It is shared between the nodes, so after one
         failed local read, all their proofs of that block go unchecked. Therefore omit it if a deletion depends on the
@@ -196,7 +197,7 @@ class Survey(Component):
             try:
                 if deep:
                     try:
-                        held, damaged = await self._read_by(node, ids)
+                        held, damaged = await self._read_by(node, ids, for_deletion=for_deletion)
                         found.damaged.update(indexes[place] for place in damaged)
                     except UnknownKindError:
                         found.sampled.add(node)
@@ -331,11 +332,13 @@ class Survey(Component):
         log_suppressed(error, reason="The node must send the block instead.")
         return await self.sends(node, block)
 
-    async def _read_by(self, node: NodeId, blocks: Sequence[BlockId]) -> tuple[set[int], set[int]]:
+    async def _read_by(
+        self, node: NodeId, blocks: Sequence[BlockId], *, for_deletion: bool = False
+    ) -> tuple[set[int], set[int]]:
         """Ask a node for proofs over whole blocks; return the indexes of its intact blocks and of its damaged blocks.
 
-        The node is believed for blocks that cannot be read locally. Raises if the request fails, with
-        `UnknownKindError` if the node's release does not support it.
+        The node is believed for blocks that cannot be read locally, except as `prove` says of `for_deletion`. Raises if
+        the request fails, with `UnknownKindError` if the node's release does not support it.
         """
         session = await self._peers.links.session(node)
         held, damaged = set[BlockId](), set[BlockId]()
@@ -348,7 +351,8 @@ class Survey(Component):
             damaged |= {asked[index] for index in reply.body.damaged if index < len(reply.body.proofs)}
             for block, proof in zip(asked, reply.body.proofs, strict=False):
                 if proof and block not in damaged:
-                    (held if await self._proves_whole(proof, node, block, nonce) else damaged).add(block)
+                    is_intact = await self._proves_whole(proof, node, block, nonce, for_deletion=for_deletion)
+                    (held if is_intact else damaged).add(block)
             asked = asked[len(reply.body.proofs) :]
         return _places(blocks, held), _places(blocks, damaged)
 
@@ -364,12 +368,13 @@ class Survey(Component):
             return False
         return isinstance(reply.body, Got) and block_id(reply.payload) == block
 
-    async def _proves_whole(self, proof: bytes, node: NodeId, block: BlockId, nonce: bytes) -> bool:
+    async def _proves_whole(
+        self, proof: bytes, node: NodeId, block: BlockId, nonce: bytes, *, for_deletion: bool
+    ) -> bool:
         try:
             data = await self._store.get(block)
         except CapsaError as error:
-            log_suppressed(error, reason="Without a readable local copy, the node's own check is believed.")
-            return True
+            return await self._counts_unchecked(node, block, error, for_deletion=for_deletion)
         return proves(proof, nonce, node, block, data, len(data))
 
     async def _proves_sample(self, proof: bytes, node: NodeId, block: BlockId, nonce: bytes) -> bool:

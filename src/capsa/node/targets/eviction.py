@@ -10,17 +10,20 @@ from typing import Final
 
 from capsa.advice import at_terminal
 from capsa.core.batches import batched
+from capsa.core.bucket.objects import short_id
 from capsa.core.claims import ClaimPart
 from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.copies.locations import TargetRule
 from capsa.core.copies.offload import freed_blocks
+from capsa.core.hash_set import HashSet
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
 from capsa.core.text.quantities import count_of
-from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError
+from capsa.errors import CapsaError, DiskError, IntegrityError, NoSpaceError, NotFoundError
 from capsa.node.blocks.fetcher import NO_CLAIM
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.damage import KnownDamage
+from capsa.node.copies.survey import Survey
 from capsa.node.peer_stack import PeerStack
 from capsa.node.targets.connection import TargetConnection
 from capsa.node.targets.locations import TargetLocations
@@ -44,6 +47,7 @@ class LocalCopyEviction(Component):
         context: NodeContext,
         peers: PeerStack,
         damage: KnownDamage,
+        survey: Survey,
         registry: TargetRegistry,
         locations: TargetLocations,
         updater: TargetUpdater,
@@ -52,11 +56,13 @@ class LocalCopyEviction(Component):
         self._members = peers.members
         self._liveness = peers.liveness
         self._damage = damage
+        self._survey = survey
         self._locations = locations
         self._segments = self._storage.segments
         self._places = self._storage.tier.places
         self._registry = registry
         self._updater = updater
+        self._prefix = short_id(self._config.node)
 
     async def evict(
         self, connections: Sequence[TargetConnection], part: ClaimPart, claims: Set[ClaimId]
@@ -69,18 +75,20 @@ class LocalCopyEviction(Component):
         if not (here := {block: sizes[block] for block in await self._segments.present(list(sizes))}):
             return set()
         await self._places.add(NOWHERE, here)
+        confirmed = set[BlockId]()
         for connection in connections:
             with suppress_and_log(CapsaError, reason="The update after the backup tries again, and reports errors."):
-                await self._copy(connection, part, here)
-        await self._drop(list(here))
+                confirmed.update(await self._copy(connection, part, here))
+        await self._drop([block for block in here if block in confirmed])
         left = set(await self._segments.present(list(here)))
         return {item.claim for item in part.items if not left.isdisjoint(item.ids)} & set(claims)
 
-    async def _copy(self, connection: TargetConnection, part: ClaimPart, sizes: Mapping[BlockId, int]) -> None:
+    async def _copy(self, connection: TargetConnection, part: ClaimPart, sizes: Mapping[BlockId, int]) -> list[BlockId]:
+        """Copy a claim part to a target, and return the blocks in `sizes` that were just read or written there."""
         async with connection.write_lock:
             # The target may have been removed while this task waited for the lock.
             if connection.id not in self._registry.records:
-                return
+                return []
             await connection.locate()
             async with self._updater.writing(connection, compare=False) as (store, _, _):
                 # This quarantines the target's damaged blocks, so that they are written again below.
@@ -89,9 +97,9 @@ class LocalCopyEviction(Component):
                 await self._updater.copy_part(connection, store, part, blocks, progress := Progress())
                 await store.flush()
                 connection.copied_early += progress.copied
-                await self._places.add(
-                    connection.id, {block: sizes[block] for block in await store.claimed(list(sizes))}
-                )
+                there = await store.claimed(list(sizes))
+                await self._places.add(connection.id, {block: sizes[block] for block in there})
+                return there
 
     async def catch_up(self, connection: TargetConnection) -> None:
         """Delete the local copies that were kept only until this target had them. Call this right after its update."""
@@ -229,6 +237,67 @@ class LocalCopyEviction(Component):
                 f"The target has lost {count_of(lost, 'block')} that no other place has.",
                 at_terminal("`capsa verify` names the files."),
             )
+
+    async def fetch_unproven(
+        self, going: TargetConnection, staying: Sequence[TargetConnection], progress: Progress
+    ) -> None:
+        """Copy to this disk the blocks of a target of which no other copy can be read or proven now.
+
+        Raises if such a block does not fit, or if the target cannot be read.
+        """
+        seen = HashSet()
+        for digest in await self._storage.store.parts(self._config.owner):
+            if (part := await self._storage.readable_part(digest)) is None or not self._members.is_own(part):
+                continue
+            live = await live_blocks(self._segments, part, self._clock.now())
+            unproven = await self._find_unproven([block for block in live if block not in seen], staying)
+            for block in await self._find_on(going, {block: live[block] for block in unproven}):
+                await self._fetch_from(going, block, progress)
+            for block in live:
+                seen.add(block)
+
+    async def _find_unproven(self, blocks: Sequence[BlockId], targets: Sequence[TargetConnection]) -> list[BlockId]:
+        """Return the blocks that neither this disk, nor a member, nor one of these targets shows to be intact."""
+        here = set(await self._segments.present(blocks))
+        absent = [block for block in blocks if block not in here or not await self._is_intact(block)]
+        asked = dict.fromkeys(range(len(absent)), self._liveness.present())
+        holders = (await self._survey.prove(absent, asked, deep=True)).holders
+        unproven = [block for index, block in enumerate(absent) if not holders[index]]
+        for target in targets:
+            with suppress_and_log(CapsaError, reason="A target that cannot be read does not count."):
+                unproven = [block for block in unproven if await target.read(block, self._prefix) is None]
+        return unproven
+
+    async def _is_intact(self, block: BlockId) -> bool:
+        try:
+            await self._storage.store.get(block)
+        except (IntegrityError, NotFoundError):
+            return False
+        return True
+
+    async def _find_on(self, target: TargetConnection, claims: Mapping[BlockId, ClaimId]) -> list[BlockId]:
+        """Return the blocks that a target may have: all if it is connected, and otherwise those in the records."""
+        if target.is_present or not claims:
+            return list(claims)
+        having = await self._locations.find_targets(sorted(set(claims.values())), TargetRule((target.id,)))
+        places = await self._places.find(list(claims))
+        return [
+            block for block, claim in claims.items() if target.id in (*having.get(claim, ()), *places.get(block, ()))
+        ]
+
+    async def _fetch_from(self, target: TargetConnection, block: BlockId, progress: Progress) -> None:
+        unproven = "The other copies of some data on this target cannot be read now"
+        hint = "Connect your other targets, and try again when the members are online."
+        try:
+            data = await target.read(block, self._prefix)
+        except CapsaError as error:
+            raise DiskError(f"{unproven}. {error.message}", hint) from None
+        if data is None:
+            return
+        if len(data) > await self._storage.store.room_to_spare():
+            raise NoSpaceError(f"{unproven}, and that data does not fit on this computer.", hint)
+        await self._storage.store.put(NO_CLAIM, [(block, data)])
+        progress.copied += len(data)
 
     async def give_up(self, target: str) -> None:
         """Stop relying on a target, and mark the blocks that only this target had as damaged."""

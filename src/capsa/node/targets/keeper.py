@@ -99,7 +99,9 @@ class TargetKeeper(Component, TaskOwner):
         )
         self.collector = TargetCollector(context, peers, registry, self._updater)
         maintenance.collector.longest_target_bin = self._longest_bin
-        self._eviction = LocalCopyEviction(context, peers, replication.damage, registry, locations, self._updater)
+        self._eviction = LocalCopyEviction(
+            context, peers, replication.damage, replication.survey, registry, locations, self._updater
+        )
         self.writes = TargetWrites(context, self, self._updater)
         self.stream = TargetStream(context, registry, self._updater, self.connection, self.spawn)
         self._seeder = Seeder(context, peers, replication, maintenance)
@@ -594,6 +596,8 @@ class TargetKeeper(Component, TaskOwner):
                 if has_sole_claims:
                     raise
                 log_suppressed(error, reason="The members have everything that could not be fetched.")
+            staying = [self.connection(target) for target in self.registry.records if target != connection.id]
+            await self._eviction.fetch_unproven(connection, staying, progress)
         await self._eviction.give_up(connection.id)
         # The listing is cleared first, so that a crash cannot leave a listing without its rows.
         await self._note(connection.id, listing=None)
