@@ -19,6 +19,7 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.notes import StateFiles, compaction_lock
+from capsa.client.bin.shares import find_removed_shares
 from capsa.client.compaction.compactor import Compactor
 from capsa.client.compaction.estimate import IncrementalSurvey, Spans
 from capsa.client.compaction.survey import CompactionRules, Survey
@@ -108,7 +109,7 @@ async def estimate_compactable(connection: CommandContext) -> int:
 async def compact(
     connection: CommandContext, *, puts: bool = False, progress: Progress = ignore_progress
 ) -> Compaction:
-    """Rewrite the packs of which less than half is still needed, as far as the nodes' free space allows.
+    """Rewrite the packs that are less than half in use or have a removed shared file, as far as free space allows.
 
     If `puts` is set, files stored by `put` are moved too, which invalidates their caps. Raises `IncompleteError` if a
     catalog cannot be read, and `UnreachableError` if the new packs would have fewer copies.
@@ -168,17 +169,21 @@ async def _compact(
 
 
 def _is_worth_it(survey: Survey, rewrite: Rewrite, *, asked: bool) -> bool:
-    """Whether rewriting some packs frees more space than updating the affected snapshots costs.
+    """Whether rewriting some packs erases a shared file, or frees more space than updating the snapshots costs.
 
     An automatic compaction (`asked` is false) must also free much more than it uploads for the snapshots.
     """
+    if rewrite.erases:
+        return True
     entries = sum(count for series, count in survey.entries.items() if series in rewrite.series)
     return rewrite.freed > (_CLAIM_SIZE * entries if asked else _FREED_MIN + 2 * _ENTRY_SIZE * entries)
 
 
 async def _survey(connection: CommandContext, *, puts: bool, earlier: Survey | None = None) -> Survey:
-    rules = await _rules(connection, puts=puts)
-    survey = Survey(connection.link, await connection.contents(), rules, DEFAULT_SHAPE, earlier)
+    contents = await connection.contents()
+    exposing = {version.root for version in await find_removed_shares(contents)}
+    rules = replace(await _rules(connection, puts=puts), exposing=exposing)
+    survey = Survey(connection.link, contents, rules, DEFAULT_SHAPE, earlier)
     await survey.measure()
     return survey
 

@@ -15,6 +15,7 @@ from capsa.advice import at_terminal
 from capsa.api.catalog.lookup import find_paths
 from capsa.api.files.expired_past import find_expired
 from capsa.api.files.put_run import StoredDetails, result_of
+from capsa.api.files.removed_shares import explain_readable_shares, has_shared
 from capsa.api.home.connection import CommandContext, despite_invalid_settings
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.members.loss import predict_bin_loss
@@ -41,8 +42,8 @@ from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import format_id
 from capsa.core.snapshots.moments import EXAMPLES, parse_moment
 from capsa.core.text.times import moment
-from capsa.errors import CapsaError, NotFoundError, RefusedError, UnreachableError, UsageError
-from capsa.suppression import suppress_and_log
+from capsa.errors import CapsaError, NotFoundError, RefusedError, UnreachableError, UsageError, from_wire
+from capsa.suppression import log_suppressed, suppress_and_log
 
 _PREDICTION_SECONDS: Final = 30.0
 _Found: TypeAlias = VersionEntry | FailedFile | SkippedFile
@@ -116,10 +117,15 @@ class EmptiedBin(Struct, frozen=True):
     """The names of the other members who can no longer restore their removed files from this computer."""
 
 
-async def empty_bin(connection: CommandContext, *, preview: bool = False) -> EmptiedBin:
+async def empty_bin(
+    connection: CommandContext, *, preview: bool = False, on_emptied: Callable[[EmptiedBin], None] = lambda result: None
+) -> EmptiedBin:
     """Permanently delete everything in this computer's bin, including other members' removed files.
 
     If `preview` is set, only the loss is computed. This never asks for the passphrase.
+
+    After the deletion, `on_emptied` gets the result. `RefusedError` is then raised if a shared cap still reads a
+    removed file here. If that cannot be checked although this computer has shared files, the cause is raised.
     """
     loss, members = None, list[str]()
     with suppress_and_log(CapsaError, reason="The bin can be emptied without naming the members who have files in it."):
@@ -127,13 +133,34 @@ async def empty_bin(connection: CommandContext, *, preview: bool = False) -> Emp
         members = [one.name for one in shares if one.owner != connection.home.owner]
     # Emptying the bin is how users free a full disk, so a failed prediction must not prevent it.
     with suppress_and_log(CapsaError, TimeoutError, reason="The result says that the loss is unknown."):
-        keys = connection.opened or await unlock_with(None)(connection.home, connection.link)
+        connection = await _with_keys(connection)
         async with asyncio.timeout(_PREDICTION_SECONDS):
-            loss = await predict_bin_loss(replace(connection, opened=keys))
+            loss = await predict_bin_loss(connection)
     if preview:
         return EmptiedBin(loss=loss, members=tuple(members))
     done = await connection.link.ask(EmptyBin(), BinEmptied)
-    return EmptiedBin(done.blocks, done.size_bytes, done.unfinished, done.freed, done.left, loss, tuple(members))
+    emptied = EmptiedBin(done.blocks, done.size_bytes, done.unfinished, done.freed, done.left, loss, tuple(members))
+    on_emptied(emptied)
+    await _check_shared_caps(connection)
+    return emptied
+
+
+async def _with_keys(connection: CommandContext) -> CommandContext:
+    """Return the context with the owner's keys. Raises `LockedError` instead of asking for the passphrase."""
+    return replace(connection, opened=connection.opened or await unlock_with(None)(connection.home, connection.link))
+
+
+async def _check_shared_caps(connection: CommandContext) -> None:
+    try:
+        refusal = await explain_readable_shares(await _with_keys(connection))
+    except CapsaError as error:
+        if has_shared(connection.home.root):
+            unchecked = "The bin was emptied, but the caps that you have shared may still read removed files."
+            raise from_wire(error.kind, f"{unchecked} {error.message}", error.advice) from None
+        log_suppressed(error, reason="Nothing shows that this computer has ever shared a file.")
+        return
+    if refusal is not None:
+        raise refusal
 
 
 @despite_invalid_settings

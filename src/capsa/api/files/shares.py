@@ -7,6 +7,7 @@ from dataclasses import replace
 from msgspec import Struct
 
 from capsa.api.catalog.lookup import find_view
+from capsa.api.files.removed_shares import note_sharing
 from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots.create import share_folder
 from capsa.client.catalog.versions import pick
@@ -42,12 +43,15 @@ async def share(
         raise UsageError("You cannot share all files at once.", "Name a file or a folder.")
     if await contents.is_folder(path):
         if folders:
-            return SharedPath(path, await share_folder(connection, path, at), folder=True)
+            cap = await share_folder(connection, path, at)
+            note_sharing(connection.home.root)
+            return SharedPath(path, cap, folder=True)
         kind = Kind.FOLDER
     else:
         version = pick(await find_view(contents, (path,)), None)
         if (kind := version.kind) is Kind.FILE:
             version = await connection.files().catalog.pin(version)
+            note_sharing(connection.home.root)
             return SharedPath(path, format_cap(version.cap), folder=False)
     what = f"{path} is a {kind.name.lower()}"
     if folders:

@@ -41,6 +41,8 @@ class CompactionRules(Struct, frozen=True):
     """The published folders, whose files are never moved."""
     puts: bool = False
     """Whether files that `capsa put` stored may be moved too, and not only those of backups."""
+    exposing: Collection[BlockId] = ()
+    """The packs in which a shared cap reads a removed file."""
 
     def allow(self, version: VersionEntry) -> bool:
         """Whether compaction may move a version to another pack, judging by its catalog entry alone."""
@@ -91,7 +93,7 @@ class Survey:
         self._shape = shape
         self._own: dict[NodeId, bool] = {}
         self._walked: dict[tuple[BlockId, int], tuple[PackUse, ...]] = {}
-        self.usage = PackUsage()
+        self.usage = PackUsage(rules.exposing)
         self.entries = Counter[Series | None]()
         """The number of packed versions in each snapshot series, and in the catalog (None)."""
         self.has_remote = False

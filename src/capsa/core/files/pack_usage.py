@@ -5,7 +5,7 @@ from __future__ import annotations
 from array import array
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Hashable, Iterable, Mapping
+from collections.abc import Container, Hashable, Iterable, Mapping
 from math import inf
 from typing import Any, Final, Generic, TypeVar
 
@@ -96,6 +96,8 @@ class Rewrite(Struct, frozen=True):
     series: frozenset[Hashable] = frozenset()
     is_all: bool = True
     """Whether the plan includes every pack worth rewriting, rather than stopping at the budget."""
+    erases: bool = False
+    """Whether the plan includes a pack with a removed shared file, which is worth it even if it frees no space."""
 
 
 class Footprint(Struct, frozen=True):
@@ -123,7 +125,9 @@ def estimate_use(footprints: Iterable[Footprint]) -> Counter[BlockId]:
 class PackUsage:
     """Adds up the live data in each of an owner's packs, to choose the packs that compaction rewrites."""
 
-    def __init__(self) -> None:
+    def __init__(self, exposing: Container[BlockId] = ()) -> None:
+        """`exposing` are the packs in which a shared cap reads a removed file. They are rewritten however full."""
+        self._exposing = exposing
         self.packs: dict[BlockId, PackUse] = {}
         self.pieces = 0
 
@@ -151,7 +155,7 @@ class PackUsage:
     def may_be_sparse(self, pack: BlockId, size: int, estimate: int) -> bool:
         """Whether compaction would rewrite a pack of `size` bytes even if `estimate` more of its bytes were in use."""
         use = self.packs.get(pack) or PackUse(size)
-        return not use.pinned and 100 * (use.alive + estimate) < _ALIVE_PERCENT_MAX * size
+        return not use.pinned and (pack in self._exposing or 100 * (use.alive + estimate) < _ALIVE_PERCENT_MAX * size)
 
     def add_estimate(self, pack: BlockId, size: int, estimate: int) -> None:
         """Count bytes whose positions in a pack are unknown. Such a pack cannot be rewritten."""
@@ -161,9 +165,9 @@ class PackUsage:
     def choose(self, moved_max: int, shape: Shape, pieces_max: float = inf) -> Rewrite:
         """Plan to rewrite the emptiest packs, within limits on the bytes and pieces to move.
 
-        The plan is empty if it would free no space.
+        The plan is empty if it would neither free space nor erase a shared file.
         """
-        sparse = [one for one in self.packs.items() if one[1].is_sparse]
+        sparse = [one for one in self.packs.items() if one[1].is_sparse or one[0] in self._exposing]
         chosen: dict[BlockId, PackUse] = {}
         moved, pieces, is_all = 0, 0, True
         for pack, use in sorted(sparse, key=lambda one: one[1].alive / one[1].size):
@@ -174,7 +178,9 @@ class PackUsage:
             else:
                 is_all = False
         taken = moved + moved * _FILLER_PERCENT // 100 + _SHORT_PACKS * shape.pack_size_min
-        if (freed := sum(use.size for use in chosen.values()) - taken) <= 0:
+        freed = max(0, sum(use.size for use in chosen.values()) - taken)
+        erases = any(pack in self._exposing for pack in chosen)
+        if not (freed or erases):
             return Rewrite()
         series = frozenset(one for use in chosen.values() for one in use.series)
-        return Rewrite(frozenset(chosen), moved, freed, series, is_all)
+        return Rewrite(frozenset(chosen), moved, freed, series, is_all, erases)

@@ -23,7 +23,9 @@ JSON: a line for each version, as for `put`, and a line with `snapshot{…}` for
 [`snapshot`](#snapshot). If files were added since, a line with their number in `added` follows, and then a line with
 `key, binned` (a number of versions) for each file that is removed.
 
-**`bin empty`** makes interrupted `put` commands start from the beginning.
+**`bin empty`** makes interrupted `put` commands start from the beginning. It invalidates no stored file's cap. If a
+shared cap [still reads a removed file](files.md#removing-a-shared-file) afterwards, it names the file and the reason,
+and exits with status 7.
 
 JSON: `blocks, bytes, unfinished, freed, left` (the blocks that remain), `members`, and `loss`, which describes the
 removed files in the form of [`what-if`](#what-if), or is null
@@ -48,6 +50,7 @@ from __future__ import annotations
 
 from argparse import SUPPRESS, ArgumentParser, Namespace
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 from msgspec.structs import asdict
@@ -56,6 +59,7 @@ from capsa.advice import advise
 from capsa.api.backup.target_bins import EmptiedTargetBin, empty_target_bin
 from capsa.api.copies.outlook import ask_outlook
 from capsa.api.files.bin import BinDetails, EmptiedBin, empty_bin, list_bin, restore, restore_at, without_asking
+from capsa.api.files.removed_shares import has_shared
 from capsa.api.home.connection import CommandContext
 from capsa.api.restore.removed_files import BackupFolders, write_to_disk
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile
@@ -75,6 +79,7 @@ from capsa.errors import RefusedError, UsageError
 from capsa.frontends.cli.commands.snapshots import snapshot_as_json
 from capsa.frontends.cli.drawing.progress import Progress
 from capsa.frontends.cli.exits import Exit
+from capsa.frontends.cli.homes import home_root
 from capsa.frontends.cli.keys.prompts import ask_whether, can_prompt, confirm
 from capsa.frontends.cli.line_buffer import buffered_output
 from capsa.frontends.cli.losses import loss_as_json, paragraphs, warnings_of
@@ -188,7 +193,9 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
             async with connect_command(options, keys=True, members=True) as connection:
                 return await empty_target(connection, options.target, screen, yes=options.yes)
         case _:
-            async with connect_command(options, keys=bool(options.passphrase_file), members=True) as connection:
+            # The keys are needed to check the shared caps. Without any, the bin is emptied with locked keys.
+            needs_keys = bool(options.passphrase_file) or (can_prompt() and has_shared(home_root(options)))
+            async with connect_command(options, keys=needs_keys, members=True) as connection:
                 await empty_local_bin(connection, screen, yes=options.yes)
     return None
 
@@ -433,9 +440,12 @@ async def empty_local_bin(connection: CommandContext, screen: Screen, *, yes: bo
         question = paragraphs([*_losses(await empty_bin(connection, preview=True), targets), *_QUESTION])
         if not await ask_whether(f"{question} ", connection.workers, instead="Give --yes."):
             raise RefusedError("The bin was not emptied.", "Answer y to empty it, or give --yes.")
-    emptied = await empty_bin(connection)
+    await empty_bin(connection, on_emptied=partial(_report_emptied, screen, targets, was_asked=ask))
+
+
+def _report_emptied(screen: Screen, targets: list[str], emptied: EmptiedBin, *, was_asked: bool) -> None:
     screen.document(asdict(emptied) | {"loss": emptied.loss and loss_as_json(emptied.loss)})
-    if not ask and emptied.blocks and (losses := _losses(emptied, targets)):
+    if not was_asked and emptied.blocks and (losses := _losses(emptied, targets)):
         screen.note(paragraphs(losses))
     screen.say(_sum_up(emptied))
     if emptied.unfinished:

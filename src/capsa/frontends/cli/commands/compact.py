@@ -1,8 +1,9 @@
 """`capsa compact`: rewrite mostly unused packs, to free the space of removed files.
 
 `compact` rewrites only as many packs as the nodes have space for. Snapshots that contain a moved file have to be
-rewritten too, so it does nothing if the new snapshots would take more space than it frees. If the new packs would have
-fewer copies than the old packs, or if a catalog cannot be read, the old packs are kept and the exit status is 6.
+rewritten too, so it does nothing if the new snapshots would take more space than it frees, unless it can erase a
+removed file that was shared. If the new packs would have fewer copies than the old packs, or if a catalog cannot be
+read, the old packs are kept and the exit status is 6.
 
 JSON:
 
@@ -30,7 +31,8 @@ from capsa.frontends.cli.start import connect_command
 EXPLANATION: Final = (
     "Small files and chunks of large files are stored together in packs, and a pack is kept as long as any part of it "
     "is needed. This command repacks the needed data of packs that are less than half in use, and moves the old packs "
-    "to the bin. Backups do this automatically once a week.\n\n"
+    "to the bin. It also repacks the packs that contain a removed file whose cap was shared. Backups do this "
+    "automatically once a week.\n\n"
     "A cap contains the file's position in a pack, so repacking invalidates it. For that reason, only files that "
     "'capsa backup' stored are repacked, unless you give --all. Shared, published and retained files are never "
     "repacked."
