@@ -138,7 +138,7 @@ async def main(options: Namespace, screen: Screen) -> None:
             if found.loss is not None and lose is None:
                 lose = found.loss.endangered - found.loss.fetchable
         shown = {device.node for device in found.devices}
-        with Progress(screen, "fetch last copies") as progress:
+        with Progress(screen, "check and fetch copies") as progress:
             async with progress.watching(context):
                 done = await revoking(found.subject, shown=shown, now=now, lose=lose, progress=progress)
         if done.changed or not options.override_quorum:

@@ -2,8 +2,9 @@
 
 `target add` exits with status 7 if the target belongs to somebody else, or is a clone of a connected target. Its
 `--parity` also applies to an existing target. `target sync --drop-removed` needs your keys. `target remove` first
-fetches the data that only this target holds, and keeps the target if that fails. `target import` exits with status 4 if
-blocks were left out because of the owner's quota, and 5 if the target has damaged files or lacks blocks.
+reads the other copies of this target's data, fetches the data that has no other intact copy within reach, and keeps the
+target if that fails. `target import` exits with status 4 if blocks were left out because of the owner's quota, and 5 if
+the target has damaged files or lacks blocks.
 
 JSON:
 
