@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import os
 from collections.abc import Awaitable, Callable
 from pathlib import Path
@@ -28,7 +27,7 @@ from capsa.api.backup.jobs.editing import (
 )
 from capsa.api.backup.jobs.listing import list_backups, store_settings
 from capsa.api.backup.jobs.resume import copy_settings, find_current_targets
-from capsa.api.backup.jobs.retention import RetentionPreview, preview_retention
+from capsa.api.backup.jobs.retention import RetentionPreview, preview_retention, settle_retention
 from capsa.api.backup.jobs.runs import check_first_run, run_of
 from capsa.api.backup.jobs.status import known_backups, read_records, write_records
 from capsa.api.backup.jobs.targets import use_target
@@ -52,19 +51,14 @@ from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.backup.history import history_of
 from capsa.core.backup.records import FolderRecord, describe_schedule
 from capsa.core.backup.settings import BackupSettings
-from capsa.core.snapshots.rules import KEEP_EVERYTHING
 from capsa.errors import CapsaError, UsageError
 from capsa.suppression import suppress_and_log
 
 _SERVICE: Final = ("endpoint", "region", "credentials")
-_log = logging.getLogger(__name__)
 
 
-async def _log_forgetting(preview: RetentionPreview) -> bool:
-    """Log which snapshots a new schedule is about to forget, and allow that. This is for callers who cannot ask."""
-    if preview.warning:
-        _log.warning("%s", preview.warning)
-    return True
+async def _ask_nobody(preview: RetentionPreview) -> None:
+    """Leave unanswered whether existing snapshots may be forgotten. This is for callers who cannot ask."""
 
 
 async def backup(
@@ -81,7 +75,7 @@ async def backup(
     on_copying: Progress = ignore_progress,
     on_notice: Callable[[Advice], None] = lambda notice: None,
     exclude_files: ExcludeFiles | None = None,
-    before_scheduling: Callable[[RetentionPreview], Awaitable[bool]] = _log_forgetting,
+    before_scheduling: Callable[[RetentionPreview], Awaitable[bool | None]] = _ask_nobody,
 ) -> BackupSummary:
     """Back up a folder now, and save a schedule for it if the options ask for one.
 
@@ -93,8 +87,7 @@ async def backup(
     options name. The backups of one command share the cache `exclude_files`.
 
     `before_scheduling` is called when a schedule has passed its checks, and nothing has been changed yet. It receives
-    the snapshots that new keep rules would forget. If it returns False, the schedule keeps all snapshots instead;
-    otherwise the summary's warnings also name those snapshots.
+    the snapshots that new keep rules would forget, and returns the user's answer as `settle_retention` takes it.
     """
     check_keywords(options, BackupArguments.__annotations__)
     check_conflicts(options)
@@ -126,13 +119,17 @@ async def backup(
     if (saved is None or is_moved) and not options.get("adopt"):
         await _check_stored_path_is_free(connection, settings, saved)
     warnings = await check_backup_folder(connection, stored_path)
-    if is_scheduled and not dry_run:
-        has_new_rules = saved is None or saved.forget != settings.forget
-        preview = await preview_retention(connection, settings) if has_new_rules else RetentionPreview()
-        if not await before_scheduling(preview):
-            settings = replace(settings, forget=KEEP_EVERYTHING)
-        elif preview.warning:
-            warnings.append(preview.warning)
+    if is_scheduled:
+        are_named = bool(options.get("keep"))
+        # The default rules of an existing schedule change only to rules that keep more.
+        has_new_rules = saved is None or (are_named and saved.forget != settings.forget)
+        preview = RetentionPreview()
+        if has_new_rules and not (dry_run and are_named):
+            preview = await preview_retention(connection, settings, are_named=are_named)
+        answer = None if dry_run else await before_scheduling(preview)
+        settings, warning = settle_retention(settings, preview, are_named=are_named, answer=answer)
+        if warning:
+            warnings.append(warning)
     request, target_warnings = await _with_target(connection, request, options, on_target)
     if is_scheduled and not dry_run:
         await save_schedule(connection, settings, is_new=saved is None)

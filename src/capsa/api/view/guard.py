@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TypeAlias
 
 from capsa.api.home.connection import CommandContext
-from capsa.api.home.settings import SETTINGS_FILE, settings_or_defaults
+from capsa.api.home.settings import SETTINGS_FILE, read_settings, settings_or_defaults
 from capsa.api.snapshots.listing import backed_up_by
 from capsa.api.view.access_keys import AccessKeys
 from capsa.client.catalog.current import CurrentContents
@@ -21,9 +21,10 @@ from capsa.core.access import AccessKey, DeniedError, Right
 from capsa.core.catalog.labels import FolderRules, labels_of
 from capsa.core.catalog.scan import PathRange, count_entries
 from capsa.core.files.names import SEPARATOR, as_stored_path
-from capsa.errors import RefusedError
+from capsa.errors import CapsaError, RefusedError
 from capsa.platform.status import read_status
 from capsa.runtime import Clock
+from capsa.suppression import log_suppressed
 
 
 class CatalogContext:
@@ -127,7 +128,12 @@ class BackedUpFolders:
         except OSError:
             return frozenset()
         if (stamp := (found.st_ino, found.st_ctime_ns, found.st_size)) != self._scheduled[0]:
-            self._scheduled = stamp, frozenset(job.key for job in settings_or_defaults(self._root).keep or ())
+            try:
+                self._scheduled = stamp, frozenset(job.key for job in read_settings(self._root).keep or ())
+            except CapsaError as error:
+                log_suppressed(error, reason="The folders of the last valid settings stay protected.")
+                readable = (job.key for job in settings_or_defaults(self._root).keep or ())
+                self._scheduled = stamp, self._scheduled[1].union(readable)
         return self._scheduled[1]
 
 

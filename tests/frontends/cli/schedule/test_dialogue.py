@@ -12,6 +12,7 @@ from capsa.api.backup.jobs.editing import read_schedules
 from capsa.api.home.connection import connect_home
 from capsa.api.keystore import keychain
 from capsa.api.keystore.unattended import SAVED_FILE, open_unattended, record_passphrase_source
+from capsa.core.snapshots.rules import KeepRules
 from capsa.frontends.cli import main
 from capsa.frontends.cli.keys import unattended
 from capsa.frontends.cli.schedule import dialogue
@@ -172,6 +173,16 @@ def test_no_snapshot_is_forgotten_unannounced(ann, agrees):
     assert len(before - ann.snapshots()) == (0 if agrees is False else 2)
 
 
+@pytest.mark.parametrize("agrees", [False, True], ids=["no", "yes"])
+def test_at_a_terminal_default_rules_forget_earlier_snapshots_only_after_a_yes(ann, agrees):
+    ann.script("passphrase", "--remove")
+    for name in "bc":
+        ann.script("backup", fill(ann.docs, name))
+    before = ann.snapshots()
+    assert ann.answer({FORGET: agrees, SERVICE: False})[0] == 0
+    assert len(before - ann.snapshots()) == agrees
+
+
 def test_frequent_schedules_keep_hourly_snapshots_unless_the_rules_were_chosen(ann):
     def hourly(*options):
         assert ann.script("backup", ann.docs, *options).code == 0
@@ -183,17 +194,16 @@ def test_frequent_schedules_keep_hourly_snapshots_unless_the_rules_were_chosen(a
     assert hourly("--every", "1h", "--keep-last", "9") == hourly("--every", "2h") == 0
 
 
-def test_a_python_program_learns_which_snapshots_its_schedule_forgets(ann, caplog):
+def test_a_python_program_learns_which_snapshots_its_schedule_forgets(ann):
     ann.script("passphrase", "--remove")
     for name in "bcd":
         ann.script("backup", fill(ann.docs, name))
     before = ann.snapshots()
     with Client(ann.root) as client:
-        predicted = client.backup(ann.docs, daily="03:00", dry_run=True).would_forget
-        [warning] = client.backup(ann.docs, daily="03:00").warnings
+        predicted = client.backup(ann.docs, daily="03:00", keep=KeepRules(daily=30), dry_run=True).would_forget
+        [warning] = client.backup(ann.docs, daily="03:00", keep=KeepRules(daily=30)).warnings
     forgotten = {one[:8] for one in before - ann.snapshots()}
     assert forgotten and forgotten == set(predicted) == {one[:8] for one in before if one[:8] in warning}
-    assert warning in caplog.messages
 
 
 def test_the_passphrase_is_not_left_on_a_disk_that_cannot_keep_it_private(ann, monkeypatch):

@@ -31,7 +31,7 @@ class RetentionPreview(Struct, frozen=True):
 
 
 async def preview_retention(
-    connection: CommandContext, settings: BackupSettings, *, are_named: bool = True
+    connection: CommandContext, settings: BackupSettings, *, are_named: bool
 ) -> RetentionPreview:
     """Return the existing snapshots that the keep rules of a schedule would forget.
 

@@ -348,11 +348,12 @@ async def _back_up(
         def wait(name: str) -> None:
             screen.note(safe_line(f"Waiting for the running backup or restore of {name}."))
 
-        async def prepare(preview: RetentionPreview) -> bool:
+        async def prepare(preview: RetentionPreview) -> bool | None:
             nonlocal began
-            shown_warnings.add(preview.warning)
             with progress.hidden():
                 may_forget = await dialogue.prepare(preview)
+            if may_forget is not None:
+                shown_warnings.add(preview.warning)
             # The time that the user took to answer does not count towards the backup's duration.
             began = time.monotonic()
             return may_forget

@@ -76,13 +76,13 @@ class ScheduleDialogue:
         self._wants_service = False
         self._node_warning = Advice()
 
-    async def prepare(self, preview: RetentionPreview | None = None) -> bool:
+    async def prepare(self, preview: RetentionPreview | None = None) -> bool | None:
         """Ask all questions for a new backup schedule, and return whether its keep rules may forget existing snapshots.
 
-        Raises `NoUnlockMethodError` if the node would find the keys locked.
+        Returns None if that was not asked. Raises `NoUnlockMethodError` if the node would find the keys locked.
         """
         await self.require_keys()
-        may_forget = preview is None or await self._may_forget(preview)
+        may_forget = None if preview is None else await self._may_forget(preview)
         await self.offer_service()
         return may_forget
 
@@ -143,12 +143,9 @@ class ScheduleDialogue:
         self._has_offered_keys = True
         return await offer_unattended(self.connection, self._unlocker, self._screen)
 
-    async def _may_forget(self, preview: RetentionPreview) -> bool:
-        if not preview.snapshots:
-            return True
-        if not is_interactive(self._screen):
-            self._screen.warn(preview.warning)
-            return True
+    async def _may_forget(self, preview: RetentionPreview) -> bool | None:
+        if not preview.snapshots or not is_interactive(self._screen):
+            return None
         reasons = [safe_line(preview.warning), "If you answer no, the schedule keeps all snapshots instead."]
         if await ask_consent(reasons, "Forget older snapshots by these rules?", self.connection.workers):
             return True
