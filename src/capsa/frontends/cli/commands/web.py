@@ -49,6 +49,8 @@ EXPLANATION: Final = (
     "The command prints a sign-in link and opens it in your browser. The link works once, within ten minutes. If no "
     "node is running, the command runs the node as 'capsa up' does, until you press Ctrl-C. If capsa is not set up "
     "yet, the web UI lets you create a network or join one with an invite.\n\n"
+    "Other users can read a program's arguments, so the browser gets the link from a private file, which is deleted "
+    "once the link was used, or after a minute. If your browser cannot open that file, use the printed link.\n\n"
     "With --lan, the command shows a QR code that signs in a phone on the same local network. The phone has access "
     "until the time is up or you press Ctrl-C.\n\n"
     "With --token, the command prints only the API token, which programs send as 'Authorization: Bearer …'."
