@@ -8,14 +8,15 @@ from typing import Final, TypedDict
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.advice import Advice, advise, at_terminal
+from capsa.advice import Advice, advise
 from capsa.api.home.connection import CommandContext
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.node_status import PeerLine, ask_peers
 from capsa.api.members.loss import rescue, try_predict_loss, try_read_copies
 from capsa.api.members.lost_catalogs import record_lost_catalogs
 from capsa.api.members.network import ask_balance
 from capsa.api.members.quorum import find_quorum_fault, override_majority
-from capsa.api.members.roster import ID_SHOWN, Member, MemberDevice, device_of, find_subjects, member_of
+from capsa.api.members.roster import ID_SHOWN, Member, MemberDevice, device_of, find_subjects, list_named, member_of
 from capsa.api.members.rotation import Rotation, rotate
 from capsa.api.results import Loss
 from capsa.client.members import publish, read_roster, read_statements
@@ -23,7 +24,8 @@ from capsa.core.catalog.chains import ChainReply, TellChain
 from capsa.core.control.members import PUBLISHED_MAX
 from capsa.core.ids import NodeId, OwnerId, format_id, parse_id
 from capsa.core.members.member_list import MemberEntry, list_members
-from capsa.core.members.revocation import RevocationPlan, check_revoker, plan_revocation
+from capsa.core.members.names import Named, check_one_computer, is_id_prefix
+from capsa.core.members.revocation import RevocationPlan, plan_revocation
 from capsa.core.members.roster import Roster
 from capsa.core.members.secrets import read_change
 from capsa.core.members.statements import CHAIN_NAME
@@ -134,25 +136,11 @@ async def revoke(
     roster = await read_roster(connection.link, connection.home.network)
     lines = await ask_peers(connection.link)
     peers, entries = {peer.node: peer for peer in lines}, list_members(roster, revoked=True)
-    me, here = connection.home.owner, connection.home.node
-
-    def may(subject: bytes) -> bool:
-        try:
-            check_revoker(roster, subject, me, here)
-        except RefusedError:
-            return False
-        return True
-
-    matching = await _find_chains(connection, roster, name) or find_subjects(name, entries, peers)
-    allowed = [subject for subject in matching if may(subject)]
-    if not allowed:
-        _check_not_revoked(name, [entry for entry in entries if entry.owner == me and me in matching], peers)
-        allowed = matching[:1]
-    if len(allowed) > 1:
-        raise _ambiguous(name, allowed, entries, peers)
+    me = connection.home.owner
+    subject = await _find_chain(connection, roster, name) or _find_subject(name, connection.home, entries, peers)
     plan = plan_revocation(
         roster,
-        allowed[0],
+        subject,
         key=connection.keys.signing,
         device=connection.home.device(),
         now=int(connection.clock.now()),
@@ -201,7 +189,10 @@ async def revoke(
     if is_own_host:
         fault = await (override_majority(connection) if override_quorum else find_quorum_fault(connection.link))
         found = replace(found, quorum_fault=fault)
-    with suppress_and_log(CapsaError, reason="The revocation is in effect, and the next put tries the salvage again."):
+    with (
+        suppress_and_log(CapsaError, reason="The revocation is in effect, and the next put tries the salvage again."),
+        connection.link.changes.exempt(),
+    ):
         await connection.files().recorder.salvage()
         await record_lost_catalogs(connection)
     if not stolen:
@@ -222,6 +213,26 @@ async def _check_quorum_remains(connection: CommandContext, nodes: Collection[No
                 web="Start the other hosts first.",
             ),
         )
+
+
+def _find_subject(
+    word: str, home: DataDirectory, entries: Sequence[MemberEntry], peers: Mapping[bytes, PeerLine]
+) -> bytes:
+    """Return the id of the member or device that a word means, whether or not this owner may revoke it.
+
+    A computer has its owner's name by default. Such a name means the person if that is another member, and the computer
+    if it is one's own.
+    """
+    subjects = find_subjects(word, entries, peers)
+    found = [one for one in list_named(entries, peers) if one.id in subjects]
+    if found[0].owner != home.owner:
+        return found[0].id
+    check_one_computer(word, found)
+    if others := [one for one in found if one.id not in (home.owner, home.node)]:
+        return others[0].id
+    if found[0].is_member:
+        _check_not_revoked(word, [entry for entry in entries if entry.owner == home.owner], peers)
+    return found[0].id
 
 
 def _check_not_revoked(word: str, own: Sequence[MemberEntry], peers: Mapping[bytes, PeerLine]) -> None:
@@ -269,40 +280,22 @@ async def rotate_after(connection: CommandContext, device: str) -> Rotation | No
     return await rotate(connection)
 
 
-async def _find_chains(connection: CommandContext, roster: Roster, word: str) -> list[bytes]:
-    """Return the device ids with a given prefix under which clones of the owner's data directories write catalogs.
+async def _find_chain(connection: CommandContext, roster: Roster, word: str) -> bytes | None:
+    """Return the device id with a given prefix under which a clone of the owner's data directory writes its catalog.
 
     Such ids have no node and appear in no list, but an error message names one if its catalog is unreadable. This
     computer's own id is excluded.
     """
-    wanted = word.strip().casefold()
     found = [
         node
         for node, certificates in roster.ledger.certificates.items()
-        if len(wanted) >= ID_SHOWN and format_id(node).startswith(wanted)
+        if is_id_prefix(word, node)
         if any((one.signer, one.body.name) == (connection.home.owner, CHAIN_NAME) for one in certificates)
     ]
     own = (await connection.link.ask(TellChain(), ChainReply)).device if found else None
-    return [node for node in found if node != own]
-
-
-def _ambiguous(
-    word: str, subjects: Sequence[bytes], entries: Sequence[MemberEntry], peers: Mapping[bytes, PeerLine]
-) -> UsageError:
-    meanings = []
-    for entry in entries:
-        if entry.owner in subjects:
-            meanings.append(f"{format_id(entry.owner)[:ID_SHOWN]} (the member {entry.name})")
-        for device in entry.devices:
-            if device.node in subjects:
-                name = device_of(device, peers, 0.0).name
-                meanings.append(f"{format_id(device.node)[:ID_SHOWN]} ({entry.name}'s device {name})")
-    return UsageError(
-        f"{word!r} matches several members or devices.",
-        at_terminal(
-            "Give the id of the one that you mean, as `capsa members` shows it: {ids}.", ids=", ".join(meanings)
-        ),
-    )
+    others = [Named(node, "", connection.home.owner) for node in found if node != own]
+    check_one_computer(word, others)
+    return others[0].id if others else None
 
 
 async def _describe(
