@@ -187,7 +187,11 @@ def find_nodes(word: str, peers: Sequence[PeerLine], entries: Sequence[MemberEnt
 
 async def find_computer(connection: CommandContext, word: str) -> NodeId:
     """Return the one node with this name or id. Raises `NotFoundError`, and `UsageError` if several match."""
-    found = find_named(word, [Named(peer.node, peer.name, peer.owner) for peer in await ask_peers(connection.link)])
+    peers = {peer.node: peer for peer in await ask_peers(connection.link)}
+    # `capsa peers` shows the name that a node announces, and `capsa members` the one that its owner has signed.
+    known = [Named(peer.node, peer.name, peer.owner) for peer in peers.values()]
+    known += [one for one in list_named(list_members(await connection.roster()), peers) if one.id in peers]
+    found = list({one.id: one for one in find_named(word, known)}.values())
     if not found:
         raise NotFoundError(f"No computer is called {word!r}.", at_terminal("`capsa peers` lists them."))
     check_one_computer(word, found)
