@@ -100,7 +100,7 @@ class BlockingMethods:
 
         - A buffer, such as `bytes`, a `bytearray` or an array.
         - A binary file, which is read from its position to its end, and is not closed. Its `read` may be a coroutine.
-          An `mmap` counts as a file.
+          An `mmap` counts as a file. A file that is not empty, but stands at its end, raises `UsageError`.
         - A blocking or asynchronous iterable of buffers. It may reuse one buffer for all of its pieces. `Client` runs a
           blocking iterable in the calling thread, and `AsyncClient` in one new thread.
 
