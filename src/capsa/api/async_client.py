@@ -17,6 +17,7 @@ from capsa.api.backup.jobs.listing import list_backups
 from capsa.api.backup.jobs.resume import dismiss_backup, restore_backup, resume_backup
 from capsa.api.backup.jobs.targets import stop_using_target, use_target
 from capsa.api.backup.request import BackupSummary
+from capsa.api.backup.shortfalls import find_shortfall
 from capsa.api.backup.target_bins import EmptiedTargetBin, empty_target_bin
 from capsa.api.backup.targets import sync_targets
 from capsa.api.catalog import listing
@@ -224,11 +225,20 @@ class AsyncClient(OpenHome):
 
         `key` is the folder's stored path, by default its name. `BackupArguments` describes the options.
 
-        A file that fails does not stop the rest, and makes the snapshot partial. If the keep rules of a new schedule
-        forget existing snapshots, a warning is logged first, and is repeated in the summary's `warnings`.
+        A file that fails does not stop the rest, and makes the snapshot partial. Once the snapshot is made, raises
+        `IncompleteError` if a file or an extended attribute could not be stored. If the client has `on_incomplete`,
+        that callback gets the error instead, and the summary is returned.
+
+        If the keep rules of a new schedule forget existing snapshots, a warning is logged first, and is repeated in the
+        summary's `warnings`.
         """
         key = optional_path_text(key)
-        return await backup(await self._unlocked(), folder, key, options, progress=progress)
+        done = await backup(await self._unlocked(), folder, key, options, progress=progress)
+        if not options.get("dry_run") and (error := find_shortfall(done)):
+            if self.on_incomplete is None:
+                raise error
+            self.on_incomplete(error)
+        return done
 
     @may_be_incomplete
     async def restore_folder(
@@ -619,6 +629,13 @@ class AsyncClient(OpenHome):
     async def acknowledge_unreadable_records(self) -> list[str]:
         """Discard the health records that cannot be read, and return their paths within the data directory."""
         return (await acknowledge(await self._unlocked(), topics=(Topic.UNREADABLE_RECORDS,))).unreadable_records
+
+    async def acknowledge_attributes(self, folder: StoredPath = "") -> int:
+        """Accept that backups lack the attributes that they could not store, and return the number of those files.
+
+        This applies to one stored folder, or to all. Other files and attributes are still reported.
+        """
+        return (await acknowledge(await self._unlocked(), path_text(folder), topics=(Topic.ATTRIBUTES,))).attributes
 
     async def acknowledge_bad_sectors(self) -> list[str]:
         """End the warnings about the sectors that parity has corrected, and return the names of their targets."""

@@ -73,7 +73,7 @@ class OpenHome:
 
         If the newest catalog of another of your computers cannot be read, methods that read it do what they can, and
         then raise `IncompleteError`. To accept partial results, give a function as `on_incomplete`: it is called with
-        the error, and the method returns its result.
+        the error, and the method returns its result. The same goes for a backup that could not store everything.
         """
         self._root = home_folder(home)
         self._passphrase = passphrase

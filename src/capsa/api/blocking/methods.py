@@ -54,6 +54,7 @@ class BlockingMethods:
     restore_removed = blocking_iterator(AsyncClient.restore_removed, must_be_iterated=True)
     restore_at = blocking_iterator(AsyncClient.restore_at, must_be_iterated=True)
     acknowledge = blocking_method(AsyncClient.acknowledge)
+    acknowledge_attributes = blocking_method(AsyncClient.acknowledge_attributes)
     acknowledge_bad_sectors = blocking_method(AsyncClient.acknowledge_bad_sectors)
     acknowledge_lost_catalogs = blocking_method(AsyncClient.acknowledge_lost_catalogs)
     acknowledge_unreadable_records = blocking_method(AsyncClient.acknowledge_unreadable_records)

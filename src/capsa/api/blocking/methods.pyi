@@ -151,8 +151,12 @@ class BlockingMethods:
 
         `key` is the folder's stored path, by default its name. `BackupArguments` describes the options.
 
-        A file that fails does not stop the rest, and makes the snapshot partial. If the keep rules of a new schedule
-        forget existing snapshots, a warning is logged first, and is repeated in the summary's `warnings`.
+        A file that fails does not stop the rest, and makes the snapshot partial. Once the snapshot is made, raises
+        `IncompleteError` if a file or an extended attribute could not be stored. If the client has `on_incomplete`,
+        that callback gets the error instead, and the summary is returned.
+
+        If the keep rules of a new schedule forget existing snapshots, a warning is logged first, and is repeated in the
+        summary's `warnings`.
         """
 
     def restore_folder(
@@ -402,6 +406,12 @@ class BlockingMethods:
 
         This also accepts the current versions of files with a `conflict`. Returns how many deleted or changed files in
         other folders are still reported.
+        """
+
+    def acknowledge_attributes(self, folder: StoredPath = "") -> int:
+        """Accept that backups lack the attributes that they could not store, and return the number of those files.
+
+        This applies to one stored folder, or to all. Other files and attributes are still reported.
         """
 
     def acknowledge_bad_sectors(self) -> list[str]:

@@ -380,7 +380,8 @@ async def test_files_that_failed_on_another_computer_are_named_beside_this_compu
     with monkeypatch.context() as patch:
         on_opening(patch, "diary", deny)
         async with laptop.client() as client:
-            assert (await client.backup(laptop.documents, "documents")).failed
+            with pytest.raises(IncompleteError):
+                await client.backup(laptop.documents, "documents")
     desktop = await house.next("desktop")
     note_file_warnings(desktop.root, "documents", (), ["documents/own"])
 

@@ -1,0 +1,30 @@
+"""Turn a backup that has left something out into an error, for Python programs."""
+
+from __future__ import annotations
+
+from capsa.api.backup.dropped_attributes import advise_on_dropped, summarize_dropped
+from capsa.api.backup.request import BackupSummary
+from capsa.api.snapshots.file_warnings import DOWNLOAD_REMEDY
+from capsa.core.text.quantities import count_of
+from capsa.errors import IncompleteError
+
+
+class _IncompleteBackupError(IncompleteError):
+    """A backup has made its snapshot, but without some files or attributes. Repeating it would not help."""
+
+    retryable = False
+
+
+def find_shortfall(done: BackupSummary) -> IncompleteError | None:
+    """Return the error for the worst thing that a backup has left out, unless the owner has accepted all of them."""
+    start = f"The backup of {done.key} is incomplete."
+    if done.failed:
+        message = f"{start} {count_of(done.failed, 'file')} could not be stored. {done.failure}"
+        return _IncompleteBackupError(message.strip(), "Remove the cause, and back up again.")
+    if done.unacknowledged:
+        message = f"{start} {count_of(done.unacknowledged, 'file is', 'files are')} only in the cloud."
+        return _IncompleteBackupError(message, f"{DOWNLOAD_REMEDY}.")
+    if done.dropped_attributes:
+        hint = advise_on_dropped(done.key) if not (done.snapshot and done.snapshot.imported) else ""
+        return _IncompleteBackupError(f"{start} {summarize_dropped(done.dropped_attributes)}", hint)
+    return None
