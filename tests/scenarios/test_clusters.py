@@ -22,6 +22,7 @@ from capsa.api.results import Copies
 from capsa.api.view.files import hide
 from capsa.api.view.guard import CatalogContext
 from capsa.client.scan.jobs import PutOptions
+from capsa.core.conflicts import conflicting_versions
 from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.control.status import Status, StatusReply
 from capsa.core.health.files import Safety, Situation, judge_files
@@ -33,6 +34,7 @@ from capsa.testing.swarm.servers.cluster import Servers, ask_everything
 from capsa.testing.swarm.servers.plans import draw_servers
 from capsa.testing.swarm.servers.simulation import run_servers
 from capsa.testing.world.disk import SimDisk
+from capsa.testing.world.members import Grid
 from capsa.testing.world.wires import Link
 from capsa.testing.world.world import simulate
 from tests.variants import few
@@ -155,6 +157,33 @@ def test_a_later_put_that_loses_is_a_conflict_on_all_nodes_until_it_is_ended(in_
         assert not (await agreed(servers)).conflicts
 
     in_cluster(story, nodes=2, copies=1)
+
+
+@pytest.mark.safety
+def test_a_write_of_a_computer_that_has_not_heard_of_the_other_one_is_in_conflict_too():
+    async def conflicts(client):
+        view = await (await client.files.catalog.contents()).look_up("plan")
+        return [one.size for one in conflicting_versions(view)]
+
+    async def main(world):
+        grid = Grid(world, ["ann", "ben"], copies=1)
+        await grid.gather()
+        await grid.cut_power("ann")
+        grid.add(grid.new_device("laptop", of="ann", via="ben"))
+        grid.start("laptop")
+        await grid.wait_connected("ben", "laptop")
+        await grid.put("laptop", {"plan": b"laptop"})
+        for name in ("ben", "laptop"):
+            await grid.cut_power(name)
+        grid.start("ann")
+        for data in (b"1", b"2"):
+            await grid.put("ann", {"plan": data}, PutOptions(new_version=True, wait=False))
+        grid.start("ben", "laptop")
+        await grid.wait_connected()
+        await grid.wait_replicated("ann", within=600)
+        assert await grid.run("laptop", conflicts) == [len(b"laptop")]
+
+    simulate(main, 1)
 
 
 @pytest.mark.safety

@@ -348,7 +348,8 @@ class CatalogTransaction:
         An earlier `lamport` backdates it in the history.
         """
         is_write = lamport is None and not (version.is_snapshot or version.is_folder_metadata)
-        dot = as_tracked(self.next_dot) if is_write and self._taken.has_other_writers else self.next_dot
+        # Even an only computer tracks its writes, because the owner may have added another that it has not heard of.
+        dot = as_tracked(self.next_dot) if is_write else self.next_dot
         entry = replace(version, dot=dot, lamport=self.lamport if lamport is None else lamport)
         self.entries.append(entry)
         return entry

@@ -470,7 +470,7 @@ class HeadLockTaken(Message, frozen=True, array_like=True):
     The next catalog version must supersede that version.
     """
     has_other_writers: bool = False
-    """Whether the owner has, or had, another computer. Only then can writes conflict."""
+    """Whether the owner has, or had, another computer. Only commands up to release 0.6.0 use it."""
     clock_lead: Count = 0
     """By how many seconds this computer's clock is ahead of most of the nodes that answer; 0 if it is not."""
     needs_quorum: bool = False
