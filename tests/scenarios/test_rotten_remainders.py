@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from unittest import mock
 
 import pytest
 
@@ -15,8 +16,9 @@ from capsa.api.targets.tasks import remove_target
 from capsa.client.files.blocks import block_ids
 from capsa.client.needs.offload import FileOffloader
 from capsa.core.ids import block_id
-from capsa.errors import CapsaError, RefusedError
+from capsa.errors import CapsaError, NoSpaceError, RefusedError
 from capsa.stores.segments import SegmentStore
+from capsa.stores.wrappers.quota import SpaceGuard
 from capsa.testing.world.places import SimDrive
 from capsa.testing.world.world import simulate
 from tests.scenarios.household import LARGE, Household, take_inventory
@@ -250,3 +252,15 @@ def test_a_target_is_removed_without_copying_anything_if_another_one_can_be_read
         await ann.at("ann", remove_target, "usb")
         assert (await ann.status()).size_bytes < LARGE
         await ann.check_readable()
+
+
+def test_a_target_stays_while_the_other_one_is_unplugged_and_its_data_does_not_fit_on_the_computer(film, monkeypatch):
+    @film()
+    async def _(ann):
+        second = await ann.add_second_drive()
+        assert await ann.at("ann", drop_local_copy, "docs") == 0
+        ann.places.pull(second)
+        monkeypatch.setattr(SpaceGuard, "room_to_spare", mock.AsyncMock(return_value=LARGE // 2))
+        with pytest.raises(NoSpaceError, match="cannot be read now"):
+            await ann.at("ann", remove_target, "usb")
+        assert len(await ann.lines()) == 2

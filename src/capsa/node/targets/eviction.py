@@ -37,6 +37,8 @@ from capsa.suppression import suppress_and_log
 
 _ROOM_MIN: Final = 4 * 1024**3
 """The spare local disk space below which a block is deleted locally as soon as one target has it, instead of all."""
+_UNPROVEN: Final = "The other copies of some data on this target cannot be read now"
+_UNPROVEN_HINT: Final = "Connect your other targets, and try again when the members are online."
 
 
 class LocalCopyEviction(Component):
@@ -243,18 +245,28 @@ class LocalCopyEviction(Component):
     ) -> None:
         """Copy to this disk the blocks of a target of which no other copy can be read or proven now.
 
-        Raises if such a block does not fit, or if the target cannot be read.
+        Raises if the target cannot be read, and before anything is copied if these blocks do not fit.
         """
-        seen = HashSet()
+        seen, wanted, room = HashSet(), list[BlockId](), await self._storage.store.room_to_spare()
         for digest in await self._storage.store.parts(self._config.owner):
             if (part := await self._storage.readable_part(digest)) is None or not self._members.is_own(part):
                 continue
             live = await live_blocks(self._segments, part, self._clock.now())
             unproven = await self._find_unproven([block for block in live if block not in seen], staying)
-            for block in await self._find_on(going, {block: live[block] for block in unproven}):
-                await self._fetch_from(going, block, progress)
+            recorded = await self._find_recorded(going.id, {block: live[block] for block in unproven})
+            if (room := room - sum(part.sizes[block] for block in recorded)) < 0:
+                raise NoSpaceError(f"{_UNPROVEN}, and that data does not fit on this computer.", _UNPROVEN_HINT)
+            wanted += unproven if going.is_present else recorded
             for block in live:
                 seen.add(block)
+        for block in wanted:
+            try:
+                data = await going.read(block, self._prefix)
+            except CapsaError as error:
+                raise DiskError(f"{_UNPROVEN}. {error.message}", _UNPROVEN_HINT) from None
+            if data is not None:
+                await self._storage.store.put(NO_CLAIM, [(block, data)])
+                progress.copied += len(data)
 
     async def _find_unproven(self, blocks: Sequence[BlockId], targets: Sequence[TargetConnection]) -> list[BlockId]:
         """Return the blocks that neither this disk, nor a member, nor one of these targets shows to be intact."""
@@ -275,29 +287,13 @@ class LocalCopyEviction(Component):
             return False
         return True
 
-    async def _find_on(self, target: TargetConnection, claims: Mapping[BlockId, ClaimId]) -> list[BlockId]:
-        """Return the blocks that a target may have: all if it is connected, and otherwise those in the records."""
-        if target.is_present or not claims:
-            return list(claims)
-        having = await self._locations.find_targets(sorted(set(claims.values())), TargetRule((target.id,)))
+    async def _find_recorded(self, target: str, claims: Mapping[BlockId, ClaimId]) -> list[BlockId]:
+        """Return the blocks that a target has according to the records, given a claim on each block."""
+        if not claims:
+            return []
+        having = await self._locations.find_targets(sorted(set(claims.values())), TargetRule((target,)))
         places = await self._places.find(list(claims))
-        return [
-            block for block, claim in claims.items() if target.id in (*having.get(claim, ()), *places.get(block, ()))
-        ]
-
-    async def _fetch_from(self, target: TargetConnection, block: BlockId, progress: Progress) -> None:
-        unproven = "The other copies of some data on this target cannot be read now"
-        hint = "Connect your other targets, and try again when the members are online."
-        try:
-            data = await target.read(block, self._prefix)
-        except CapsaError as error:
-            raise DiskError(f"{unproven}. {error.message}", hint) from None
-        if data is None:
-            return
-        if len(data) > await self._storage.store.room_to_spare():
-            raise NoSpaceError(f"{unproven}, and that data does not fit on this computer.", hint)
-        await self._storage.store.put(NO_CLAIM, [(block, data)])
-        progress.copied += len(data)
+        return [block for block, claim in claims.items() if target in (*having.get(claim, ()), *places.get(block, ()))]
 
     async def give_up(self, target: str) -> None:
         """Stop relying on a target, and mark the blocks that only this target had as damaged."""
