@@ -15,13 +15,15 @@ from capsa.api.network_change.going_alone import secure_own_data
 from capsa.api.targets.tasks import remove_target
 from capsa.client.files.blocks import block_ids
 from capsa.client.needs.offload import FileOffloader
+from capsa.core.control.targets import AddTarget, TargetAdded
 from capsa.core.ids import block_id
+from capsa.core.targets.state import state_key
 from capsa.errors import CapsaError, NoSpaceError, RefusedError
 from capsa.stores.segments import SegmentStore
 from capsa.stores.wrappers.quota import SpaceGuard
-from capsa.testing.world.places import SimDrive
+from capsa.testing.world.places import SimDrive, address_of
 from capsa.testing.world.world import simulate
-from tests.scenarios.household import LARGE, Household, take_inventory
+from tests.scenarios.household import LARGE, USB, Household, take_inventory
 from tests.scenarios.targets import damage, flipped
 
 pytestmark = pytest.mark.safety
@@ -30,6 +32,10 @@ pytestmark = pytest.mark.safety
 async def offload_film(home, *, undo=False):
     offloader = FileOffloader(home.link, await home.contents(), home=home.home.node, undo=undo, small=60_000)
     return [one async for one in offloader.offload(["docs/film"])]
+
+
+async def add_drive_without_parity(home):
+    await home.link.ask(AddTarget(address_of(USB), state_key(home.keys), in_its_place=True, parity=False), TargetAdded)
 
 
 class Film(Household):
@@ -54,7 +60,8 @@ class Film(Household):
         assert name in self.holders()
         for file, data in disk.contents().items():
             if self.chunk in data:
-                disk.rot(file, data.rindex(self.chunk) + len(self.chunk) // 2)
+                # A sample begins at a random offset, so it almost never includes the first byte.
+                disk.rot(file, data.rindex(self.chunk))
         disk.drop_caches()
 
     def rot_on(self, drive):
@@ -130,7 +137,9 @@ def test_going_alone_with_a_rotten_local_copy_is_unsafe_while_the_friend_sleeps(
 def test_going_alone_does_not_rely_on_a_rotten_target_for_a_file_without_a_local_copy(film):
     @film("ben")
     async def _(ann):
-        await ann.add(ann.usb)
+        # Without parity, an update reads none of the data that the target has already.
+        ann.places.plug(ann.usb, USB)
+        await ann.at("ann", add_drive_without_parity)
         await ann.update()
         assert await ann.at("ann", drop_local_copy, "docs") == 0
         assert (await ann.at("ann", secure_own_data)).loss.targets == ("usb",)
