@@ -8,5 +8,5 @@
   `uploads` implements multipart uploads.
 - `drive` serves WebDAV, with explicit folders. It builds on `tree`, which the mount uses too.
 
-May use, of the packages beside it: `backup`, `files`, `home`, `keystore`, `snapshots`.
+May use, of the packages beside it: `backup`, `catalog`, `files`, `home`, `keystore`, `snapshots`.
 """
