@@ -8,6 +8,7 @@ import pytest
 from playwright.sync_api import expect
 
 import capsa
+from capsa.errors import IncompleteError
 from capsa.frontends.cli.demo.processes import NodeProcess, run_well
 from tests.browser.conftest import check_accessible
 from tests.frontends.http.conftest import Site
@@ -27,7 +28,8 @@ def site(tmp_path):
             run_well(old, "put", str(note))
     shutil.rmtree(ben / "store")
     with NodeProcess.started(ben, *_LISTEN, "--http", "off"):
-        capsa.recover(phrase, run_well(ben, "card").last["card"], new, name="new", replaces="Ann")
+        with pytest.raises(IncompleteError):
+            capsa.recover(phrase, run_well(ben, "card").last["card"], new, name="new", replaces="Ann")
         with NodeProcess.started(new, *_LISTEN, "--http", "127.0.0.1:0") as node:
             yield Site(new, str(node.http))
 
