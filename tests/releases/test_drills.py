@@ -30,5 +30,5 @@ def test_an_old_holder_serves_a_drill_right_after_a_new_secret_and_a_garbage_col
         network.put("ann", make_file(tmp_path / "film", 1, 1000))
         network.stop("cleo")
         run_well(tmp_path / "ann", "rotate")
-        run_well(tmp_path / "ann", "bin", "empty", "--yes")
+        run_well(tmp_path / "ann", "bin", "empty")
         assert run_well(tmp_path / "ann", "drill").last["outcome"] == "passed"

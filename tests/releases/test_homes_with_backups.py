@@ -54,7 +54,7 @@ def test_all_backups_outlast_repair_and_compaction_also_without_a_local_copy(rel
         for command in ("wait", "repair", "compact"):
             family.ask(LAPTOP, command)
         for name in family.names:
-            family.ask(name, "bin", "empty", "--yes")
+            family.ask(name, "bin", "empty")
         family.ask(LAPTOP, "verify", "--deep")
         for name in (LAPTOP, DESKTOP):
             for folder in family.wanted["backups"]:

@@ -31,7 +31,7 @@ def test_a_released_computer_reads_its_own_file_after_another_one_moved_it(tmp_p
         network.ask("desktop", "mv", "in/b.bin", "c.bin")
         until(partial(network.lists, "ann", {"c.bin"}), "Ann to list the new name")
         for name in network.nodes:
-            network.ask(name, "bin", "empty", "--yes")
+            network.ask(name, "bin", "empty")
         assert same(network, "ann", "c.bin", second)
         assert same(network, "ann", "c.bin", first, "--version", "1")
         assert same(network, "ben", caps[0], first)
@@ -42,5 +42,5 @@ def test_a_released_computer_reads_its_own_file_after_another_one_moved_it(tmp_p
         network.ask("ann", "rm", "c.bin")
         until(partial(network.lists, "desktop", {"d.bin"}), "the desktop to see the removal")
         for name in network.nodes:
-            network.ask(name, "bin", "empty", "--yes")
+            network.ask(name, "bin", "empty")
         assert same(network, "ann", "d.bin", second)

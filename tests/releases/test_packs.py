@@ -175,7 +175,7 @@ def test_an_old_computer_that_comes_later_asks_for_an_update_and_destroys_nothin
         network.stop("desktop")
 
         for name in ("ann", "ben"):
-            network.ask(name, "bin", "empty", "--yes")
+            network.ask(name, "bin", "empty")
         assert network.ask("ann", "verify")["missing"] == 0
         network.ask("ann", "restore", "docs", "-o", tmp_path / "back")
         assert tree(tmp_path / "back" / "docs") == tree(docs)
@@ -211,7 +211,7 @@ def test_a_release_with_packs_is_not_waited_for_and_each_restores_what_the_other
         network.ask(writer, "rm", "--from-snapshots", "docs/book")
         assert network.ask(writer, "compact")["moved"]
         for name in (writer, reader):
-            network.ask(name, "bin", "empty", "--yes")
+            network.ask(name, "bin", "empty")
         network.stop(writer)
         network.ask(reader, "restore", "docs", "-o", tmp_path / "back")
         assert tree(tmp_path / "back" / "docs") == tree(docs)
@@ -228,7 +228,7 @@ def test_old_holders_repair_packs_when_the_home_is_gone(tmp_path, release):
         network.ask("ann", "backup", docs)
         assert packed(network, "docs") == FILES
         network.stop("ann")
-        network.ask("ann", "bin", "empty", "--yes")
+        network.ask("ann", "bin", "empty")
         needed = blocks_in(tmp_path / "ann")
         network.join("cleo", old, host="ben")
         until(lambda: needed <= blocks_in(tmp_path / "cleo"), "copies at Cleo's")

@@ -96,7 +96,7 @@ def test_emptying_gives_the_disk_back_and_what_others_have_still_comes_back(netw
     run_well(network.ann, "put", write(tmp_path / "large", data), "--as", "large")
     assert taken(network.ann) >= len(data)
     run_well(network.ann, "rm", "large")
-    emptied = run_well(network.ann, "bin", "empty", "--yes").last
+    emptied = run_well(network.ann, "bin", "empty").last
     assert emptied["blocks"] >= 46 and emptied["bytes"] >= len(data) and emptied["freed"] >= len(data)
     assert taken(network.ann) < kept + PREALLOCATION + 4_000_000
     [line] = run_well(network.ann, "bin", "list", "large").documents
@@ -111,7 +111,7 @@ def test_emptying_gives_the_disk_back_and_what_others_have_still_comes_back(netw
 def test_without_a_node_the_command_empties_the_bin_itself(alone: Capsa, tmp_path: Path) -> None:
     alone("put", write(tmp_path / "large", os.urandom(5_000_000)))
     alone("rm", "large")
-    code, [told] = alone("bin", "empty", "--yes")
+    code, [told] = alone("bin", "empty")
     assert (code, told["bytes"] >= 5_000_000) == (0, True)
     assert taken(alone.home) < 500_000
     _, [line] = alone("bin", "list")
@@ -119,14 +119,6 @@ def test_without_a_node_the_command_empties_the_bin_itself(alone: Capsa, tmp_pat
     code, [lost] = alone("bin", "restore", "large")
     assert (code, lost["error"]["kind"]) == (3, "not_found")
     assert alone("ls") == (0, [])
-
-
-@pytest.mark.safety
-def test_bin_empty_without_a_terminal_deletes_nothing_without_confirmation(alone: Capsa, tmp_path: Path) -> None:
-    alone("put", write(tmp_path / "a", b"a" * 100_000))
-    alone("rm", "a")
-    assert alone("bin", "empty")[0] == 7
-    assert alone("bin", "list")[1][0]["state"] == "whole"
 
 
 @pytest.mark.safety

@@ -92,7 +92,7 @@ def test_a_drill_passes_then_finds_a_holder_off_a_kit_outdated_and_a_copy_rotted
             file.write(b"rot")
             file.flush()
             run_well(ann, "rotate")
-            run_well(ann, "bin", "empty", "--yes")  # greets Ben again, as the garbage collector may at any moment
+            run_well(ann, "bin", "empty")  # greets Ben again, as the garbage collector may at any moment
             lost = run(ann, "drill", "--all")
             assert (lost.code, lost.last["kit"]) == (5, "outdated")
             assert lost.documents[0] == {"key": "things/film", "reason": "lost", "snapshot": ""}

@@ -184,7 +184,7 @@ def test_each_suggestion_makes_room_at_a_full_friend(ann, terminal, use):
         ann.make("new", 4 * MB)
         terminal.follow(use, "holders", terminal("backup", ann.docs, code=Exit.FEWER_COPIES))
         until(lambda: run_well(ben, "du").last["binned"] > 5 * MB)
-        run_well(ben, "bin", "empty", "--yes")
+        run_well(ben, "bin", "empty")
         ann("repair")
         ann.backup()
 

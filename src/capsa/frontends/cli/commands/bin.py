@@ -117,8 +117,8 @@ EXPLANATION: Final = (
     "--remove-added and a folder, they are moved to the bin after you confirm, except for files that may be older or "
     "that were moved into the folder.\n\n"
     "'bin empty' permanently deletes the contents of the bin on this computer, including other members' removed files "
-    "and the remains of interrupted uploads. It lists the removed files that no other computer has, and "
-    "asks for confirmation unless you give --yes. Other computers keep their copies, so you may still be able to "
+    "and the remains of interrupted uploads. It lists the removed files that no other computer has, and at a terminal "
+    "it asks for confirmation unless you give --yes. Other computers keep their copies, so you may still be able to "
     "restore from them. Stored and retained files are not touched.\n\n"
     "'bin empty --target' frees space on a target now, without waiting for the period of its bin. It permanently "
     "deletes this computer's removed files, earlier versions and forgotten snapshots from the target, and updates the "
@@ -434,15 +434,13 @@ def _name_some(paths: Sequence[str], count: int) -> str:
 
 
 async def empty_local_bin(connection: CommandContext, screen: Screen, *, yes: bool) -> None:
-    """Empty this computer's bin. Without `yes`, first say what that deletes, and ask for confirmation."""
-    if not (yes or can_prompt()):
-        raise RefusedError("The bin was not emptied: there is no terminal to ask for confirmation.", "Give --yes.")
+    """Empty this computer's bin. At a terminal, first say what that deletes and ask, unless `yes` is given."""
     targets = [line.name for line in await ask_targets(connection) if line.updated]
-    if not yes:
+    if ask := not yes and can_prompt():
         question = paragraphs([*_losses(await empty_bin(connection, preview=True), targets), *_QUESTION])
         if not await ask_whether(f"{question} ", connection.workers, instead="Give --yes."):
             raise RefusedError("The bin was not emptied.", "Answer y to empty it, or give --yes.")
-    await empty_bin(connection, on_emptied=partial(_report_emptied, screen, targets, was_asked=not yes))
+    await empty_bin(connection, on_emptied=partial(_report_emptied, screen, targets, was_asked=ask))
 
 
 def _report_emptied(screen: Screen, targets: list[str], emptied: EmptiedBin, *, was_asked: bool) -> None:
