@@ -10,10 +10,11 @@ from pathlib import Path
 import pytest
 
 from capsa import Client
+from capsa.api.results import FailedFile
 from capsa.api.runtime import SystemClock
 from capsa.client.scan import attributes, mounts
 from capsa.core.backup.history import FolderHistory
-from capsa.errors import IncompleteError
+from capsa.errors import CapsaError, IncompleteError
 from capsa.frontends.http.routes import remedies
 from tests.frontends.cli.commands.backing import ann, deny, on_opening, read, write
 from tests.frontends.cli.commands.nights import night
@@ -113,10 +114,12 @@ def test_python_also_raises_if_a_file_could_not_be_stored(ann, monkeypatch):
 
 
 @pytest.mark.safety
-def test_a_scheduled_backup_is_incomplete_until_the_loss_is_acknowledged_in_the_web_ui(ann, extended):
+def test_a_scheduled_backup_is_incomplete_until_the_loss_is_acknowledged_in_the_web_ui(ann, extended, monkeypatch):
     def outcome():
         return night(ann).after(FolderHistory(), 1.0).runs[-1].outcome
 
+    # The schedule names its folder as `~/docs`, which the web UI must find too.
+    monkeypatch.setenv("HOME", str(ann.folder))
     ann.backup("--daily", "03:00")
     extended["a"] = LARGE
     write(ann.docs, {"a": "edited"})
@@ -129,11 +132,21 @@ def test_a_scheduled_backup_is_incomplete_until_the_loss_is_acknowledged_in_the_
     assert outcome() == "stored"
 
 
-def test_an_import_and_a_single_file_fail_too_but_a_put_only_warns(ann, extended):
+def test_an_import_and_a_backup_of_a_single_file_fail_too(ann, extended):
     extended["a"] = LARGE
     assert "docs/a is stored without" in ann("backup", "docs", "--time", "2020-01-01", code=1).stderr
     assert "a is stored without" in ann("backup", "docs/a", code=1).stderr
-    assert "docs/a is stored without" in ann("put", "-r", "docs").stderr
+
+
+def test_a_put_that_drops_an_attribute_stores_the_content_and_fails(ann, extended):
+    extended["a"] = LARGE
+    assert "docs/a is stored without" in ann("put", "-r", "docs", "--snapshot", code=1).stderr
+    with Client(ann.home) as client:
+        assert [one.key for one in client.put_folder("docs", "copy") if isinstance(one, FailedFile)] == ["copy/a"]
+        with pytest.raises(CapsaError, match="single is stored without"):
+            client.put("docs/a", "single")
+        assert {client.read(path) for path in ("docs/a", "copy/a", "single")} == {Path("docs/a").read_bytes()}
+        assert [one.partial for one in client.snapshots()] == [False]
 
 
 def test_a_file_system_without_attributes_may_answer_with_any_error(ann, extended, monkeypatch):

@@ -53,7 +53,8 @@ async def finish_put(
     that the put found is made too, even if mirroring raises an error of `Mirror.carry_out`.
 
     A file that is kept because another computer stored it is yielded as skipped, with a reason from
-    `capsa.client.puts.mirror.Staying`. A dry run only yields the files.
+    `capsa.client.puts.mirror.Staying`. A dry run only yields the files. A file that is stored without some of its
+    attributes is yielded as failed.
     """
     made: list[Snapshot] = []
     reported = gone = 0
@@ -98,6 +99,8 @@ async def finish_put(
             # The source is a single file, or a folder such as `.` whose files are stored at the top level.
             with suppress(NotFoundError):
                 yield await make_snapshot(connection, stored_path)
+    for incomplete in sources.report_dropped():
+        yield incomplete
     if failure is not None:
         raise failure
 

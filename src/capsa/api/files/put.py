@@ -208,7 +208,10 @@ async def put_file(
     if is_folder(path):
         raise UsageError(f"{path} is a folder.", "Use put_folder.")
     sources = PutSources([path], check_new_path(stored_path_of(path) if stored_path is None else stored_path))
-    return await _put_single(connection, sources, put_options, progress)
+    stored = await _put_single(connection, sources, put_options, progress)
+    if incomplete := sources.report_dropped():
+        raise incomplete[0].error
+    return stored
 
 
 async def write(

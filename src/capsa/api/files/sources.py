@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from capsa.advice import advise, at_terminal
 from capsa.api.home.folder import SAVED_FILE
+from capsa.api.results import FailedFile
 from capsa.client.changes.findings import Findings
 from capsa.client.changes.placeholders import Placeholders
 from capsa.client.files.disk_paths import own_part, part_of, status_of
@@ -62,7 +63,7 @@ class PutSources(Struct, frozen=True):
     rereads: Rereads = field(default_factory=Rereads)
     """Decides which files are read although they look unchanged, because they have no change time."""
     dropped: dict[str, tuple[str, ...]] = field(default_factory=dict)
-    """The names of the attributes that cannot be stored, for each stored path that a backup has found so far."""
+    """The names of the attributes that cannot be stored, for each stored path that was found so far."""
     _systems: FileSystems = field(default_factory=FileSystems)
     _placeholders: Placeholders = field(default_factory=Placeholders)
 
@@ -97,17 +98,17 @@ class PutSources(Struct, frozen=True):
             try:
                 for found in self._found(path, select):
                     if isinstance(found, Job) and (names := find_dropped(found.attributes)):
-                        self._note_dropped(found.path, names)
+                        self.dropped[found.path] = names
                     yield found
             except CapsaError as error:
                 yield Stored(part_of(Path(path).name) or shown(path), error=error)
 
-    def _note_dropped(self, stored_path: str, names: tuple[str, ...]) -> None:
-        is_backup = self.scan_limits.specials
-        if is_backup:
-            self.dropped[stored_path] = names
-        else:
-            self.exclusions.warn(describe_dropped(stored_path, names))
+    def report_dropped(self) -> list[FailedFile]:
+        """Return an error for each file that was found with attributes that cannot be stored."""
+        hint = "Its content is stored. Remove those attributes, or use a backup, which can do without them."
+        return [
+            FailedFile(path, CapsaError(describe_dropped(path, names), hint)) for path, names in self.dropped.items()
+        ]
 
     def lies_in_folder(self, stored_path: str) -> bool:
         """Whether a file is stored as part of a folder or a backup, rather than named individually in a put."""
