@@ -54,6 +54,7 @@ class Stage:
             page_size=0,
             owner=bytes(32),
             serving=True,
+            settings_error="",
             offload_when_full=False,
         )
         self.members: Any = SimpleNamespace(others=list, views=list)
