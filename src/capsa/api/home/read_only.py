@@ -50,13 +50,15 @@ def writable_copy(home: DataDirectory) -> Iterator[DataDirectory]:
 
 def _link_or_copy(source: Path, name: Path) -> None:
     """Link to a file or folder, or copy it where links cannot be made, as on Windows without a privilege."""
+    if not source.exists():
+        return
     with suppress(OSError):
         name.symlink_to(source)
     if name.is_symlink():
         return
     if source.is_dir():
         shutil.copytree(source, name, copy_function=shutil.copyfile)
-    elif source.exists():
+    else:
         shutil.copyfile(source, name)
 
 
