@@ -121,16 +121,17 @@ async def forget_snapshots(
 
 
 async def predict_forgotten(
-    connection: CommandContext, path: str, keep: KeepRules, run: RunRecord
+    connection: CommandContext, path: str, keep: KeepRules, run: RunRecord, *, of_all_computers: bool = False
 ) -> list[StoredSnapshot]:
     """Predict which snapshots of a folder the keep rules would forget after the next backup has added its snapshot.
 
     The backup itself forgets fewer if its snapshot lacks copies, if it pins the previous one, or during a restore.
+    `of_all_computers` includes the snapshots that the rules would apply to if this computer replaced the others.
     """
     found, roster = await find_snapshots(connection), await connection.roster()
     here, now = connection.home.node, connection.clock.now()
     late = {one.id for one in await find_all_late_backups(connection, found)}
-    own = (one for one in found if one.prefix == path and roster.successor_of(one.maker) == here)
+    own = (one for one in found if one.prefix == path and (of_all_computers or roster.successor_of(one.maker) == here))
     if not (counted := [one for one in own if one.id not in late and not one.interim]):
         return []
     last = max(counted, key=lambda one: one.number)

@@ -110,3 +110,18 @@ async def test_a_resumed_schedule_with_default_rules_keeps_the_snapshots_of_the_
             await client.backup(new.documents)
         await client.resume_backup("Documents")
     assert read_schedules(new.root)[0].forget == (KEEP_EVERYTHING if has_own else USUAL_RULES)
+
+
+def test_default_rules_spare_the_snapshots_of_a_lost_computer_that_is_replaced_after_the_schedule(ann, tmp_path):
+    (disk := tmp_path / "disk").mkdir()
+    run_well(ann.home, "target", "add", str(disk))
+    ann.back_up(0, 0.01, 0.02)
+    before = ann.snapshots()
+    run_well(ann.home, "kit", "--format", "text", "-o", str(kit := tmp_path / "kit"))
+    ann.home, ann.day = tmp_path / "new", 1
+    recovery = ["recover", "--from", str(disk), "--kit", str(kit), "--no-passphrase", "--yes", "--name", "new"]
+    run_well(ann.home, *recovery, "--replaces", "")
+    run_well(ann.home, "backup", str(ann.docs), "--daily", "03:00", "--adopt")
+    run_well(ann.home, "recover", "--replaces", "Ann", "--yes")
+    ann.back_up(2)
+    assert before < ann.snapshots()

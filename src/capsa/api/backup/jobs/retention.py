@@ -36,13 +36,14 @@ async def preview_retention(
     """Return the existing snapshots that the keep rules of a schedule would forget.
 
     If the user has named the rules, these are the snapshots that the next backup forgets. For default rules, they also
-    include those that later backups would forget.
+    include those that later backups would forget, even after this computer has replaced the one that made them.
     """
     if not settings.forget:
         return RetentionPreview()
     rules = settings.forget if are_named else lasting_rules(settings.forget)
     next_run = RunRecord(b"", (await connection.contents()).lamport + 1, owns=True)
-    if not (going := await predict_forgotten(connection, settings.key, rules, next_run)):
+    going = await predict_forgotten(connection, settings.key, rules, next_run, of_all_computers=not are_named)
+    if not going:
         return RetentionPreview()
     existing = sum(one.prefix == settings.key for one in await find_snapshots(connection))
     names = [f"{one.id[:ID_SHOWN]} ({show_moment(one.created)})" for one in going[:_NAMED_MAX]]
