@@ -176,6 +176,10 @@ class FetchedFile(Struct, frozen=True):
     """Whether a name in `path` was escaped, because Windows does not allow the stored name."""
 
 
+class DroppedAttributesError(CapsaError):
+    """A file's content is stored, but some of its attributes are not."""
+
+
 class FailedFile(Struct, frozen=True):
     """The path and the error of a file that failed during an operation on many files."""
 

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from capsa.advice import advise, at_terminal
 from capsa.api.home.folder import SAVED_FILE
-from capsa.api.results import FailedFile
+from capsa.api.results import DroppedAttributesError, FailedFile
 from capsa.client.changes.findings import Findings
 from capsa.client.changes.placeholders import Placeholders
 from capsa.client.files.disk_paths import own_part, part_of, status_of
@@ -107,7 +107,8 @@ class PutSources(Struct, frozen=True):
         """Return an error for each file that was found with attributes that cannot be stored."""
         hint = "Its content is stored. Remove those attributes, or use a backup, which can do without them."
         return [
-            FailedFile(path, CapsaError(describe_dropped(path, names), hint)) for path, names in self.dropped.items()
+            FailedFile(path, DroppedAttributesError(describe_dropped(path, names), hint))
+            for path, names in self.dropped.items()
         ]
 
     def lies_in_folder(self, stored_path: str) -> bool:

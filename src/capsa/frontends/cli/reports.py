@@ -10,7 +10,15 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import asdict
 
 from capsa.advice import advise
-from capsa.api.results import Copies, FailedFile, RemovedFile, SkippedFile, StoredFile, remote_copies
+from capsa.api.results import (
+    Copies,
+    DroppedAttributesError,
+    FailedFile,
+    RemovedFile,
+    SkippedFile,
+    StoredFile,
+    remote_copies,
+)
 from capsa.core.members.choices import CopyRule
 from capsa.core.text.quantities import count_of, show_size
 from capsa.core.text.times import rfc3339, show_deadline
@@ -87,6 +95,9 @@ class Report:
         """Print the error of one file, and count the file as failed."""
         self._files["failed"] += 1
         self._failure = exit_of(error)
+        self._print_error(path, error)
+
+    def _print_error(self, path: str, error: CapsaError) -> None:
         self._screen.complain(error, about=about(path, error))
         self._screen.document({"key": path, "error": describe(error)})
 
@@ -118,6 +129,7 @@ class PutReport(Report):
         self._retained_longer = 0
         self._began = time.monotonic()
         self._other_metadata = 0
+        self._without_attributes = 0
         self._skipped = 0
         self._binned = 0
         self._staying: dict[str, tuple[str, int]] = {}
@@ -125,6 +137,10 @@ class PutReport(Report):
         self._copies: Copies | None = None
         """The worst case over all files: the fewest existing remote copies, the most wanted, and the most offline."""
         self._away: dict[bytes, AwayLine] = {}
+
+    @property
+    def exit(self) -> Exit:
+        return Exit.FAILED if self._without_attributes else super().exit
 
     @property
     def has_news(self) -> bool:
@@ -207,6 +223,10 @@ class PutReport(Report):
             case FailedFile(key, RefusedError() as error):
                 self._screen.document({"key": key, "retained": True, "gone": True})
                 self._screen.note(error.message)
+            case FailedFile(key, DroppedAttributesError() as error):
+                # The file has been counted already, when its content was stored.
+                self._without_attributes += 1
+                self._print_error(key, error)
             case FailedFile():
                 self.fail(result.key, result.error)
             case SkippedFile(key, what):
@@ -241,6 +261,7 @@ class PutReport(Report):
         counts = [
             *((self._files[what], what) for what in ("new", "changed", "failed", "unchanged")),
             (self._other_metadata, "of these with changed time or permissions"),
+            (self._without_attributes, "without some attributes"),
             (self._skipped, "skipped"),
             (self._binned, "moved to the bin"),
         ]
