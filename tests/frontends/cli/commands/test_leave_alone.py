@@ -100,6 +100,18 @@ def test_somebody_who_is_no_member_any_more_goes_on_alone(ann, ben, how):
     check_goes_on_alone(ben)
 
 
+def test_a_computer_that_has_left_without_its_data_is_told_how_to_get_it(ann, people):
+    ben = people("Ben").join_as_new_member(ann).up()
+    until(lambda: ben("copies").last["reachable"], "Ann to be known")
+    ben.back_up("--local-copy", "no")
+    ben.wait_for_copies()
+    ben("leave", "--yes")
+
+    refusal = ben.refused("leave", "--alone", "--yes")
+
+    assert "no longer in the network" in refusal and "capsa recover" in refusal
+
+
 @pytest.mark.safety
 def test_data_that_only_the_friend_has_is_fetched_first_or_needs_consent(ann, people):
     ben = people("Ben").join_as_new_member(ann)

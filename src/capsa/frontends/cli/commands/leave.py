@@ -108,6 +108,8 @@ async def main(options: Namespace, screen: Screen) -> None:
                 ),
                 declined=RefusedError("This computer stays in the network.", "Answer y to leave, or give --yes."),
             )
+        if not (options.now or targets):
+            screen.note("The other computers first read their copies of your files. This can take hours.")
         shown = await _follow(leave(context, now=options.now), screen)
     warnings = warnings_of(shown.loss)
     if warnings or shown.alone:

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from capsa.advice import advise
+from capsa.advice import Advice, advise
 from capsa.api.copies.departure import hand_over, undo_leaving
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_status
@@ -37,6 +37,7 @@ from capsa.suppression import suppress_and_log
 _CHECKS_MAX: Final = 4
 _QUESTION: Final = "Leave the network, and go on alone?"
 _STAYS: Final = "This computer stays in the network."
+_LOSS_IS_UNKNOWN: Final = "Your data could not be checked, so it is unknown what only other members have."
 _NO_TARGET: Final = advise("Your files are now on this computer only. Add a disk with `capsa target add DISK`.")
 
 
@@ -127,7 +128,7 @@ def _describe_own_data(own: OwnData) -> list[str]:
     """Name the owner's data that only other members have, or may have."""
     if own.is_safe:
         return []
-    sentences = ["Your catalog cannot be read, so it is unknown what only other members have."] * (own.loss is None)
+    sentences = [_LOSS_IS_UNKNOWN] * (own.loss is None)
     sentences += warnings_of(own.loss)
     if own.unchecked:
         names = join([safe_line(line.name) for line in own.unchecked])
@@ -156,10 +157,21 @@ async def _ask_consent(connection: CommandContext, affected: Sequence[str], opti
     elif options.now:
         screen.warn(" ".join(affected))
     else:
-        raise RefusedError(
-            " ".join([*affected, _STAYS]),
-            "Try again when the members and your targets are connected, or give --now to leave all the same.",
-        )
+        raise await _refusal(connection, affected)
+
+
+async def _refusal(connection: CommandContext, affected: Sequence[str]) -> RefusedError:
+    """Return the error for data that would be left behind, with the way in which this computer can still get it."""
+    home, roster = connection.home, await connection.roster()
+    way_out = Advice.of("Try again when the members and your targets are connected.")
+    state = _STAYS
+    if roster.owner_of(home.node) is None:
+        state = "This computer is no longer in the network, so the members give it no data."
+        if home.owner in roster.members:
+            way_out = advise("To get your files from them, run `capsa recover` with your kit, in a new data directory.")
+        else:
+            way_out = Advice.of("Plug in your targets, or ask a member to invite you again.")
+    return RefusedError(" ".join([*affected, state]), way_out + "Or give --now to leave all the same.")
 
 
 async def _ask(connection: CommandContext, sentences: Sequence[str], question: str = _QUESTION) -> None:
