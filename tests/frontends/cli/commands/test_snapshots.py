@@ -61,6 +61,8 @@ def test_a_folder_is_had_as_it_was(network: Network, tmp_path: Path) -> None:
     assert run(network.ann, "ls", "days/", "--at", "2020-01-01").code == 3
     assert run(network.ann, "ls", "days/", "--at", "1/2/2026").code == 2
     assert run(network.ann, "get", "days/same", "--at", "today", "--version", "1").code == 2
+    # The other tests share this network, and its bin cannot be emptied while a shared cap reads a removed file.
+    run_well(network.ann, "rm", "--from-snapshots", "days/removed")
 
 
 @pytest.mark.safety
