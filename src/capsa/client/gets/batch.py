@@ -7,6 +7,7 @@ import stat
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import Executor, ThreadPoolExecutor
 from itertools import chain
+from pathlib import Path
 from typing import Final, TypeAlias, TypeVarTuple
 
 from blake3 import blake3
@@ -94,6 +95,8 @@ class BatchWriter:
         self._threads = ThreadPoolExecutor(_SYNCS_AT_ONCE)
         self._synced_together = max(1, open_files_max() // _DESCRIPTORS_SHARE)
         self.tree = TargetTree(order.target)
+        self._exposed: dict[tuple[str, ...], Path] = {}
+        """The existing folders that every user can enter, although the stored folder is private."""
 
     def needs_root(self, file: PendingFile) -> bool:
         """Whether a file's root page must be read: it has the content and, without attributes, the permissions."""
@@ -136,7 +139,11 @@ class BatchWriter:
             ):
                 stored = read_attributes(folder)
                 is_private = stored is not None and not stored.mode & (stat.S_IRWXG | stat.S_IRWXO)
-                self.tree.begin_folder(self._order.place(folder), adopt=bool(self._order.name), private=is_private)
+                place, is_adopted = self._order.place(folder), bool(self._order.name)
+                self.tree.begin_folder(place, adopt=is_adopted, private=is_private)
+                keeps_permissions = not (is_adopted or self._order.renews)
+                if is_private and keeps_permissions and self.tree.admits_everybody(place):
+                    self._exposed[*place.folders, place.name] = self.tree.path_of(place)
 
     def finish_folders(self, folders: Sequence[PendingFile], blocks: Mapping[BlockId, memoryview]) -> None:
         """Set the times and permissions of folders; `blocks` have the root pages of those without attributes."""
@@ -178,8 +185,19 @@ class BatchWriter:
         if not is_same_file(before, now) or (before.st_size, before.st_mtime_ns) != (now.st_size, now.st_mtime_ns):
             raise ChangedError(f"{self.tree.path_of(file.place)} changed during the restore.", "Run the command again.")
 
+    def _check_not_exposed(self, place: RestorePath) -> None:
+        """Raise `RefusedError` for a file that only its folder's permissions protected, if these are not restored."""
+        for depth in range(len(place.folders)):
+            if folder := self._exposed.get(place.folders[: depth + 1]):
+                raise RefusedError(
+                    f"The file was not written, because {folder} admits users who could not open the stored folder.",
+                    "Take their permissions for that folder away, or fetch into a folder that does not exist yet.",
+                )
+
     def _open(self, file: PendingFile, blocks: Mapping[BlockId, memoryview]) -> None:
         version = file.version
+        if self._exposed and file.there is not Existence.SAME:
+            self._check_not_exposed(file.place)
         if self.needs_root(file):
             check_root(opened := open_root(version.cap, blocks[version.root], self._shape), version)
             file.root, file.outfit.mode = opened, opened.mode

@@ -45,7 +45,7 @@ from capsa.platform.folders import (
     rename,
     set_mode,
 )
-from capsa.platform.privacy import is_private, make_private
+from capsa.platform.privacy import is_private, is_reachable_by_others, make_private
 from capsa.platform.status import HAS_PLACEHOLDERS, Status, is_placeholder, is_same_file, read_status, stub_of
 from capsa.suppression import suppress_and_log
 
@@ -306,6 +306,14 @@ class TargetTree:
             with contextlib.suppress(OSError):
                 folder = self.open((*place.folders, place.name))
                 os.close(files.open_file(UNFINISHED_MARK, os.O_WRONLY | os.O_CREAT | os.O_EXCL, folder=folder))
+
+    def admits_everybody(self, place: RestorePath) -> bool:
+        """Whether the modes of a folder, and of all folders above it, let every user enter it."""
+        try:
+            mode = read_status(self.open((*place.folders, place.name))).st_mode
+            return HAS_MODES and bool(mode & stat.S_IXOTH) and is_reachable_by_others(self.path_of(place))
+        except OSError as error:
+            raise from_os_error(error, f"{self.path_of(place)} cannot be accessed") from error
 
     def finish_folder(self, place: RestorePath, metadata: FileMetadata, *, overwrite: bool = False) -> None:
         """Set a folder's time. Its other attributes are set if a restore created it, or with `overwrite`."""

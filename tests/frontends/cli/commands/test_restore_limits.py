@@ -93,6 +93,23 @@ def test_a_private_folder_is_not_restored_into_an_existing_folder_that_every_use
         assert (modes(f"{public}/new"), read(f"{public}/new")) == ([0o700], AS_IT_WAS)
 
 
+@pytest.mark.safety
+def test_get_writes_no_file_of_a_private_folder_into_an_existing_folder_that_every_user_can_read(ann):
+    (ann.docs / "sub").chmod(0o700)
+    ann.backup()
+    with tempfile.TemporaryDirectory(prefix="capsa-tests-") as public:
+        (sub := Path(public, "docs", "sub")).mkdir(parents=True)
+        for folder in (sub, sub.parent, Path(public)):
+            folder.chmod(0o755)
+
+        assert "admits users" in ann("get", "-r", "docs", "-o", public, code=1).stderr
+        assert not any(sub.iterdir()) and (sub.parent / "a").exists()
+
+        sub.chmod(0o700)
+        ann("get", "-r", "docs", "-o", public)
+        assert read(sub.parent) == AS_IT_WAS
+
+
 @pytest.mark.parametrize("pattern", ["site/uploads/", "link/uploads", "docs/uploads", "./site/uploads"])
 def test_an_excluded_path_may_begin_with_the_destination(ann, pattern):
     ann.backup()
