@@ -90,7 +90,7 @@ def incomplete(
 def refuse_read(gaps: Iterable[Gap]) -> IncompleteError:
     """Return the error for a frontend whose protocol cannot deliver a result and call it incomplete too."""
     error = incomplete(gaps, "Files may be missing or out of date")
-    error.advice += at_terminal("Meanwhile, `capsa get` and `capsa restore` deliver what can be read.")
+    error.advice += at_terminal("Meanwhile, capsa's commands get and restore deliver what can be read.")
     return error
 
 

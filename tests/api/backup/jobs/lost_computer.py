@@ -46,9 +46,9 @@ class Computer:
     def sit_down(self):
         self.house.monkeypatch.setenv("HOME", str(self.user))
 
-    def client(self):
+    def client(self, **options):
         self.sit_down()
-        return capsa.AsyncClient(self.root)
+        return capsa.AsyncClient(self.root, **options)
 
     def connected(self):
         self.sit_down()

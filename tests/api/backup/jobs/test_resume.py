@@ -467,8 +467,8 @@ async def test_no_older_day_is_resumed_while_a_member_that_is_off_may_have_the_l
 
     with monkeypatch.context() as patch:
         patch.setattr(Fetcher, "gather", gather_unless_away)
-        new = await house.next("new", "laptop")
-        async with new.client() as client:
+        new = await house.next("new", "laptop", on_incomplete=lambda error: None)
+        async with new.client(on_incomplete=lambda error: None) as client:
             await client.restore_backup("documents", new.documents)
             with pytest.raises(IncompleteError, match=r"not resumed.*laptop"):
                 await client.resume_backup("documents", new.documents)
