@@ -250,7 +250,7 @@ async def test_a_preview_says_what_a_put_would_do_and_does_nothing(tmp_path: Pat
                 ("bad//key", 0, None, False),
                 ("gone", 0, None, False),
             ]
-        assert sorted(folder.opened) == ["other", "other", "touched", "touched"]
+        assert sorted(folder.opened) == ["new", "new", "other", "other", "touched", "touched"]
         assert [one.error for one in await preview(ann, jobs[:3], PutOptions(new_version=True))] == [None] * 3
         contents = await ann.files.catalog.contents()
         assert [view.path async for view in contents.scan()] == ["other", "same", "touched"]
