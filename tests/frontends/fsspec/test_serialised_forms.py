@@ -84,3 +84,11 @@ def test_the_passphrase_of_another_file_system_is_kept(options):
     other = fsspec.filesystem("simplecache", target_protocol="memory", target_options={"passphrase": "theirs"})
     assert b"theirs" in pickle.dumps(other)
     assert "theirs" in other.to_json()
+
+
+@pytest.mark.safety
+def test_a_generic_file_system_is_serialised_without_a_passphrase_that_capsa_has_not_seen():
+    given = {"capsa": {"passphrase": "never used"}, "sftp": {"passphrase": "theirs"}}
+    generic = fsspec.filesystem("generic", default_method="options", storage_options=given, skip_instance_cache=True)
+    for form in (str(pickle.dumps(generic)), generic.to_json()):
+        assert "never used" not in form and "theirs" in form

@@ -124,12 +124,43 @@ def test_a_finalizer_that_the_program_calls_or_that_writes_a_whole_file_stores_i
 
 
 @pytest.mark.safety
-def test_an_archive_whose_file_system_the_program_has_closed_is_stored(fs, root):
-    archive = ZipFileSystem("capsa://closed.zip", mode="w", target_options={"home": str(root)})
+@pytest.mark.parametrize("chain", ["", "simplecache::"])
+def test_an_archive_is_stored_as_soon_as_the_program_closes_its_file_system(fs, root, chain):
+    name = f"closed{len(chain)}.zip"
+    archive = ZipFileSystem(f"{chain}capsa://{name}", mode="w", target_options=options_for(chain, root))
     archive.pipe_file("one", b"all")
     archive.close()
-    del archive
-    assert zipfile.ZipFile(io.BytesIO(fs.cat("closed.zip"))).read("one") == b"all"
+    assert zipfile.ZipFile(io.BytesIO(fs.cat(name))).read("one") == b"all"
+
+
+def options_for(chain, root):
+    return {"capsa": {"home": str(root)}} if chain else {"home": str(root)}
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize("chain", ["", "simplecache::"])
+def test_a_dropped_archive_is_not_stored_and_the_hint_of_the_warning_works(fs, root, chain):
+    name = f"dropped{len(chain)}.zip"
+
+    def write_member():
+        opened = fsspec.open(f"zip://one::{chain}capsa://{name}", "wb", zip={"mode": "w"}, capsa={"home": str(root)})
+        with opened as file:
+            file.write(b"all")
+        return opened
+
+    with pytest.warns(RuntimeWarning, match="ZipFileSystem.*attribute fs"):
+        write_member()
+    assert not fs.exists(name)
+    write_member().fs.close()
+    assert zipfile.ZipFile(io.BytesIO(fs.cat(name))).read("one") == b"all"
+
+
+@pytest.mark.parametrize("cache", ["simplecache"], indirect=True)
+def test_a_cached_file_has_its_final_name_for_gzip_to_record_and_leaves_no_draft(fs, cache, tmp_path):
+    with fsspec.core.OpenFile(cache, "a.gz", "wb", "gzip") as file:
+        file.write(b"all")
+    assert b"unfinished" not in fs.cat("a.gz")
+    assert not list(tmp_path.glob("unfinished*"))
 
 
 @pytest.mark.full

@@ -1,8 +1,8 @@
 """Make fsspec's chained file systems, such as `simplecache::capsa://`, keep the guarantees of capsa's own.
 
-These file systems keep a copy of capsa's options, and the caches read and write local files of their own. fsspec offers
-the inner file system no hook for either, so importing this module extends fsspec's classes. The extensions change
-nothing for a file system that does not use capsa.
+These file systems keep a copy of capsa's options, the caches read and write local files of their own, and an archive
+never closes its file. fsspec offers the inner file system no hook for any of these, so importing this module extends
+fsspec's classes. The extensions change nothing for a file system that does not use capsa.
 """
 
 from __future__ import annotations
@@ -13,29 +13,36 @@ from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from functools import wraps
+from operator import is_
 from pathlib import Path
 from secrets import token_hex
 from typing import Any, Final, NoReturn
 
+from fsspec.core import OpenFile
 from fsspec.implementations import cached
+from fsspec.implementations.zip import ZipFileSystem
 from fsspec.spec import AbstractFileSystem
 
 from capsa.frontends.fsspec.clients import SharedClient
-from capsa.frontends.fsspec.closing import Closer, CloseWatcher, still_open, warn_unclosed
+from capsa.frontends.fsspec.closing import USE_WITH, Closer, CloseWatcher, still_open, warn_unclosed
 from capsa.frontends.fsspec.open_files import read_slice
 
 PROTOCOL: Final = "capsa"
+_CLOSE_ARCHIVE: Final = (
+    "Call close() on the ZipFileSystem. If you have opened a file with fsspec.open, that is the result's attribute fs."
+)
 
 
 class CachedNewFile(cached.LocalTempFile):  # type: ignore[misc] # fsspec has no types
     """The local file in which a cache collects a file for capsa.
 
-    Like `NewFile`, it is stored only if the program finishes it. Until then it has a name of its own, so that the cache
-    never returns an unfinished file either.
+    Like `NewFile`, it is stored only if the program finishes it. Until then it is in a folder of its own, so that the
+    cache never returns an unfinished file either.
     """
 
     closed = True
     """The state of a file that could not be opened."""
+    unclosed_hint = USE_WITH
 
     def __init__(self, fs: Any, path: str, fn: str, mode: str = "wb", *args: Any, **options: Any) -> None:
         """Start a file for the stored path `path`, which the cache `fs` keeps in the local file `fn`."""
@@ -45,7 +52,10 @@ class CachedNewFile(cached.LocalTempFile):  # type: ignore[misc] # fsspec has no
         self._process = os.getpid()
         self._cached = Path(fn)
         self.is_discarded = False
-        draft = self._cached.with_name(f"unfinished-{token_hex(8)}")
+        self._draft_folder = self._cached.with_name(f"unfinished-{token_hex(8)}")
+        self._draft_folder.mkdir()
+        # The draft has the final name, because gzip writes the name of its file into the content.
+        draft = self._draft_folder / self._cached.name
         if ("a" in mode or "r" in mode) and self._cached.exists():
             shutil.copyfile(self._cached, draft)
         super().__init__(fs, path, str(draft), mode, *args, **options)
@@ -62,6 +72,7 @@ class CachedNewFile(cached.LocalTempFile):  # type: ignore[misc] # fsspec has no
         elif closer is Closer.PROGRAM:
             self.fh.close()
             Path(self.name).replace(self._cached)
+            self._draft_folder.rmdir()
             self.fn = str(self._cached)
             super().close()
 
@@ -81,11 +92,12 @@ class CachedNewFile(cached.LocalTempFile):  # type: ignore[misc] # fsspec has no
         with suppress(OSError):
             self.fh.close()
         Path(self.fn).unlink(missing_ok=True)
+        shutil.rmtree(self._draft_folder, ignore_errors=True)
 
     def __del__(self) -> None:
         if not self.closed and self._process == os.getpid():
             self.discard()
-            warn_unclosed(self.path)
+            warn_unclosed(self.path, self.unclosed_hint)
 
 
 def _ends_in_capsa(fs: Any) -> bool:
@@ -99,22 +111,23 @@ def _ends_in_capsa(fs: Any) -> bool:
 
 def _without_passphrase(fs: Any, options: Any) -> Any:
     """Return the arguments of a file system without capsa's passphrase, however deeply it is nested in them."""
-    is_all_for_capsa = _ends_in_capsa(fs)
     passphrases = SharedClient.passphrases()
-    if not (is_all_for_capsa or passphrases):
-        return options
 
-    def is_secret(name: object, value: object) -> bool:
-        return name == "passphrase" and (is_all_for_capsa or value in passphrases)
-
-    def cleaned(part: Any) -> Any:
+    def cleaned(part: Any, *, is_for_capsa: bool) -> Any:
         if isinstance(part, dict):
-            kept = {name: cleaned(value) for name, value in part.items() if not is_secret(name, value)}
+            kept = {
+                name: cleaned(value, is_for_capsa=is_for_capsa or name == PROTOCOL)
+                for name, value in part.items()
+                if name != "passphrase" or not (is_for_capsa or value in passphrases)
+            }
             is_same = len(kept) == len(part) and all(kept[name] is part[name] for name in kept)
             return part if is_same else kept
-        return type(part)(map(cleaned, part)) if type(part) in (list, tuple) else part
+        if type(part) in (list, tuple):
+            items = [cleaned(one, is_for_capsa=is_for_capsa) for one in part]
+            return part if all(map(is_, items, part)) else type(part)(items)
+        return part
 
-    return cleaned(options)
+    return cleaned(options, is_for_capsa=_ends_in_capsa(fs))
 
 
 def _extends(owner: type, name: str) -> Callable[[Callable[..., Any]], None]:
@@ -140,6 +153,16 @@ def _pickle(original: Any, fs: Any, /) -> Any:
 @_extends(AbstractFileSystem, "to_dict")
 def _to_dict(original: Any, fs: Any, /, **options: Any) -> Any:
     return _without_passphrase(fs, original(fs, **options))
+
+
+@_extends(ZipFileSystem, "close")
+def _close_archive(original: Any, archive: Any, /) -> None:
+    original(archive)
+    # fsspec leaves the file that it has opened to a finalizer. The file itself notices if this call comes from one.
+    if archive.mode != "r" and isinstance(archive.of, OpenFile) and _ends_in_capsa(archive.of.fs):
+        for file in archive.of.fobjects[:1]:
+            file.unclosed_hint = _CLOSE_ARCHIVE
+        archive.of.close()
 
 
 @_extends(cached.LocalTempFile, "__new__")

@@ -16,6 +16,7 @@ from typing import Final
 
 from capsa.errors import UsageError
 
+USE_WITH: Final = "Write it in a 'with' statement."
 _CALL_EXIT_WITH_ERROR: Final = dis.opmap.get("WITH_EXCEPT_START")
 """The bytecode instruction by which a `with` statement passes an exception to `__exit__`."""
 _WEAKREF_FINALIZER: Final = weakref.finalize.__call__.__code__
@@ -70,12 +71,10 @@ class CloseWatcher:
 
 def still_open(path: str) -> UsageError:
     """Return the error for a transaction that ends although one of its files was never closed."""
-    return UsageError(
-        f"{path} was not closed before its transaction ended, and is not stored.", "Write it in a 'with' statement."
-    )
+    return UsageError(f"{path} was not closed before its transaction ended, and is not stored.", USE_WITH)
 
 
-def warn_unclosed(path: str, hint: str = "Write it in a 'with' statement.") -> None:
+def warn_unclosed(path: str, hint: str) -> None:
     """Issue a warning that Python shows by default, unlike a `ResourceWarning`, at the program's current line."""
     level = 1
     frame = sys._getframe()

@@ -75,9 +75,12 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
       version, except that mode `x` and `mode="create"` refuse.
     - Unclosed files: A file that the program never closes is not stored, and causes a `RuntimeWarning`. That is also
       true if a dropped wrapper such as `io.TextIOWrapper` closes it, and behind a cache such as `simplecache::`.
+      Only pyarrow's compressed and buffered streams store their file when they are dropped, because capsa cannot tell
+      that from `close`. A ZIP archive is stored when the program closes its `ZipFileSystem`.
     - Processes: File systems, and files that are open for reading, can be pickled and work after a fork. Pickles,
-      `to_json` and `to_dict` never contain the passphrase, nor do those of caches and other chained file systems. A
-      file that is open for writing works only in the process that has opened it.
+      `to_json` and `to_dict` never contain the passphrase, nor do those of caches and other chained file systems.
+      fsspec's `generic` file system drops it only once the process has loaded this class. A file that is open for
+      writing works only in the process that has opened it.
     - Appending: Mode `a` reads the whole file, and adds a version with the same privacy and number of copies. If two
       programs append at the same time, one of them fails.
     - Reading: An open file keeps reading the same version, even after it has been pickled. `blockcache::` and fsspec's

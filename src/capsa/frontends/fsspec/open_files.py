@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import io
 import os
-import sys
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -16,8 +15,8 @@ from fsspec.spec import AbstractBufferedFile
 from fsspec.transaction import Transaction
 
 from capsa.api import Client
-from capsa.errors import CapsaError, UsageError
-from capsa.frontends.fsspec.closing import Closer, CloseWatcher, still_open, warn_unclosed
+from capsa.errors import UsageError
+from capsa.frontends.fsspec.closing import USE_WITH, Closer, CloseWatcher, still_open, warn_unclosed
 from capsa.platform.forks import ProcessLock, stop_withholding, withhold_from_forks
 
 _BLOCK_SIZE: Final = 1024 * 1024
@@ -121,8 +120,7 @@ class NewFile(io.BufferedIOBase):
         self._watcher = CloseWatcher()
         self._is_abandoned = False
         """Whether the file was discarded because the program had dropped it."""
-        self._is_whole_archive = False
-        """Whether the program has closed the ZIP archive that this file contains."""
+        self.unclosed_hint = USE_WITH
 
     @property
     def is_unfinished(self) -> bool:
@@ -137,7 +135,6 @@ class NewFile(io.BufferedIOBase):
 
     def write(self, data: Any, /) -> int:
         self._check_process()
-        self._is_whole_archive = False
         try:
             return self._content.write(data)
         except OSError:
@@ -151,12 +148,6 @@ class NewFile(io.BufferedIOBase):
     def tell(self) -> int:
         return self._content.tell()
 
-    def flush(self) -> None:
-        super().flush()
-        # fsspec's `ZipFileSystem.close` ends the archive, which flushes, but leaves closing this file to its finalizer.
-        if (caller := sys._getframe().f_back) is not None and caller.f_globals.get("__name__") == "zipfile":
-            self._is_whole_archive = self._watcher.closer() is Closer.PROGRAM
-
     def close(self) -> None:
         if self.closed:
             return
@@ -164,17 +155,9 @@ class NewFile(io.BufferedIOBase):
         if closer is Closer.FAILED_BLOCK:
             self.discard()
         elif closer is Closer.PROGRAM:
-            self._close_and_store()
-        elif self._is_whole_archive and not sys.is_finalizing():
-            try:
-                self._close_and_store()
-            except (CapsaError, OSError) as error:  # The finalizer would hide it.
-                warn_unclosed(self.path, str(error))
-
-    def _close_and_store(self) -> None:
-        super().close()
-        if self._autocommit:
-            self.commit()
+            super().close()
+            if self._autocommit:
+                self.commit()
 
     def _dealloc_warn(self, wrapper: object) -> None:
         """Note that the wrapper is dropped unclosed. Python's wrappers call this, and then `close`."""
@@ -221,7 +204,7 @@ class NewFile(io.BufferedIOBase):
         self._is_abandoned = True
         self.discard()
         if self._process == os.getpid():
-            warn_unclosed(self.path)
+            warn_unclosed(self.path, self.unclosed_hint)
 
 
 class NewTextFile(io.TextIOWrapper):
