@@ -181,7 +181,7 @@ def _is_worth_it(survey: Survey, rewrite: Rewrite, *, asked: bool) -> bool:
 
 async def _survey(connection: CommandContext, *, puts: bool, earlier: Survey | None = None) -> Survey:
     contents = await connection.contents()
-    exposing = {version.root for version in await find_removed_shares(contents)}
+    exposing = earlier.exposing if earlier else {version.root for version in await find_removed_shares(contents)}
     rules = replace(await _rules(connection, puts=puts), exposing=exposing)
     survey = Survey(connection.link, contents, rules, DEFAULT_SHAPE, earlier)
     await survey.measure()

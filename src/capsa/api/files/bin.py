@@ -15,14 +15,15 @@ from capsa.advice import at_terminal
 from capsa.api.catalog.lookup import find_paths
 from capsa.api.files.expired_past import find_expired
 from capsa.api.files.put_run import StoredDetails, result_of
-from capsa.api.files.removed_shares import explain_readable_shares, has_shared
-from capsa.api.home.connection import CommandContext, despite_invalid_settings
+from capsa.api.files.removed_shares import explain_readable_shares
+from capsa.api.home.connection import CommandContext, Unlock, despite_invalid_settings
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.members.loss import predict_bin_loss
 from capsa.api.members.roster import find_computer
 from capsa.api.results import FailedFile, Loss, RemovedFile, SkippedFile, TrashEntry, removal_result
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import Snapshot, find_backed_up
+from capsa.api.snapshots.share_notes import is_known_unexposed
 from capsa.client.batches import abatched
 from capsa.client.bin.listing import BinState, OnSilent, check_restorable, list_binned, removed_versions_of
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
@@ -118,14 +119,19 @@ class EmptiedBin(Struct, frozen=True):
 
 
 async def empty_bin(
-    connection: CommandContext, *, preview: bool = False, on_emptied: Callable[[EmptiedBin], None] = lambda result: None
+    connection: CommandContext,
+    *,
+    preview: bool = False,
+    on_emptied: Callable[[EmptiedBin], None] = lambda result: None,
+    unlock: Unlock | None = None,
 ) -> EmptiedBin:
     """Permanently delete everything in this computer's bin, including other members' removed files.
 
-    If `preview` is set, only the loss is computed. This never asks for the passphrase.
+    If `preview` is set, only the loss is computed.
 
     After the deletion, `on_emptied` gets the result. `RefusedError` is then raised if a shared cap still reads a
-    removed file here. If that cannot be checked although this computer has shared files, the cause is raised.
+    removed file here. If that may be so but cannot be checked, the cause is raised. Only for this check, `unlock` may
+    ask for the passphrase, so that a forgotten passphrase does not prevent the deletion.
     """
     loss, members = None, list[str]()
     with suppress_and_log(CapsaError, reason="The bin can be emptied without naming the members who have files in it."):
@@ -141,23 +147,27 @@ async def empty_bin(
     done = await connection.link.ask(EmptyBin(), BinEmptied)
     emptied = EmptiedBin(done.blocks, done.size_bytes, done.unfinished, done.freed, done.left, loss, tuple(members))
     on_emptied(emptied)
-    await _check_shared_caps(connection)
+    await _check_shared_caps(connection, unlock)
     return emptied
 
 
-async def _with_keys(connection: CommandContext) -> CommandContext:
-    """Return the context with the owner's keys. Raises `LockedError` instead of asking for the passphrase."""
-    return replace(connection, opened=connection.opened or await unlock_with(None)(connection.home, connection.link))
+async def _with_keys(connection: CommandContext, unlock: Unlock | None = None) -> CommandContext:
+    """Return the context with the owner's keys. By default, this raises `LockedError` instead of asking for them."""
+    opened = connection.opened or await (unlock or unlock_with(None))(connection.home, connection.link)
+    return replace(connection, opened=opened)
 
 
-async def _check_shared_caps(connection: CommandContext) -> None:
+async def _check_shared_caps(connection: CommandContext, unlock: Unlock | None) -> None:
+    is_unexposed = await is_known_unexposed(connection)
+    if is_unexposed and connection.opened is None:
+        return
     try:
-        refusal = await explain_readable_shares(await _with_keys(connection))
+        refusal = await explain_readable_shares(await _with_keys(connection, unlock))
     except CapsaError as error:
-        if has_shared(connection.home.root):
-            unchecked = "The bin was emptied, but the caps that you have shared may still read removed files."
+        if not is_unexposed:
+            unchecked = "The bin was emptied, but it is not known whether a shared cap still reads a removed file."
             raise from_wire(error.kind, f"{unchecked} {error.message}", error.advice) from None
-        log_suppressed(error, reason="Nothing shows that this computer has ever shared a file.")
+        log_suppressed(error, reason="An earlier check still holds.")
         return
     if refusal is not None:
         raise refusal

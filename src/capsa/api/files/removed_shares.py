@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Sequence
-from pathlib import Path
 from typing import Final
 
 from msgspec import Struct
 
 from capsa.advice import Advice, advise
 from capsa.api.home.connection import CommandContext
-from capsa.api.snapshots.notes import StateFiles
+from capsa.api.snapshots.share_notes import note_check
+from capsa.api.targets.listing import ask_targets
 from capsa.client.batches import abatched
 from capsa.client.bin.listing import ask_blocks
 from capsa.client.bin.shares import find_removed_in_shared_folders, find_removed_shares
@@ -35,12 +35,10 @@ from capsa.core.snapshots.record import SHARED
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of
 from capsa.core.text.times import show_deadline
-from capsa.errors import DiskError, IntegrityError, NotFoundError, RefusedError
+from capsa.errors import DiskError, IntegrityError, NotFoundError, RefusedError, UnreachableError
 from capsa.suppression import log_suppressed
 
 _NAMED_MAX: Final = 5
-_NOTE: Final = "has-shared"
-"""The state file that tells a command with locked keys that the catalog may have shared files."""
 
 
 class _Reason(Struct, frozen=True):
@@ -50,27 +48,23 @@ class _Reason(Struct, frozen=True):
     advice: Advice
 
 
-def note_sharing(root: Path) -> None:
-    """Remember that this computer has handed out a cap."""
-    StateFiles(root).write(_NOTE, b"yes")
-
-
-def has_shared(root: Path) -> bool:
-    """Whether this computer is known to have handed out a cap. This needs no keys."""
-    return bool(StateFiles(root).read(_NOTE))
-
-
 async def explain_readable_shares(connection: CommandContext) -> RefusedError | None:
     """Return the error that names the removed files which a shared cap still reads here; None if there are none."""
     link, contents = connection.link, await connection.contents()
     removed = [*await find_removed_shares(contents), *await find_removed_in_shared_folders(link, contents)]
-    if not (readable := list({one.key: one for one in await _find_readable(link, removed)}.values())):
+    local, on_targets = await _find_readable(connection, {one.root for one in removed})
+    readable = list({one.key: one for one in removed if one.root in local or one.root in on_targets}.values())
+    await note_check(connection, contents, is_exposed=bool(readable))
+    if not readable:
         return None
     named, needed = readable[:_NAMED_MAX], await NeededData.open(link, contents)
     users = await _find_users(needed, {one.root for one in named})
     sentences, advice = ["The bin was emptied."], dict[str, Advice]()
     for version in named:
-        reason = await _find_reason(connection, needed, version, users[version.root])
+        if version.root in on_targets and not users[version.root]:
+            reason = await _on_target(connection)
+        else:
+            reason = await _find_reason(connection, needed, version, users[version.root])
         sentences.append(f"But a shared cap still reads the removed file {version.key}, because {reason.cause}.")
         advice[reason.advice.text] = reason.advice
     if more := len(readable) - len(named):
@@ -78,23 +72,30 @@ async def explain_readable_shares(connection: CommandContext) -> RefusedError | 
     return RefusedError(" ".join(sentences), sum(advice.values(), Advice()) + "Then empty the bin again.")
 
 
-async def _find_readable(link: ControlClient, versions: Sequence[VersionEntry]) -> list[VersionEntry]:
-    """Return the versions whose root block this computer has, or reads from a target in place of a local copy."""
-    readable = set[BlockId]()
-    for roots in batched(sorted({one.root for one in versions}), LIST_MAX):
-        for root, found in zip(roots, await ask_blocks(link, roots), strict=True):
-            if found.here and await _can_fetch(link, root):
-                readable.add(root)
-    return [one for one in versions if one.root in readable]
+async def _find_readable(connection: CommandContext, roots: Collection[BlockId]) -> tuple[set[BlockId], set[BlockId]]:
+    """Return the root blocks that this computer has or counts as its copy, and those that only a target gives it."""
+    link, local, on_targets = connection.link, set[BlockId](), set[BlockId]()
+    has_target = bool(roots) and any(line.updated for line in await ask_targets(connection))
+    for some in batched(sorted(roots), LIST_MAX):
+        for root, found in zip(some, await ask_blocks(link, some), strict=True):
+            if (found.here or (has_target and not found.elsewhere)) and await _can_fetch(link, root):
+                (local if found.here else on_targets).add(root)
+    return local, on_targets
 
 
 async def _can_fetch(link: ControlClient, block: BlockId) -> bool:
     try:
-        await link.fetch(block)
-    except (DiskError, IntegrityError, NotFoundError) as error:
-        log_suppressed(error, reason="A block that is recorded but cannot be read gives nothing away.")
+        await link.fetch(block, skips_gone=True)
+    except (DiskError, IntegrityError, NotFoundError, UnreachableError) as error:
+        log_suppressed(error, reason="A block that cannot be read here gives nothing away here.")
         return False
     return True
+
+
+async def _on_target(connection: CommandContext) -> _Reason:
+    names = [line.name for line in await ask_targets(connection) if line.updated and line.is_present] or ["NAME"]
+    commands = (advise("Run `capsa bin empty --target={name}`.", name=name) for name in names)
+    return _Reason("a target still has it", sum(commands, Advice()))
 
 
 async def _find_users(needed: NeededData, blocks: Collection[BlockId]) -> dict[BlockId, list[Need]]:

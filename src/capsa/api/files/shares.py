@@ -7,9 +7,10 @@ from dataclasses import replace
 from msgspec import Struct
 
 from capsa.api.catalog.lookup import find_view
-from capsa.api.files.removed_shares import note_sharing
 from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots.create import share_folder
+from capsa.api.snapshots.share_notes import noting_share
+from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.versions import pick
 from capsa.client.publications.reader import open_shared
 from capsa.core.files.caps import Cap, format_cap
@@ -43,15 +44,15 @@ async def share(
         raise UsageError("You cannot share all files at once.", "Name a file or a folder.")
     if await contents.is_folder(path):
         if folders:
-            cap = await share_folder(connection, path, at)
-            note_sharing(connection.home.root)
+            async with noting_share(connection, is_current=at is None):
+                cap = await share_folder(connection, path, at)
             return SharedPath(path, cap, folder=True)
         kind = Kind.FOLDER
     else:
         version = pick(await find_view(contents, (path,)), None)
         if (kind := version.kind) is Kind.FILE:
-            version = await connection.files().catalog.pin(version)
-            note_sharing(connection.home.root)
+            async with noting_share(connection, is_current=isinstance(contents, CurrentContents)):
+                version = await connection.files().catalog.pin(version)
             return SharedPath(path, format_cap(version.cap), folder=False)
     what = f"{path} is a {kind.name.lower()}"
     if folders:

@@ -1,4 +1,4 @@
-"""Update published folders automatically after any change to the catalog."""
+"""Update published folders automatically after any change to the catalog, and note if nothing is shared."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from capsa.api.home.connection import CommandContext
 from capsa.core.keys import OwnerKeys
 from capsa.errors import CapsaError
 from capsa.runtime import start_task
+from capsa.suppression import suppress_and_log
 
 _PAUSE_SECONDS: Final = 5.0
 """The minimum interval between updates of published folders while the catalog keeps changing."""
@@ -61,8 +62,11 @@ async def renewing(connection: CommandContext) -> AsyncIterator[None]:
 async def _renew(connection: CommandContext) -> None:
     # This import is deferred because most commands only read.
     from capsa.api.publications.folders import renew_publications
+    from capsa.api.snapshots.share_notes import note_if_never_shared
 
     try:
         await renew_publications(connection)
     except CapsaError as error:
         _log.warning("published folders are not up to date yet: %s", error.message)
+    with suppress_and_log(CapsaError, reason="Without the note, emptying the bin needs the keys."):
+        await note_if_never_shared(connection)

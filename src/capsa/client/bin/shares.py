@@ -17,6 +17,14 @@ from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.record import SHARED
 
 
+async def has_shares(link: ControlClient, contents: CurrentContents) -> bool:
+    """Whether the catalog has any shared folder, or any file that was shared, even if it is removed."""
+    async for view in contents.scan_all():
+        if shared_roots(view.removals):
+            return True
+    return any(one.name == SHARED for one in await read_snapshots(link, contents))
+
+
 async def find_removed_shares(contents: CurrentContents) -> list[VersionEntry]:
     """Return one removed version for each shared cap that is no longer meant to read anything, sorted by path.
 

@@ -93,6 +93,8 @@ class Survey:
         self._shape = shape
         self._own: dict[NodeId, bool] = {}
         self._walked: dict[tuple[BlockId, int], tuple[PackUse, ...]] = {}
+        self.exposing = rules.exposing
+        """The packs in which a shared cap reads a removed file."""
         self.usage = PackUsage(rules.exposing)
         self.entries = Counter[Series | None]()
         """The number of packed versions in each snapshot series, and in the catalog (None)."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import random
 import shlex
 from pathlib import Path
@@ -9,8 +10,11 @@ from pathlib import Path
 import pytest
 
 import capsa
+from capsa.api.snapshots import share_notes
+from capsa.api.snapshots.notes import StateFiles
 from capsa.errors import RefusedError
 from capsa.frontends.cli.exits import Exit
+from capsa.frontends.cli.keys import passphrases, prompts
 from capsa.frontends.http.routes import space
 from tests.frontends.cli.commands.backing import ann, write
 from tests.frontends.cli.inprocess import run
@@ -174,22 +178,110 @@ def test_a_removed_file_that_was_never_shared_is_no_reason_to_fail_or_to_rewrite
     ann("bin", "empty", "--yes")
 
 
+class Locked:
+    """A data directory with a passphrase, whose bin is emptied without it."""
+
+    PASSPHRASE = "correct horse battery staple"
+
+    def __init__(self, home):
+        self.home = home
+        self("init", "--name", "Ann", "--copies", "0")
+
+    def __call__(self, *words):
+        assert not run(self.home, *words, environment={"CAPSA_PASSPHRASE": self.PASSPHRASE}).code
+
+    def empty(self):
+        return run(self.home, "bin", "empty", "--yes")
+
+    def lose_notes(self):
+        """Make the data directory like one of release 0.6.0, or like a recovered one."""
+        for name in ("has-shared", "shares-checked"):
+            StateFiles(self.home).remove(name)
+
+
+@pytest.fixture
+def locked(ann, tmp_path):
+    return Locked(tmp_path / "locked")
+
+
 @pytest.mark.full
-def test_with_locked_keys_emptying_fails_only_on_a_computer_that_has_shared_a_file(ann, tmp_path):
-    def with_passphrase(*words):
-        assert not run(home, *words, environment={"CAPSA_PASSPHRASE": "correct horse battery staple"}).code
+def test_with_locked_keys_emptying_succeeds_until_something_changes_after_a_share(locked):
+    assert not locked.empty().code
+    locked("put", "-r", "docs")
+    locked("rm", "docs/y")
+    assert not locked.empty().code
+    locked("share", "docs/secret")
+    assert not locked.empty().code
+    locked("rm", "docs/secret")
 
-    home = tmp_path / "locked"
-    with_passphrase("init", "--name", "Ann", "--copies", "0")
-    with_passphrase("put", "-r", "docs")
-    assert not run(home, "bin", "empty", "--yes").code
-    with_passphrase("share", "docs/secret")
-    with_passphrase("rm", "docs/secret")
-
-    *_, emptied, failure = run(home, "bin", "empty", "--yes").documents
+    *_, emptied, failure = locked.empty().documents
 
     assert emptied["blocks"]
-    assert failure["error"]["kind"] == "locked"
+    assert failure["error"]["kind"] == "locked" and "--passphrase-file" in failure["error"]["hint"]
+    locked("compact", "--all")
+    locked("bin", "empty", "--yes")
+    assert not locked.empty().code
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("shared", [None, "docs/secret", "docs"])
+def test_with_locked_keys_and_no_note_emptying_succeeds_only_after_a_command_has_found_no_share(locked, shared):
+    locked("put", "-r", "docs")
+    if shared:
+        locked("share", shared)
+    locked.lose_notes()
+    assert locked.empty().code == Exit.LOCKED
+    locked("rm", "docs/secret")
+    assert locked.empty().code == (Exit.LOCKED if shared else Exit.DONE)
+
+
+@pytest.mark.full
+def test_with_locked_keys_emptying_fails_once_another_computer_has_changed_the_catalog(locked, monkeypatch):
+    locked("put", "-r", "docs")
+    ask = share_notes._ask_own_heads
+
+    async def with_another(connection):
+        [head] = await ask(connection)
+        return [head, dataclasses.replace(head, device=bytes(32), digest=bytes(32))]
+
+    monkeypatch.setattr(share_notes, "_ask_own_heads", with_another)
+    assert locked.empty().code == Exit.LOCKED
+
+
+@pytest.mark.full
+def test_the_passphrase_is_asked_for_only_after_the_bin_is_emptied(locked, monkeypatch):
+    async def forgotten(prompt, workers):
+        return ""
+
+    locked("put", "docs/secret")
+    locked("share", "secret")
+    locked("rm", "secret")
+    # The tests' empty variable means that there is no passphrase to ask for.
+    monkeypatch.setattr(passphrases, "VARIABLE", "UNSET_PASSPHRASE")
+    monkeypatch.setattr(prompts, "can_prompt", lambda: True)
+    monkeypatch.setattr(prompts, "ask_hidden", forgotten)
+
+    *_, emptied, failure = locked.empty().documents
+
+    assert emptied["blocks"] and "No passphrase was typed" in failure["error"]["message"]
+
+
+@pytest.mark.full
+def test_a_cap_that_reads_from_the_bin_of_a_target_is_named_with_that_target(ann, tmp_path, monkeypatch):
+    monkeypatch.setattr("capsa.api.targets.addresses.disk_of", lambda path: "usb" in path.parts)
+    (usb := tmp_path / "usb").mkdir()
+    ann.backup("--to", usb)
+    cap = share(ann, "docs/secret")
+    ann("rm", "--from-snapshots", "docs/secret")
+    follow(ann, refusal(ann)[1])
+    assert reads(ann, cap)
+
+    message, hint = refusal(ann)
+
+    assert "docs/secret, because a target still has it" in message and "bin empty --target usb" in hint
+    ann("bin", "empty", "--target=usb", "--yes")
+    ann("bin", "empty", "--yes")
+    assert not reads(ann, cap)
 
 
 @pytest.mark.full

@@ -25,7 +25,7 @@ JSON: a line for each version, as for `put`, and a line with `snapshot{…}` for
 
 **`bin empty`** makes interrupted `put` commands start from the beginning. It invalidates no stored file's cap. If a
 shared cap [still reads a removed file](files.md#removing-a-shared-file) afterwards, it names the file and the reason,
-and exits with status 7.
+and exits with status 7. It exits with status 9 if it needs the keys for that check, and they stay locked.
 
 JSON: `blocks, bytes, unfinished, freed, left` (the blocks that remain), `members`, and `loss`, which describes the
 removed files in the form of [`what-if`](#what-if), or is null
@@ -59,8 +59,7 @@ from capsa.advice import advise
 from capsa.api.backup.target_bins import EmptiedTargetBin, empty_target_bin
 from capsa.api.copies.outlook import ask_outlook
 from capsa.api.files.bin import BinDetails, EmptiedBin, empty_bin, list_bin, restore, restore_at, without_asking
-from capsa.api.files.removed_shares import has_shared
-from capsa.api.home.connection import CommandContext
+from capsa.api.home.connection import CommandContext, Unlock
 from capsa.api.restore.removed_files import BackupFolders, write_to_disk
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile
 from capsa.api.snapshots.listing import Snapshot
@@ -79,7 +78,7 @@ from capsa.errors import RefusedError, UsageError
 from capsa.frontends.cli.commands.snapshots import snapshot_as_json
 from capsa.frontends.cli.drawing.progress import Progress
 from capsa.frontends.cli.exits import Exit
-from capsa.frontends.cli.homes import home_root
+from capsa.frontends.cli.keys.passphrases import CommandUnlocker
 from capsa.frontends.cli.keys.prompts import ask_whether, can_prompt, confirm
 from capsa.frontends.cli.line_buffer import buffered_output
 from capsa.frontends.cli.losses import loss_as_json, paragraphs, warnings_of
@@ -193,10 +192,8 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
             async with connect_command(options, keys=True, members=True) as connection:
                 return await empty_target(connection, options.target, screen, yes=options.yes)
         case _:
-            # The keys are needed to check the shared caps. Without any, the bin is emptied with locked keys.
-            needs_keys = bool(options.passphrase_file) or (can_prompt() and has_shared(home_root(options)))
-            async with connect_command(options, keys=needs_keys, members=True) as connection:
-                await empty_local_bin(connection, screen, yes=options.yes)
+            async with connect_command(options, keys=bool(options.passphrase_file), members=True) as connection:
+                await empty_local_bin(connection, screen, yes=options.yes, unlock=CommandUnlocker(options))
     return None
 
 
@@ -433,14 +430,16 @@ def _name_some(paths: Sequence[str], count: int) -> str:
     return join([*map(safe_line, paths), *["others"] * (count > len(paths))])
 
 
-async def empty_local_bin(connection: CommandContext, screen: Screen, *, yes: bool) -> None:
+async def empty_local_bin(
+    connection: CommandContext, screen: Screen, *, yes: bool, unlock: Unlock | None = None
+) -> None:
     """Empty this computer's bin. At a terminal, first say what that deletes and ask, unless `yes` is given."""
     targets = [line.name for line in await ask_targets(connection) if line.updated]
     if ask := not yes and can_prompt():
         question = paragraphs([*_losses(await empty_bin(connection, preview=True), targets), *_QUESTION])
         if not await ask_whether(f"{question} ", connection.workers, instead="Give --yes."):
             raise RefusedError("The bin was not emptied.", "Answer y to empty it, or give --yes.")
-    await empty_bin(connection, on_emptied=partial(_report_emptied, screen, targets, was_asked=ask))
+    await empty_bin(connection, on_emptied=partial(_report_emptied, screen, targets, was_asked=ask), unlock=unlock)
 
 
 def _report_emptied(screen: Screen, targets: list[str], emptied: EmptiedBin, *, was_asked: bool) -> None:
@@ -466,7 +465,7 @@ def _losses(emptied: EmptiedBin, targets: list[str]) -> list[str]:
     if emptied.loss is None:
         return [
             *ends,
-            "Your removed files could not be checked for other copies. If the keys are locked: 'capsa unlock'.",
+            "Your removed files could not be checked for other copies. If the keys are locked, give --passphrase-file.",
         ]
     warnings = warnings_of(emptied.loss, what="removed file")
     if warnings and targets:
