@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import capsa
+from tests.frontends.cli.inprocess import run_well
 from tests.frontends.s3.conftest import ALL, Program, code_of, refused, up
 
 pytestmark = [pytest.mark.steady, pytest.mark.safety]
@@ -30,12 +31,21 @@ def test_a_request_with_its_bucket_in_an_unknown_host_name_changes_no_other_buck
         ("PUT", f"/{bucket.name}/today", b"content"),
         ("POST", f"/{bucket.name}/today?uploads", b""),
         ("DELETE", f"/{bucket.name}/today", None),
-        ("GET", f"/{bucket.name}", None),
-        ("GET", "/", None),
+        ("GET", "/report.pdf", None),
     ):
         answer = program.ask(method, path, body, host)
         assert code_of(answer) == INVALID and b"http_hosts" in answer.body, path
+    assert program.ask("GET", "/?list-type=2", None, host).status == 501
     assert (buckets_of(program), bucket.versions("today")) == (before, [b"kept"])
+
+
+def test_a_stored_folder_that_is_named_like_the_server_locks_no_client_out_of_its_buckets(program, bucket):
+    host = {"Host": "backup.example.net"}
+    run_well(program.home, "put", "-", "--as", "backup/note", stdin=b"1")
+    assert program.ask("PUT", f"/{bucket.name}/k", b"2", host).status == 200
+    assert program.ask("GET", f"/{bucket.name}/k", None, host).body == b"2"
+    assert bucket.name.encode() in program.ask("GET", "/", None, host).body
+    assert code_of(program.ask("PUT", "/empty.txt", b"", host)) == INVALID
 
 
 def test_a_server_whose_name_begins_like_a_bucket_still_serves_that_bucket_and_other_keys(program, bucket):
@@ -46,11 +56,12 @@ def test_a_server_whose_name_begins_like_a_bucket_still_serves_that_bucket_and_o
     assert (bucket.get("k"), other.get("k")) == (b"1", b"2")
 
 
-def test_a_bucket_that_is_made_later_makes_a_host_name_ambiguous(program, bucket):
+def test_a_bucket_that_is_made_later_makes_only_changes_under_its_host_name_ambiguous(program, bucket):
     host = {"Host": "later.example.net"}
     assert program.ask("GET", f"/{bucket.name}", None, host).status == 200
     program.s3.create_bucket(Bucket="later")
     assert code_of(program.ask("PUT", f"/{bucket.name}/k", b"1", host)) == INVALID
+    assert [program.ask("GET", path, None, host).status for path in ("/", f"/{bucket.name}")] == [200, 200]
 
 
 def test_the_setting_that_the_refusal_names_makes_both_kinds_of_host_name_work(tmp_path):

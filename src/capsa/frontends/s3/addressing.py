@@ -20,6 +20,7 @@ ADDRESSING_HINT: Final = (
     "node's capsa.toml."
 )
 _HOST_LENGTH_MAX: Final = 253
+_READING: Final = ("GET", "HEAD")
 
 
 class HostCheck:
@@ -30,14 +31,19 @@ class HostCheck:
         self._known = frozenset((*hosts, own, f"{own}.local"))
 
     async def check(self, request: Request, view: ObjectView) -> None:
-        """Raise `InvalidRequest` if the host name begins with an existing bucket other than the one in the path.
+        """Raise `InvalidRequest` if the host name begins with an existing bucket, which the request may well mean.
 
-        If both name the same bucket, as in `backup.example.net/backup`, the request stays in that bucket either way.
+        Any name may be the server's own, as `backup.example.net` is beside a folder `backup`. So a request that is
+        valid in path style is served, unless it would change one bucket while the host name has another that a program
+        has created. If both name the same bucket, the request stays in that bucket either way.
         """
-        if request.is_virtual or request.host in self._known:
+        if request.is_virtual or request.host in self._known or not request.bucket:
             return
         for bucket in _possible_buckets(request.host):
-            if bucket != request.bucket and await has_top_folder(view, bucket):
+            if bucket == request.bucket or not await has_top_folder(view, bucket):
+                continue
+            may_be_meant = request.method not in _READING and await view.sight.rules_of(bucket) is not None
+            if may_be_meant or not await has_top_folder(view, request.bucket):
                 raise S3Error("InvalidRequest", self._explain(request.host, bucket))
 
     def _explain(self, host: str, bucket: str) -> str:
