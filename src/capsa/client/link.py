@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Final, TypeVar
 
@@ -72,6 +72,8 @@ class ControlClient:
         """Whether the wait for the node has timed out. Until the node answers again, requests do not wait for it."""
         self.on_recorded: Callable[[OwnerKeys], None] = lambda _: None
         """A callback that gets the owner's keys after each catalog commit over this connection."""
+        self.on_notice: Callable[[str, Collection[str]], None] = lambda text, paths: None
+        """A callback that gets a side effect which the user must know of, and the stored paths that it concerns."""
         self.on_entries: Callable[[Sequence[Entry]], None] = lambda _: None
         """A callback that gets the new entries after each catalog commit over this connection."""
         self.shortcut: Handler | None = None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Collection
 from contextlib import ExitStack, aclosing, asynccontextmanager, closing, nullcontext
 from contextvars import ContextVar
 from dataclasses import dataclass, field
@@ -55,7 +55,10 @@ SETTLE_SECONDS: Final = 5.0
 _ADMISSION_POLL_SECONDS: Final = 0.1
 
 report_outage: Final = ContextVar[Callable[[str], None]]("report_outage", default=logging.getLogger(__name__).warning)
-"""The function that gets a sentence when the node begins to wait for an outage to end. A frontend may set its own."""
+"""The function that gets a sentence when the node begins to wait for an outage to end, and other notices.
+
+A frontend may set its own.
+"""
 
 Unlock: TypeAlias = Callable[[DataDirectory, ControlClient], Awaitable[OwnerKeys]]
 """A function that unlocks the owner's keys, or gets them from the node if it has them. It raises `LockedError`."""
@@ -202,6 +205,7 @@ async def connect_home(
             session, facts = joined or await _connect_with_retries(home)
             link = link_to_node(home, session, patience=patience, on_lost=on_lost)
             link.changes = changes
+            link.on_notice = partial(_notify, report_outage.get(), has_names=not IN_PROCESS_NODE.get())
             catalog, commits = CatalogCache(SpentIndex(home.root)), CommitQueue()
             watching = group.create_task(link.waits.run(report_outage.get()))
             try:
@@ -241,6 +245,12 @@ def despite_invalid_settings(
     return exempted
 
 
+def _notify(report: Callable[[str], None], text: str, paths: Collection[str], *, has_names: bool) -> None:
+    """Report a notice about stored files. In a node, it goes to the log, which must have no file names."""
+    others = f" and {len(paths) - 1:,} more" if len(paths) > 1 else ""
+    report(f"{min(paths) if has_names else 'A file'}{others}: {text}")
+
+
 def _validate_settings(root: Path) -> None:
     # This import is deferred because most commands only read.
     from capsa.api.home.settings import read_valid_settings
@@ -270,6 +280,7 @@ async def connect_running_node(root: Path, on_silent: OnSilent = lambda _: None)
     if joined is None:
         raise no_node()
     with closing(link_to_node(home, joined[0])) as link, closing(ThreadWorkers()) as workers:
+        link.on_notice = partial(_notify, report_outage.get(), has_names=False)
         yield CommandContext(home, link, joined[1], workers)
 
 

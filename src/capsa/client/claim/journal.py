@@ -180,6 +180,14 @@ class Journal:
         """Record that the versions are private, replacing the earlier records of their paths."""
         await self._remember(versions, self._private_line)
 
+    async def recall_plain(self, versions: Sequence[VersionEntry]) -> set[str]:
+        """Return the paths of the given versions that the journal records as not private."""
+        return {one.key for one in await self._recall(_with_chunks(versions), self._plain_line)}
+
+    async def remember_plain(self, versions: Sequence[VersionEntry]) -> None:
+        """Record that the versions are not private, if they are large enough to gain from deduplication."""
+        await self._remember(_with_chunks(versions), self._plain_line)
+
     async def came_from(self, origins: Sequence[Origin]) -> set[str]:
         """Return the stored paths of the versions that this computer last read from the given locations on disk."""
         return {one.path for one in await self._recall(origins, self._origin_line)}
@@ -290,6 +298,10 @@ class Journal:
         name = self._hash(version.key.encode() + _PRIVATE_MARK)
         return name, self._hash(name + version.claim)
 
+    def _plain_line(self, version: VersionEntry) -> _Line:
+        name = self._hash(version.key.encode() + _PRIVATE_MARK)
+        return name, self._hash(name + version.root)
+
     def _origin_line(self, origin: Origin, mark: bytes = _ORIGIN_MARK) -> _Line:
         name = self._hash(origin.path.encode() + mark)
         return name, self._hash(name + f"{origin.version}\0{origin.place}".encode("utf-8", "surrogateescape"))
@@ -303,3 +315,8 @@ class Journal:
 
     def _hash(self, data: bytes) -> bytes:
         return blake3(data, key=self._fingerprint_key).digest()
+
+
+def _with_chunks(versions: Sequence[VersionEntry]) -> list[VersionEntry]:
+    """Return the versions that have several blocks and are not packed. A packed version is never private."""
+    return [one for one in versions if one.blocks > 1 and not one.packing]

@@ -7,7 +7,7 @@ privacy.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import closing
 from typing import Final
 
@@ -77,7 +77,8 @@ class RootReader:
     async def search(self, versions: Sequence[VersionEntry], *, skips_gone: bool = False) -> dict[bytes, Root]:
         """Return the roots of file versions' Merkle trees by claim id, asking all nodes for those not at hand.
 
-        Roots that are not found are omitted. The search stops as soon as a whole batch of requests fails.
+        Roots that are not found are omitted. The search stops as soon as a whole batch of requests fails, except with
+        `skips_gone`, with which no request waits for a node that is known to be offline.
         """
         roots = await self.read(versions)
 
@@ -90,7 +91,7 @@ class RootReader:
                 for version in some:
                     group.create_task(add(version))
             # If a whole batch fails, this computer is probably offline, and must not wait for every further page.
-            if not any(version.claim in roots for version in some):
+            if not (skips_gone or any(version.claim in roots for version in some)):
                 break
         return roots
 
@@ -106,10 +107,12 @@ class RootReader:
         """Return the paths of the private versions, and of those that may be private but cannot be read now.
 
         The journal remembers the first, so that a daily private put does not read the root page of each unchanged file.
+        It also remembers large files that are not private, so that an unreadable root page does not make them so.
         """
         versions = [one for one in versions if not one.packing and labels_of(one).may_be_private]
         known = await self._journal.recall_private(versions)
-        left = [one for one in versions if one.key not in known]
+        plain = await self._journal.recall_plain(versions)
+        left = [one for one in versions if one.key not in known and one.key not in plain]
         found: set[str] = set()
         unreadable: set[str] = set()
         for some in batched(left, size_max=ROOTS_SIZE, size=lambda one: min(one.size, INLINE_SIZE_MAX)):
@@ -118,7 +121,17 @@ class RootReader:
             found |= await self._workers.run(Lane.SEAL, self._private_of, some, roots)
             unreadable.update(one.key for one in some if one.claim not in roots)
         await self._journal.remember_private([one for one in left if one.key in found])
+        await self._journal.remember_plain([one for one in left if one.key not in found and one.key not in unreadable])
         return known | found, unreadable
+
+    def note_assumed_private(self, paths: Collection[str]) -> None:
+        """Tell the user that files are stored as private only because their previous versions are unreadable."""
+        if paths:
+            self._link.on_notice(
+                "Stored as private, and so not deduplicated, because the previous version is unreadable and may be "
+                "private. To undo that, remove the file and store it again.",
+                paths,
+            )
 
     async def is_plain_form_of(self, job: Job, version: VersionEntry) -> bool:
         """Whether a local file proves that an unreadable version is not private. Nothing is stored.

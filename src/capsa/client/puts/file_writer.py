@@ -114,7 +114,9 @@ class FileWriter:
         """
         owner, private, copies = self.recorder.owner, options.private, options.copies
         if private is None and before is not None:
-            private = bool(await self.roots.find_private([before], or_unreadable=True))
+            found, unreadable = await self.roots.judge_privacy([before])
+            self.roots.note_assumed_private(unreadable)
+            private = bool(found or unreadable)
         if copies is None:
             copies = max(owner.copies, owner.lowered_goal(before.copies) if before else 0)
         secret = self.entropy.take(SECRET_SIZE) if private else owner.keys.convergence

@@ -261,11 +261,20 @@ class Mover:
                 await self._claim(route, carried)
                 if _needs_target(route, carried):
                     await require_target(self._link, route.target)
-                return steps, carried, await self._record(route, steps, carried, expected, make_way), whole
+                exposed = await self._find_losing_privacy(contents, route, steps)
+                known_by = await self._record(route, steps, carried, expected, make_way)
             except CapsaError as error:
                 await self._recorder.signer.give_up(claims)
                 if not isinstance(error, ChangedError) or not left:
                     raise
+            else:
+                if exposed:
+                    self._link.on_notice(
+                        "No longer private, because a file that is not private has replaced it. To protect later "
+                        "versions, store the file again as private.",
+                        exposed,
+                    )
+                return steps, carried, known_by, whole
         raise AssertionError("The last try returns or raises.")
 
     async def _plan(
@@ -301,6 +310,14 @@ class Mover:
         private = await self._roots.find_private(sources, or_unreadable=True) if pairs else set()
         targets = [there for source, there in pairs if source.key in private]
         return {one.key for one in targets} - await self._roots.find_private(targets) if targets else set()
+
+    async def _find_losing_privacy(self, contents: CatalogView, route: Route, steps: Sequence[Step]) -> set[str]:
+        """Return the private files at the destination that get a version which is not private."""
+        sources = {step.target: step.carried[-1] for step in steps if step.carried and route.new_version}
+        currents = (view.current for view in (await contents.look_up_all(sources)).values())
+        private = await self._roots.find_private([one for one in currents if one and one.kind is Kind.FILE])
+        staying = await self._roots.find_private([sources[path] for path in private], or_unreadable=True)
+        return {path for path in private if sources[path].key not in staying}
 
     # --- root pages
 

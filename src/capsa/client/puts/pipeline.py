@@ -234,6 +234,7 @@ class PutPipeline:
                 and await roots.is_plain_form_of(one.job, one.version)
             ):
                 unreadable.remove(one.job.path)
+        roots.note_assumed_private(unreadable)
         return private | unreadable
 
     async def _store_metadata(self, plan: BatchPlan) -> list[Stored]:
@@ -314,6 +315,7 @@ class PutPipeline:
         )
         if not drafts:
             return failed
+        await self._catalog.journal.remember_plain([one.entry for one in drafts if not one.policy.private])
         if self._may_join_group(drafts):
             drafts[0].is_upload = True
             return [*failed, _outcome(drafts[0], await self._catalog.add_in_group(self._change_of(drafts[0])), set())]
