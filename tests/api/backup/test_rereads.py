@@ -20,6 +20,7 @@ from capsa.api.restore.run import restore_folder
 from capsa.api.runtime import SystemClock
 from capsa.api.schedule.run import run_scheduled_backup
 from capsa.client.scan import mounts, scanner
+from capsa.client.scan.rereads import Rereads
 from capsa.client.scan.sources import Fingerprint
 from capsa.core.schedule import RunOrder, may_snapshot
 from capsa.frontends.cli.commands import put as put_command
@@ -188,3 +189,27 @@ def test_restoring_from_the_bin_reports_a_local_file_that_differs_only_in_its_co
 )
 def test_a_missing_change_time_is_recognised_by_the_file_system_or_by_the_times(kind, mtime_ns, ctime_ns, lacks):
     assert lacks_change_time(kind, SimpleNamespace(st_mtime_ns=mtime_ns, st_ctime_ns=ctime_ns)) is lacks
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize(
+    ("kind", "file_ns", "neighbour_ctime_ns", "is_read"),
+    [
+        ("fuse.unlisted", 1234, 77, True),
+        ("macfuse", 1234, 77, True),
+        ("cifs", 10**9, 77, True),
+        ("fuse.gocryptfs", 1234, 78, False),
+        ("cifs", 10**9, 78, False),
+        ("cifs", 1234, 77, False),
+        ("fuseblk", 1234, 77, False),
+        ("ext4", 10**9, 77, False),
+    ],
+)
+def test_a_file_with_equal_times_is_read_unless_its_file_system_shows_change_times(
+    kind, file_ns, neighbour_ctime_ns, is_read
+):
+    def status(mtime_ns, ctime_ns):
+        return SimpleNamespace(st_mode=0o100644, st_mtime_ns=mtime_ns, st_ctime_ns=ctime_ns)
+
+    entries = {"file": status(file_ns, file_ns), "neighbour": status(77, neighbour_ctime_ns)}
+    assert ("file" in Rereads().select(f"{kind} 1 /", "docs", status(55, 55), entries)) is is_read

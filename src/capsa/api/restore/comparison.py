@@ -43,7 +43,7 @@ from capsa.core.files.restore_paths import RestorePath
 from capsa.core.hash_set import HashSet
 from capsa.errors import CapsaError, RefusedError
 from capsa.platform.folders import join_device, read_link
-from capsa.platform.machine.mounts import lacks_change_time
+from capsa.platform.machine.mounts import may_lack_change_time
 from capsa.platform.status import Status, is_placeholder, is_same_file, read_status
 from capsa.runtime import Lane
 from capsa.suppression import log_suppressed, suppress_and_log
@@ -270,7 +270,7 @@ class DiskComparison:
                     existence = await self._connection.workers.run(Lane.SEAL, found.look.compare)
         if existence is Existence.SAME and not self._is_linked_wrongly(version, status):
             system = self._systems.name_of(status, lambda: self._tree.path_of(self._order.place(version)))
-            if not lacks_change_time(kind_of(system), status):
+            if not may_lack_change_time(kind_of(system), status):
                 self.same.add(stored_path)
             self._plan.summary.unchanged += 1
             return

@@ -10,7 +10,7 @@ import stat
 from collections.abc import Callable, Collection, Mapping
 
 from capsa.client.scan.mounts import kind_of
-from capsa.platform.machine.mounts import lacks_change_time
+from capsa.platform.machine.mounts import lacks_change_time, may_lack_change_time
 from capsa.platform.status import Status
 
 
@@ -21,16 +21,22 @@ class Rereads:
         """`is_due` gets the name of a file system, and returns False if its files may be judged by size and time."""
         self._is_due = is_due
         self._answers: dict[str, bool] = {}
+        self._proven = set[str]()
+        """The file systems on which a change time has differed from its modification time."""
         self.systems: dict[str, str] = {}
         """The file systems on which files were selected, each with the stored path at which that first happened."""
 
     def select(self, system: str, stored_path: str, folder: Status, statuses: Mapping[str, Status]) -> Collection[str]:
         """Return the names of a folder's entries that cannot be taken for unchanged. `system` is its file system."""
         kind = kind_of(system)
-        # The folder is asked first, because the times of one file in thousands look coarse by chance.
+        # One file's times can be equal, and even look coarse, on any file system. Only different times prove anything.
         if not lacks_change_time(kind, folder):
-            return ()
-        names = {name for name, status in statuses.items() if lacks_change_time(kind, status)}
+            if system in self._proven:
+                return ()
+            if any(one.st_ctime_ns != one.st_mtime_ns for one in (folder, *statuses.values())):
+                self._proven.add(system)
+                return ()
+        names = {name for name, status in statuses.items() if may_lack_change_time(kind, status)}
         if names and system not in self._answers:
             self._answers[system] = self._is_due(system)
         if not (names and self._answers[system]):

@@ -105,6 +105,16 @@ def lacks_change_time(kind: str, status: Status) -> bool:
     return is_unknown and status.st_ctime_ns == status.st_mtime_ns and not status.st_mtime_ns % _COARSE_TICK_NS
 
 
+def may_lack_change_time(kind: str, status: Status) -> bool:
+    """Whether a file or folder has no change time, provided that no other on its file system shows one.
+
+    Many FUSE file systems repeat an exact modification time. On macOS, rclone and FUSE-T mount as NFS. Local disks are
+    not included, because each file that was merely written has two equal times there too.
+    """
+    is_virtual = ("fuse" in kind and kind not in (OWN_KIND, "fuseblk")) or (sys.platform == "darwin" and kind == "nfs")
+    return lacks_change_time(kind, status) or (is_virtual and status.st_ctime_ns == status.st_mtime_ns)
+
+
 def _normalized(path: str) -> str:
     """Return the same text, with a final slash, for all spellings of a real path on macOS."""
     return unicodedata.normalize("NFC", f"{path.removeprefix(_DATA_VOLUME).rstrip('/')}/").casefold()
