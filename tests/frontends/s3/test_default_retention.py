@@ -10,6 +10,7 @@ import pytest
 
 import capsa
 from capsa.errors import RefusedError
+from capsa.frontends.cli import main
 from capsa.frontends.fsspec.filesystem import CapsaFileSystem
 from tests.frontends.cli.inprocess import run, run_well
 from tests.frontends.http.conftest import Site
@@ -54,6 +55,23 @@ def test_whatever_a_command_stores_in_the_bucket_is_retained(program, vault, buc
     run_well(home, "put", str(file), "--as", f"{name}/own", "--retain", "2d")
     run_well(home, "cp", f"{name}/own", f"{bucket.name}/outside")
     assert (days_retained(vault, "own"), days_retained(bucket, "outside")) == (2, 0)
+
+
+def test_commands_say_what_they_retain_and_name_no_snapshots_for_files_that_stay(
+    program, vault, bucket, tmp_path, capsys
+):
+    def said(*words):
+        main(["--home", str(program.home), *words])
+        return "".join(capsys.readouterr())
+
+    (folder := tmp_path / "folder").mkdir()
+    (folder / "file").write_bytes(b"1")
+    bucket.put("k", b"1")
+    assert "retained until" in said("backup", str(folder), "--as", f"{vault.name}/backup")
+    for command in ("cp", "mv"):
+        assert "retained until" in said(command, f"{bucket.name}/k", f"{vault.name}/{command}")
+    assert "Still in" not in said("rm", "-r", vault.name)
+    assert run(program.home, "rm", "-r", vault.name).code == 1
 
 
 def test_a_file_from_before_the_default_is_retained_once_it_is_stored_again(program, tmp_path):

@@ -359,7 +359,7 @@ class BlockingMethods:
         If `preview` is set, nothing is deleted, and the result shows what would be lost.
 
         After the deletion, this raises `RefusedError` if a shared cap still reads a removed file here, and
-        `LockedError` if this computer has shared files and the keys are locked.
+        `LockedError` if that cannot be ruled out because the keys are locked.
         """
 
     def empty_target_trash(self, name: str, *, preview: bool = False, progress: Progress = ...) -> EmptiedTargetBin:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Sequence
+from typing import Final
 
 from capsa.advice import at_terminal
 from capsa.api.catalog.lookup import find_paths, refuse_caps
@@ -22,6 +23,9 @@ from capsa.core.catalog.scan import PathRange
 from capsa.core.files.names import nothing_under, spellings
 from capsa.core.files.restore_paths import Selection
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, SurpriseError, UnreachableError, UsageError
+
+_SEARCHED_MAX: Final = 1000
+"""For how many single files the snapshots are searched. Beyond that, they are searched for the whole folders."""
 
 
 class Removal:
@@ -74,25 +78,31 @@ class Removal:
         """Remove the files, and yield each result. A failure, or a folder without files, does not stop the others.
 
         `expected` is a condition on the current version of each given path; a folder has no version. If `on_unreadable`
-        is given, the snapshots are searched for the files first, and it receives the error if a snapshot is unreadable.
-        With `from_snapshots`, that error is raised.
+        is given, the snapshots are searched for the removed files, and it receives the error if a snapshot is
+        unreadable. With `from_snapshots`, that error is raised.
         """
         paths, prefixes = await find_paths(connection, self._paths), await find_paths(connection, self._prefixes)
         ranges = [*map(PathRange.only, paths), *(some for prefix in prefixes for some in PathRange.of_folder(prefix))]
         if self._from_snapshots:
             self.shown = await find_containing_snapshots(connection, ranges)
-        elif on_unreadable is not None and not self._only_hidden:
-            try:
-                self.shown = await find_containing_snapshots(connection, ranges)
-            except (IntegrityError, NotFoundError, UnreachableError) as error:
-                on_unreadable(error)
+        gone, has_kept = list[PathRange](), False
         purges, failed = self._from_snapshots and bool(self.shown.own), False
         async for removed in self._remove(connection.files().remover, paths, prefixes, expected):
             # A path that is not in the catalog is no error if it is about to be removed from snapshots.
             if not (purges and isinstance(removed.error, NotFoundError)):
                 failed = failed or removed.error is not None
                 self.withheld = self.withheld or removed.withheld
+                if removed.error is not None and not isinstance(removed.error, NotFoundError):
+                    has_kept = True
+                elif len(gone) < _SEARCHED_MAX:
+                    gone.append(PathRange.only(removed.path))
                 yield removal_result(removed)
+        if on_unreadable is not None and not (self._from_snapshots or self._only_hidden):
+            try:
+                is_exact = has_kept and len(gone) < _SEARCHED_MAX
+                self.shown = await find_containing_snapshots(connection, gone if is_exact else ranges)
+            except (IntegrityError, NotFoundError, UnreachableError) as error:
+                on_unreadable(error)
         if purges and not self._dry_run and not failed:
             await remove_from_snapshots(connection, ranges)
         if self._from_snapshots:

@@ -84,7 +84,7 @@ from capsa.core.snapshots.rules import describe_rules
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.target_kinds import FORMS
 from capsa.core.text.quantities import count_of, join, show_size
-from capsa.core.text.times import show_moment
+from capsa.core.text.times import show_deadline, show_moment
 from capsa.errors import CapsaError, NoSpaceError, UsageError
 from capsa.frontends.cli.commands.forget import add_rules, rules_of
 from capsa.frontends.cli.commands.resume import show_resumption
@@ -314,11 +314,16 @@ async def _back_up(
     connection = dialogue.connection
     began, dry_run, copied = time.monotonic(), how.get("dry_run", False), 0
     has_new_target, shown_warnings = False, set[str]()
+    retained, retained_until = 0, 0.0
     warn_if_lowered(how.get("copies"), connection.facts.copy_rule, screen)
     with Progress(screen, "backup") as progress:
         files = PutReport(screen, await ask_outlook(connection), many=True, dry_run=dry_run)
 
         def report(result: PutResult) -> None:
+            nonlocal retained, retained_until
+            if isinstance(result, StoredFile) and result.retain_until and not result.unchanged:
+                retained += 1
+                retained_until = max(retained_until, result.retain_until.timestamp())
             if isinstance(result, StoredFile | FailedFile):
                 progress.end()
             if isinstance(result, StoredDetails) and result.redated:
@@ -388,6 +393,9 @@ async def _back_up(
         screen.note(safe_line(note))
     for line in _summary(connection, done, await ask_outlook(connection), time.monotonic() - began, dry_run=dry_run):
         screen.say(safe_line(line))
+    if retained:
+        versions = count_of(retained, "new version is", "new versions are")
+        screen.say(f"{versions} retained until {show_deadline(retained_until)}.")
     show_updates(done.targets, [done.target], screen)
     await show_space_of_backup(connection, done, screen, has_new_target=has_new_target)
     made, pinned, late = (one and snapshot_as_json(one) for one in (done.snapshot, done.pinned, done.late))

@@ -17,6 +17,7 @@ from capsa.api.copies.outlook import CopyOutlook, ask_outlook
 from capsa.api.files.moves import CopiedDetails, copy_or_move
 from capsa.core.files.names import SEPARATOR, as_stored_path
 from capsa.core.text.quantities import count_of, show_size
+from capsa.core.text.times import show_deadline
 from capsa.errors import IntegrityError, NotFoundError, RefusedError, UsageError
 from capsa.frontends.cli.exits import Exit
 from capsa.frontends.cli.line_buffer import buffered_output
@@ -115,7 +116,8 @@ class _MoveReport(Report):
         what = "is already at" if file.unchanged else f"{self._done} to"
         versions = "" if file.versions == 1 else f", {count_of(file.versions, 'version')}"
         copies = f", {show_copies(file.copies, file.away)}" if self._outlook.others else ""
-        self._screen.say(f"{one_line(file.source)}: {what} {one_line(file.key)}{versions}{copies}")
+        retained = f", retained until {show_deadline(file.retain_until.timestamp())}" if file.retain_until else ""
+        self._screen.say(f"{one_line(file.source)}: {what} {one_line(file.key)}{versions}{copies}{retained}")
 
     def print_summary(self) -> None:
         """Print the totals if there were several files, and a note if remote copies are missing."""

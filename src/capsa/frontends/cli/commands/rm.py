@@ -1,7 +1,7 @@
 """`capsa rm`: move stored files to the bin, from which they are deleted later.
 
 The command removes all versions of a file, unless you give `--version`, and names the snapshots that still contain the
-file. The exit status is 7 if a version is retained.
+file. A file with a retained version is not removed. The exit status is then 7 if it was the only file, and otherwise 1.
 
 JSON: a line for each file, with `key, released` (the number of removed versions; 0 with `--dry-run`), `versions, size`
 """
