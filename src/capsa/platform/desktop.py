@@ -73,7 +73,7 @@ def show_error(text: str) -> None:
 def folders_for_browser() -> list[Path]:
     """Return the folders in which the user's browser may be able to open a file, the likeliest first.
 
-    A browser from a Snap package has a `/tmp` of its own, and cannot read hidden folders, so on Linux the home folder
+    A browser from a Snap package has a `/tmp` of its own, and cannot read hidden folders, so on Linux `~`
     itself comes first. Flatpak passes the file to its browser wherever it is.
     """
     folders = []
