@@ -89,3 +89,46 @@ def test_after_a_recovery_from_a_disk_a_time_whose_update_was_thinned_out_is_ref
     earlier, _ = times_in(refused.last["error"]["hint"])
     assert run(ann.home, "bin", "restore", "--at", earlier).code in (Exit.DONE, Exit.FEWER_COPIES)
     assert ann.restored("--at", earlier)["note"] == "9:5"
+
+
+def back_up_at(ann, set_clock, hour, note, **expected):
+    set_clock(at(hour, 0))
+    write(ann.docs, {"note": note})
+    ann.backup(**expected)
+
+
+def note_after_restoring(ann, when):
+    assert run(ann.home, "bin", "restore", "--at", when).code in (Exit.DONE, Exit.FEWER_COPIES)
+    with capsa.Client(ann.home) as client:
+        return client.read("docs/note")
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize("writer", ["current", pytest.param("as release 0.6.0", marks=pytest.mark.full)])
+def test_a_time_at_which_the_only_disk_was_not_updated_is_refused_and_the_named_time_works(
+    ann, set_clock, monkeypatch, writer
+):
+    if writer != "current":
+        monkeypatch.setattr(OldHeads, "superseded_at", lambda self, head: None)
+    set_clock(at(1, 0))
+    ann.backup("--to", ann.usb)
+    plug_in = ann.unplug(ann.usb)
+    back_up_at(ann, set_clock, 25, "good", code=Exit.FEWER_COPIES)
+    plug_in()
+    back_up_at(ann, set_clock, 49, "spoilt")
+    ann.recover(ann.usb, "--replaces", "Ann")
+    refused = ann("bin", "restore", "--at", rfc3339(at(30, 0)), code=Exit.NOT_FOUND)
+    earlier, later = times_in(refused.last["error"]["hint"])
+    assert rfc3339(at(1, 0)) <= earlier < rfc3339(at(25, 0)) < rfc3339(at(49, 0)) <= later
+    assert ann.restored()["note"] == "spoilt"
+    assert note_after_restoring(ann, earlier) == b"first"
+
+
+@pytest.mark.safety
+def test_a_time_between_two_backups_to_a_connected_disk_is_restored_after_a_recovery(ann, set_clock):
+    set_clock(at(1, 0))
+    ann.backup("--to", ann.usb)
+    back_up_at(ann, set_clock, 25, "good")
+    back_up_at(ann, set_clock, 49, "spoilt")
+    ann.recover(ann.usb, "--replaces", "Ann")
+    assert note_after_restoring(ann, rfc3339(at(30, 0))) == b"good"

@@ -552,11 +552,11 @@ class GetOldHeads(Message, frozen=True, array_like=True):
 
 
 class ThinnedHeads(msgspec.Struct, frozen=True, array_like=True):
-    """Consecutive catalog heads of one device that a node has deleted to thin out its history."""
+    """Consecutive catalog heads of one device that a node has deleted to thin out its history, or got too late."""
 
     device: Id
     start: Count
-    """The Unix time at which the first of these heads arrived."""
+    """The Unix time at which the first of these heads arrived, or may have been signed."""
     end: Count
     """The Unix time at which the next head that is still kept arrived."""
     sequence: Count
@@ -576,6 +576,8 @@ class OldHeads(Message, frozen=True, array_like=True):
     """The deleted heads among which a device's last head before the requested time was."""
     is_thinning_recorded: bool = False
     """Whether `thinned` is complete. Release 0.6.0 thins without a record, and so do targets."""
+    missed: Annotated[tuple[ThinnedHeads, ...], Meta(max_length=LIST_MAX)] = ()
+    """The heads that may have been signed before the requested time, but arrived later or never."""
 
 
 class GetSums(Message, frozen=True, array_like=True):

@@ -37,16 +37,22 @@ def test_a_state_is_frozen():
 
 def test_the_omitted_claims_of_a_state_are_frozen_and_a_reason_for_a_new_one():
     state = replace(STATE, omitted=(OmittedClaims(b"p" * 32, (b"c" * 16,)),))
-    assert encode(without_added(state, 1)).endswith(bytes.fromhex("90 91 92 c420" + "70" * 32 + "91 c410" + "63" * 16))
+    assert encode(without_added(state, 2)).endswith(bytes.fromhex("90 91 92 c420" + "70" * 32 + "91 c410" + "63" * 16))
     assert open_state(seal_state(state, KEY, NAME, bytes(12)), KEY, NAME) == state
     assert state.digest != STATE.digest
 
 
 def test_the_acknowledged_losses_of_a_state_are_frozen_and_a_reason_for_a_new_one():
     state = replace(STATE, acknowledged=(b"h" * 32,))
-    assert encode(state).endswith(bytes.fromhex("90 90 91 c420" + "68" * 32))
+    assert encode(without_added(state, 1)).endswith(bytes.fromhex("90 90 91 c420" + "68" * 32))
     assert open_state(seal_state(state, KEY, NAME, bytes(12)), KEY, NAME) == state
     assert state.digest != STATE.digest
+
+
+def test_the_superseded_heads_of_a_state_are_frozen():
+    state = replace(STATE, superseded=((b"h" * 32, 7),))
+    assert encode(state).endswith(bytes.fromhex("90 90 90 91 92 c420" + "68" * 32 + "07"))
+    assert open_state(seal_state(state, KEY, NAME, bytes(12)), KEY, NAME) == state
 
 
 def test_the_unasked_members_of_a_state_are_a_reason_for_a_new_one():

@@ -8,10 +8,11 @@ from bisect import bisect_left
 import apsw
 import pytest
 
-from capsa.core.catalog.heads import make_head
+from capsa.core.catalog.heads import Head, make_head
 from capsa.core.catalog.old_heads import (
     HEADS_PER_DEVICE_MAX,
     find_forgotten,
+    find_missed,
     find_needed,
     fit_into_reply,
     infer_thinned,
@@ -235,6 +236,49 @@ def test_gaps_in_sequence_numbers_reveal_each_head_that_was_thinned_out_without_
         assert needed in old or find_needed(infer_thinned(old, later, interval), old, time + 1), time
 
 
+def chain_signed_at(*times, device=1):
+    heads = []
+    for number, time in enumerate(times, 1):
+        heads.append(head(number, device=device, previous=heads[-1].ref if heads else None, created=time))
+    return heads
+
+
+def holder_with(*arrivals):
+    rows = State(apsw.Connection(":memory:")).old_heads
+    for one, time in arrivals:
+        rows.add([one], time)
+    return rows
+
+
+def missed_by(holders, before):
+    replies = [one.reply(ANN.owner, before) for one in holders]
+    told = [([Head.parse(signed, NetworkId(bytes(32))) for signed in one.heads], one.missed) for one in replies]
+    found = find_missed(told, [one for heads, _ in told for one in heads], before)
+    return [(one.start, one.end) for one in found]
+
+
+@pytest.mark.safety
+def test_a_time_at_which_all_holders_were_offline_is_reported_even_after_thinning():
+    old, good, spoilt, worse = chain_signed_at(NOW, NOW + DAY, NOW + 2 * DAY, NOW + 2 * DAY + 5)
+    offline = holder_with((old, NOW), (spoilt, spoilt.created), (worse, worse.created))
+    late = holder_with((old, NOW), (good, NOW + 2 * DAY))
+    online = holder_with(*((one, one.created) for one in (old, good, spoilt)))
+    assert missed_by([offline], NOW + DAY + 9) == [(NOW + 1, NOW + 2 * DAY)]
+    assert missed_by([offline, late], NOW + DAY + 9) == [(NOW + DAY, NOW + 2 * DAY)]
+    assert missed_by([offline, late], NOW + DAY) == missed_by([offline], NOW + 1) == []
+    assert missed_by([offline, online], NOW + DAY + 9) == []
+    offline.thin(NOW + 9 * DAY, 0)
+    assert missed_by([offline], NOW + DAY + 9) == [(NOW + 1, worse.created)]
+
+
+@pytest.mark.safety
+def test_a_backdated_head_of_an_idle_device_does_not_block_the_last_state_of_another_device():
+    (idle, backdated), [last_backup] = chain_signed_at(NOW, NOW + 1), chain_signed_at(NOW + 20 * DAY, device=2)
+    holder = holder_with((idle, NOW), (last_backup, last_backup.created), (backdated, NOW + 21 * DAY))
+    [(start, _)] = missed_by([holder], last_backup.created + HOUR)
+    assert (start, missed_by([holder], start)) == (last_backup.created + 1, [])
+
+
 def test_there_are_never_more_records_of_thinned_heads_than_heads_and_they_expire_with_them():
     state = State(apsw.Connection(":memory:"))
     write_steadily(state.old_heads, range(300), devices=[1])
@@ -264,7 +308,7 @@ def test_heads_that_were_inherited_or_imported_do_not_count_as_recorded():
     assert recorded(0, 1) == [False, False]
     state.old_heads.add([head(9)], NOW + 100)
     assert recorded(0, 1) == [False, True]
-    state.old_heads.add_past(head(5), NOW + 50, NetworkId(bytes(32)))
+    state.old_heads.add_past(head(5), NOW + 50, NetworkId(bytes(32)), {})
     assert recorded(50, 51) == [False, True]
 
 

@@ -32,12 +32,13 @@ _SEARCH_ROUNDS_MAX: Final = 16
 
 
 class ThinnedOutError(NotFoundError):
-    """The catalog of the requested time is no longer kept, although the catalogs of nearby times are."""
+    """The catalog of the requested time was thinned out or never copied, although those of nearby times are kept."""
 
     def __init__(self, times: Sequence[int]) -> None:
         choices = " or ".join(map(_show_time, times))
         super().__init__(
-            "Nothing was restored, because the history of your catalog has been thinned out around that time.",
+            "Nothing was restored, because the history of your catalog lacks the state of that time: it has been "
+            "thinned out, or its copies were not updated then.",
             f"Give the nearest time that can be restored: {choices}.",
         )
         self.times = times
@@ -61,7 +62,7 @@ async def read_past(
     """Return the catalog as it was before a Unix time, and the devices whose last catalog before then is unreadable.
 
     If `nodes` is given, only these nodes are trusted. Raises `NotFoundError` if no reachable node has a catalog that
-    old, and `ThinnedOutError` if a catalog of that time has been thinned out.
+    old, and `ThinnedOutError` if a catalog of that time has been thinned out or was never copied.
     """
     reply = await _ask_old_heads(link, int(before), nodes)
     if reply.thinned:

@@ -13,7 +13,8 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.core.catalog.heads import Chain, Head
+from capsa.core.catalog.chains import is_closed
+from capsa.core.catalog.heads import NO_HEAD, Chain, Head
 from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX, ThinnedHeads
 
@@ -37,6 +38,8 @@ _BURST_AGE_SECONDS: Final = 120
 _QUIET_SECONDS_MAX: Final = 4
 """In how many seconds of a minute a device's heads may arrive before the further ones count as a burst."""
 _BURST_STEP_SECONDS: Final = 20
+DELAY_SECONDS_MAX: Final = 60
+"""How long after its signing a head may reach a node and still count as on time, since clocks differ."""
 GAPS_MAX: Final = 64
 """The maximum number of gaps that are remembered for one owner. Beyond it, the newest ones are joined."""
 
@@ -155,6 +158,39 @@ def find_needed(thinned: Iterable[ThinnedHeads], old: Iterable[Head], before: in
         and one.start // LONGEST_STEP_SECONDS == one.end // LONGEST_STEP_SECONDS
         and one.sequence > sequences.get(NodeId(one.device), 0)
     ]
+
+
+def unknown_since(head: Head, last: Head) -> int | None:
+    """Return from which Unix time a history may lack a device's state, if `head` is the next to arrive after `last`.
+
+    The result is 0 if heads between the two are missing, because it is unknown when those were signed. It is None for
+    the heads that begin or end a chain, which change no files, and for a head that is dated before its predecessor.
+    """
+    if head.previous == NO_HEAD or is_closed(head):
+        return None
+    if head.previous != last.digest:
+        return 0
+    return head.created if head.created >= last.created else None
+
+
+def find_missed(
+    histories: Iterable[tuple[Sequence[Head], Sequence[ThinnedHeads]]], old: Iterable[Head], before: int
+) -> list[ThinnedHeads]:
+    """Select the heads of the time before `before` that all nodes have missed.
+
+    `histories` has each node's last heads before that time, and the heads that it reports as missed. `old` has all
+    heads that were found. One node that has a device's highest head, and has missed nothing after it, settles the
+    matter.
+    """
+    sequences, reports = _highest_sequences(old), dict[NodeId, list[ThinnedHeads | None]]()
+    for heads, missed in histories:
+        valid = {one.device: one for one in missed if one.start < before <= one.end}
+        for device, sequence in _highest_sequences(heads).items():
+            if sequence == sequences[device]:
+                one = valid.get(device)
+                reports.setdefault(device, []).append(one if one and one.sequence > sequence else None)
+    periods = ([*filter(None, some)] for some in reports.values() if all(some))
+    return [max(some, key=lambda one: one.start) for some in periods]
 
 
 def _highest_sequences(heads: Iterable[Head]) -> dict[NodeId, int]:

@@ -25,6 +25,8 @@ from capsa.errors import FormatError, IntegrityError
 
 NONCE_SIZE: Final = 12
 STATE_SIZE_MAX: Final = 64 * 1024 * 1024
+SUPERSEDED_MAX: Final = 64
+"""How many heads of earlier states a state describes. Each state repeats them, because states are thinned out."""
 
 
 class OmittedClaims(Struct, frozen=True, array_like=True):
@@ -71,6 +73,11 @@ class TargetState(Struct, frozen=True, array_like=True):
     """
     acknowledged: tuple[bytes, ...] = ()
     """The revoked computers' lost catalogs whose warning the owner dismissed here, by their catalog heads' digests."""
+    superseded: tuple[tuple[bytes, int], ...] = ()
+    """The digests of the last states' heads, each with the Unix time until which it was its device's newest head.
+
+    From that time until the next update, the target lacks the device's state.
+    """
 
     def __repr__(self) -> str:
         return f"TargetState(heads={len(self.heads)})"
@@ -116,7 +123,7 @@ def state_key(keys: OwnerKeys) -> bytes:
 
 def seal_state(state: TargetState, key: bytes, name: StateName, nonce: bytes) -> bytes:
     """Encrypt a target's state, bound to the name of its file. The nonce must be random."""
-    fields = min((without_added(state, count) for count in (1, 2, 3)), key=len)
+    fields = min((without_added(state, count) for count in (1, 2, 3, 4)), key=len)
     return nonce + AESGCM(key).encrypt(nonce, encode(fields), _associated(name))
 
 

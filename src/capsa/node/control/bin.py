@@ -10,7 +10,14 @@ from weakref import WeakValueDictionary
 from msgspec import Struct
 
 from capsa.core.catalog.heads import Head
-from capsa.core.catalog.old_heads import by_device, find_needed, fit_into_reply, infer_thinned, thinning_interval
+from capsa.core.catalog.old_heads import (
+    by_device,
+    find_missed,
+    find_needed,
+    fit_into_reply,
+    infer_thinned,
+    thinning_interval,
+)
 from capsa.core.control.catalog import CheckExpiredHeads, ExpiredHeadsChecked, FindOldHeads
 from capsa.core.control.claims import (
     BinHolders,
@@ -66,6 +73,8 @@ class _History(Struct, frozen=True):
     """The deleted heads among which a device's last head before the requested time was."""
     is_thinning_recorded: bool = True
     """Whether `thinned` is complete."""
+    missed: Sequence[ThinnedHeads] = ()
+    """The heads that may have been signed before the requested time, but reached the node later or never."""
 
 
 class BinHandlers(Component):
@@ -145,7 +154,7 @@ class BinHandlers(Component):
     async def _find_thinned(
         self, told: Mapping[NodeId, _History], on_targets: Sequence[Head], before: int
     ) -> list[ThinnedHeads]:
-        """Return the thinned heads that are needed for the state before a Unix time, and that no node has kept."""
+        """Return the thinned or missed heads that are needed for the state before a Unix time, and that no node has."""
         old = [*on_targets, *(head for one in told.values() for head in one.heads)]
         thinned = [heads for one in told.values() for heads in one.thinned]
         interval = thinning_interval(before, now=self._clock.now())
@@ -153,6 +162,7 @@ class BinHandlers(Component):
             answers = await concurrently(self._ask_heads(node, interval.stop) for node in told)
             thinned += infer_thinned(old, (head for one in answers for head in one.heads), interval)
         needed = find_needed(thinned, old, before)
+        needed += find_missed(((one.heads, one.missed) for one in told.values()), old, before)
         if needed and on_targets and self._targets:
             # A target keeps its last complete update, whose time a recovery suggests, even if the nodes thin it out.
             earlier = await self._targets.complete_heads(before - _UPDATE_SECONDS)
@@ -205,6 +215,7 @@ class BinHandlers(Component):
             dropped_since=reply.dropped_since if reply.dropped_since < before else 0,
             thinned=reply.thinned,
             is_thinning_recorded=reply.is_thinning_recorded,
+            missed=reply.missed,
         )
 
     async def _holders(self, session: Session, message: BinHolders, payload: memoryview) -> Answer:

@@ -4,17 +4,19 @@ They are key-value entries named `old head OWNER DEVICE TIME`, because a new tab
 several heads arrive in one second, the second-last is kept too, as the pages of the last may never arrive.
 
 Heads that are thinned out leave one entry, `thinned heads OWNER DEVICE TIME`, with the time of the next head that
-stays. So there are never more of these entries than heads.
+stays. So there are never more of these entries than heads. The same entry records the heads before it that were missed,
+because this node was offline or a target was not updated.
 """
 
 from __future__ import annotations
 
 import math
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final, TypeVar
 
+from blake3 import blake3
 from msgspec import Struct
 from msgspec.structs import replace
 
@@ -22,6 +24,7 @@ from capsa.core import messages
 from capsa.core.catalog.heads import Head
 from capsa.core.catalog.old_heads import (
     CHARGE_MIN,
+    DELAY_SECONDS_MAX,
     HEADS_PER_DEVICE_MAX,
     LONGEST_STEP_SECONDS,
     OLD_HEADS_SIZE_MAX,
@@ -32,6 +35,7 @@ from capsa.core.catalog.old_heads import (
     may_have_unrecorded_gap,
     thin_bursts,
     thin_by_age,
+    unknown_since,
     with_open_gap,
 )
 from capsa.core.encoding import decode, encode
@@ -60,12 +64,14 @@ class _Gaps(Struct, frozen=True, array_like=True):
 
 
 class _Thinned(Struct, frozen=True, array_like=True):
-    """The record of the heads that were thinned out directly before a head that is kept."""
+    """The record of the heads that were thinned out or missed directly before a head that is kept."""
 
     start: messages.Count
-    """The Unix time at which the first of them arrived."""
+    """The Unix time at which the first thinned head arrived; if there is none, the time of the head that is kept."""
     sequence: messages.Count
-    """The sequence number of the last of them."""
+    """The sequence number of the last thinned head; 0 if there is none."""
+    missed: messages.Count = 0
+    """The Unix time from which the device may have had a head that had not arrived; 0 if none was missed."""
 
 
 class _Unrecorded(Struct, frozen=True, array_like=True):
@@ -98,20 +104,54 @@ class OldHeads:
                     self._save_gaps(head.owner, (*gaps[:-1], replace(gaps[-1], end=max(int(now), gaps[-1].start))))
 
     def _append(self, head: Head, now: float) -> bool:
-        last = self._database.blobs(f"SELECT value {_UNDER} ORDER BY key DESC LIMIT 1", _device(head))
-        return last == [head.signed] or self._keep(head, now)
+        last_time, last = self._last_until(_device(head), 10**_DIGITS - 1)
+        if last == head.signed:
+            return True
+        if not self._keep(head, now):
+            return False
+        is_on_time = head.previous == blake3(last).digest() and head.created >= now - DELAY_SECONDS_MAX
+        if not is_on_time and (known := _parse(last)) and (since := unknown_since(head, known)) is not None:
+            self._record_missed(_device(head), max(since, last_time + 1), int(now))
+        return True
 
-    def add_past(self, head: Head, time: int, network: NetworkId) -> None:
+    def add_past(self, head: Head, time: int, network: NetworkId, superseded: Mapping[bytes, int]) -> None:
         """Insert a catalog head into the history at a past Unix time, unless an equally new head had arrived by then.
 
-        That way, the histories from several computers and targets merge to the same result in any order.
+        That way, the histories from several computers and targets merge to the same result in any order. `superseded`
+        has, by their digests, the Unix times until which earlier heads are known to have been their devices' newest.
         """
         device = _device(head)
-        sql = f"SELECT value {_UNDER} AND key <= ?2 ORDER BY key DESC LIMIT 1"
-        known = self._database.blobs(sql, device, _keys(device, max(1, time))[0])
-        if all(signed != head.signed and Head.parse(signed, network).sequence < head.sequence for signed in known):
-            self._keep(head, time)
-            self.note_imported(head.owner, time)
+        last_time, signed = self._last_until(device, max(1, time))
+        last = Head.parse(signed, network) if signed else None
+        if last and last.sequence >= head.sequence:
+            return
+        if self._keep(head, time) and last and (since := unknown_since(head, last)) is not None:
+            self._record_missed(device, max(superseded.get(last.digest, since), last_time + 1), time)
+        self.note_imported(head.owner, time)
+
+    def _last_until(self, device: str, time: int) -> tuple[int, bytes]:
+        """Return a device's last signed head up to a Unix time, after its time of arrival; `0, b""` if it has none."""
+        sql = f"SELECT key, value {_UNDER} AND key <= ?2 ORDER BY key DESC LIMIT 1"
+        for key, signed in self._database.rows(sql, device, _keys(device, time)[0]):
+            if isinstance(signed, bytes):
+                return int(str(key)[-_DIGITS:]), signed
+        return 0, b""
+
+    def _record_missed(self, device: str, start: int, end: int) -> None:
+        if start < end:
+            record = self._thinned_until(device, end) or _Thinned(end, 0)
+            self._database.set_value(_thinned_key(device, end), encode(replace(record, missed=start)))
+
+    def superseded_at(self, head: Head) -> int | None:
+        """Return the Unix time until which a head was its device's newest; None if it still is, or is not kept."""
+        device = _device(head)
+        for (key,) in self._database.rows(f"SELECT key {_UNDER} AND value = ?2 LIMIT 1", device, head.signed):
+            sql = f"SELECT key {_UNDER} AND key > ?2 ORDER BY key LIMIT 1"
+            for (following,) in self._database.rows(sql, device, str(key)):
+                end = int(str(following)[-_DIGITS:])
+                record = self._thinned_until(device, end)
+                return min(record.start, record.missed or end) if record else end
+        return None
 
     def note_imported(self, owner: OwnerId, time: int) -> None:
         """Record that an owner's heads up to a Unix time come from another history, which may have been thinned."""
@@ -184,24 +224,37 @@ class OldHeads:
     def reply(self, owner: OwnerId, time: int) -> messages.OldHeads:
         """Return the answer to a request for an owner's last catalog heads before a Unix time."""
         unrecorded = self._read(_Unrecorded, _THINNED + owner.hex())
+        thinned, missed = self._lacking_before(owner, time)
         return messages.OldHeads(
             *self.before(owner, time),
             dropped_since=self.dropped_since(owner, time),
-            thinned=tuple(self._thinned_before(owner, time)[: messages.LIST_MAX]),
+            thinned=tuple(thinned[: messages.LIST_MAX]),
             is_thinning_recorded=unrecorded is not None and time > unrecorded.until,
+            missed=tuple(missed[: messages.LIST_MAX]),
         )
 
-    def _thinned_before(self, owner: OwnerId, time: int) -> list[messages.ThinnedHeads]:
-        """Return the thinned heads among which a device's last head before a Unix time was."""
-        found = list[messages.ThinnedHeads]()
-        for device in self._arrivals(_owner(owner)):
+    def _lacking_before(
+        self, owner: OwnerId, time: int
+    ) -> tuple[list[messages.ThinnedHeads], list[messages.ThinnedHeads]]:
+        """Return the thinned heads, and the missed heads, among which a device's last head before a Unix time was.
+
+        No head counts as missed in the second in which any head of the owner arrived. Otherwise a thief could backdate
+        a head of an idle device, and thereby block all states since that device's last change.
+        """
+        thinned, missed = list[messages.ThinnedHeads](), list[messages.ThinnedHeads]()
+        arrivals = self._arrivals(_owner(owner))
+        last = max((at for times in arrivals.values() for at in times if at < time), default=0)
+        for device in arrivals:
             sql = f"SELECT key {_UNDER} AND key >= ?2 ORDER BY key LIMIT 1"
             for (key,) in self._database.rows(sql, _thinned_of(device), _thinned_key(device, time)):
                 end = int(str(key)[-_DIGITS:])
-                if (record := self._thinned_until(device, end)) and record.start < time:
-                    device_id = bytes.fromhex(device.split()[-1])
-                    found.append(messages.ThinnedHeads(device_id, record.start, end, record.sequence))
-        return found
+                record = self._thinned_until(device, end) or _Thinned(end, 0)
+                device_id = bytes.fromhex(device.split()[-1])
+                if record.start < time:
+                    thinned.append(messages.ThinnedHeads(device_id, record.start, end, record.sequence))
+                if record.missed and (start := max(record.missed, last + 1)) < time:
+                    missed.append(messages.ThinnedHeads(device_id, start, end, self._sequence_at(device, end)))
+        return thinned, missed
 
     def _thinned_until(self, device: str, end: int) -> _Thinned | None:
         """Return the record of the heads that were thinned out before a device's head. A damaged one spans the day."""
@@ -275,14 +328,16 @@ class OldHeads:
         """Merge heads that are about to be deleted, and their records, into the record of the next head that stays."""
         records = [_Thinned(group[0], self._sequence_at(device, group[-1]))]
         records += filter(None, (self._thinned_until(device, at) for at in (*group, end)))
-        merged = _Thinned(min(one.start for one in records), max(one.sequence for one in records))
+        merged = _Thinned(
+            start=min(one.start for one in records),
+            sequence=max(one.sequence for one in records),
+            missed=min((one.missed for one in records if one.missed), default=0),
+        )
         self._database.set_value(_thinned_key(device, end), encode(merged))
 
     def _sequence_at(self, device: str, arrived: int) -> int:
-        signed = self._database.value(_keys(device, arrived)[0]) or b""
-        with suppress(IntegrityError):
-            return Head.parse(signed, NetworkId(decode_signed(signed).network)).sequence
-        return _UNKNOWN_SEQUENCE
+        head = _parse(self._database.value(_keys(device, arrived)[0]) or b"")
+        return head.sequence if head else _UNKNOWN_SEQUENCE
 
     def _arrivals(self, prefix: str) -> dict[str, list[int]]:
         devices = defaultdict[str, list[int]](list)
@@ -290,6 +345,13 @@ class OldHeads:
             if _PREVIOUS not in key:
                 devices[key[:-_DIGITS]].append(int(key[-_DIGITS:]))
         return devices
+
+
+def _parse(signed: bytes) -> Head | None:
+    """Return a stored head, or None if it is missing or damaged."""
+    with suppress(IntegrityError):
+        return Head.parse(signed, NetworkId(decode_signed(signed).network))
+    return None
 
 
 def _owner(owner: OwnerId) -> str:

@@ -293,16 +293,16 @@ class TargetRecovery(Component):
         """
         network, readable = self._config.network, dict[NodeId, list[Head]]()
 
-        def add(times: Mapping[Head, int]) -> None:
+        def add(times: Mapping[Head, int], superseded: Mapping[bytes, int]) -> None:
             for head, time in times.items():
-                self._state.old_heads.add_past(head, time, network)
+                self._state.old_heads.add_past(head, time, network, superseded)
 
         async for name, state in states.oldest_first():
             heads = state.parse_heads() if state.network == network else []
             # A computer whose clock is behind must not move a head that is known already into the past.
             known = [head for head in heads if head.sequence <= self._members.floor(head.device)]
             times = {head: max(name.time, head.created) if head in known else name.time for head in heads}
-            await self._on_disk(self._state.database.write, partial(add, times))
+            await self._on_disk(self._state.database.write, partial(add, times, dict(state.superseded)))
             present = await heads_with_root_in(store, heads)
             readable |= {head.device: [one for one in present if one.device == head.device] for head in present}
         await self._members.backed_up.add(head for heads in readable.values() for head in heads)

@@ -29,7 +29,7 @@ from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
 from capsa.core.signatures import encode_signed
 from capsa.core.targets.deletion import reserve_size
 from capsa.core.targets.layout import StateName, parse_state_name
-from capsa.core.targets.state import NONCE_SIZE, OmittedClaims, TargetState, seal_state
+from capsa.core.targets.state import NONCE_SIZE, SUPERSEDED_MAX, OmittedClaims, TargetState, seal_state
 from capsa.errors import BusyError, CapsaError, IntegrityError, NotFoundError, RefusedError
 from capsa.node.blocks.fetcher import NO_CLAIM
 from capsa.node.context import Component, NodeContext
@@ -349,7 +349,9 @@ class TargetUpdater(Component):
                 # Check the target's id again, because another computer may have created a target here at the same time.
                 await connection.locate()
             state = self._state_with(await self._with_fallbacks(store, heads), copy, unasked if unproven else ())
-            state = replace(state, acknowledged=(await self._last_count.recall()).acknowledged)
+            acknowledged = (await self._last_count.recall()).acknowledged
+            superseded = await self._on_disk(self._find_superseded, newest, heads) if newest else ()
+            state = replace(state, acknowledged=acknowledged, superseded=superseded)
             following = states.next_name(now, self._recorded_state(connection))
             # A gap before the next number means that a later state is damaged or gone, so a new one must follow it.
             if not (name and newest and newest.digest == state.digest and following.number <= name.number + 1):
@@ -384,6 +386,12 @@ class TargetUpdater(Component):
                 await done(excused=state.incomplete, upkeep=now)
                 # The missing blocks belong only to earlier snapshots that the target is already known to lack.
                 progress.lacking = set()
+
+    def _find_superseded(self, last: TargetState, heads: Sequence[Head]) -> tuple[tuple[bytes, int], ...]:
+        """Return `TargetState.superseded` for the state with `heads` that follows `last`. Runs in the disk thread."""
+        replaced = (head for head in last.parse_heads() if head not in heads)
+        found = ((head.digest, time) for head in replaced if (time := self._state.old_heads.superseded_at(head)))
+        return (*last.superseded, *found)[-SUPERSEDED_MAX:]
 
     def _revoked_heads(self) -> list[Head]:
         """Return the pointers to the newest catalogs of the owner's revoked computers, even if merged into this

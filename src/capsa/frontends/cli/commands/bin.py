@@ -13,7 +13,8 @@ JSON: the same fields as `put`
 
 **`bin restore --at`** changes no files on your disk, and prints the `restore` command that does. The exit status is 3
 if no computer's bin reaches back that far, or if the state of that time was
-[thinned out](recovery.md#restoring-an-earlier-state-from-the-bins). The error then names the nearest times that work.
+[thinned out or never copied](recovery.md#restoring-an-earlier-state-from-the-bins). The error then names the nearest
+times that work.
 
 `--remove-added` needs a `PREFIX` that names a folder which overlaps no backup. Without a terminal and without `--yes`,
 it exits with status 7. It removes nothing if a file could not be restored or a catalog cannot be read. It reports each
