@@ -48,6 +48,29 @@ def test_a_recovery_that_lacks_a_known_catalog_delivers_the_rest_and_fails(deskt
     assert (found["complete"], found["files"] > 0) == (False, True)
 
 
+@pytest.mark.safety
+def test_reads_fail_after_an_incomplete_recovery_until_the_computer_is_revoked_and_the_loss_acknowledged(desktop):
+    desktop.lose_computer()
+    desktop.recover("--from", desktop.usb, code=Exit.INTEGRITY)
+    with capsa.Client(desktop.home) as client:
+        with pytest.raises(IncompleteError, match="newest catalog from laptop"):
+            client.read("docs/note")
+        client.write("new", b"new")
+        with pytest.raises(IncompleteError, match="newest catalog from laptop"):
+            client.remove("new")
+    assert "catalog from laptop" in str(run(desktop.home, "status").documents)
+
+    desktop("revoke", "laptop", "--yes")
+    assert "revoked computer laptop may be missing" in str(run(desktop.home, "status").documents)
+    again = "recover", "--from", str(desktop.usb), "--phrase-file", str(desktop.words), "--no-passphrase"
+    assert run(desktop.home, *again).code == Exit.INTEGRITY
+    assert desktop("acknowledge", "--lost-catalogs").last["lost_catalogs"] == ["laptop"]
+    assert "may be missing" not in str(run(desktop.home, "status").documents)
+    assert run(desktop.home, *again).code == Exit.DONE
+    with capsa.Client(desktop.home) as client:
+        assert client.read("docs/note") == b"day 1"
+
+
 @pytest.mark.full
 def test_a_program_that_accepts_an_incomplete_recovery_gets_its_result(desktop, tmp_path):
     told, words = [], desktop.words.read_text()
@@ -88,6 +111,16 @@ def test_a_recovery_does_not_miss_the_catalog_of_a_replaced_computer_that_was_me
     found = ann.recover(ann.usb).last
     assert found["complete"]
     assert "catalog" not in " ".join(found["warnings"])
+
+
+@pytest.mark.safety
+def test_a_recovery_is_complete_if_the_last_commit_has_merged_the_catalog_of_a_replaced_computer(ann):
+    ann.backup("--to", ann.usb)
+    ann.recover(ann.usb, "--name", "second", "--replaces", "Ann")
+    with capsa.Client(ann.home) as client:
+        client.write("one", b"commit")
+    ann("target", "sync")
+    assert ann.recover(ann.usb).last["complete"]
 
 
 @pytest.mark.full

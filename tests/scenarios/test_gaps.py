@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 
 import pytest
 
@@ -73,6 +74,30 @@ def test_a_catalog_that_is_just_being_written_is_no_gap(is_reachable):
         while (view := await seen(grid)) != ({"note"}, []):
             assert view == (set(), [])
             await asyncio.sleep(0.02)
+        await writing
+
+    simulate(main, 0)
+
+
+def test_a_head_that_was_overtaken_by_one_that_has_seen_it_is_no_gap():
+    async def main(world):
+        grid = Grid(world, ["ann", "ben"], bare=["ann"], copies=1)
+        await grid.gather()
+        for name in ("laptop", "attic"):
+            await settle_again(grid, name, of="ann", via="ben", capacity=0)
+        await grid.wait_connected()
+        world.network.partition(["laptop"], ["ann"])
+        await asyncio.sleep(60)
+
+        async def write(client, name):
+            # A rapid series of heads is forwarded with a delay.
+            for number in range(30):
+                await client.put({f"{name} {number}": b"note"})
+
+        writing = asyncio.gather(*(grid.run(one, partial(write, name=one)) for one in ("laptop", "attic")))
+        while not writing.done():
+            assert (await seen(grid))[1] == []
+            await asyncio.sleep(0.05)
         await writing
 
     simulate(main, 0)

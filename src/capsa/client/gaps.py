@@ -10,6 +10,7 @@ from typing import Final
 
 from capsa.core.catalog.gaps import Gap
 from capsa.core.catalog.pages import Page
+from capsa.core.control.catalog import MissingHead
 from capsa.core.control.commands import HeadsReply
 from capsa.core.files.names import NotStoredError
 from capsa.core.ids import BlockId
@@ -38,6 +39,8 @@ class GapLog:
         """In-memory copies of catalog tree nodes without their missing children, so that the rest can be read."""
         self.silent: Sequence[NamedNode] = ()
         """The owner's computers that did not answer when their newest catalogs were last looked up."""
+        self.missing_heads: Sequence[MissingHead] = ()
+        """The newer heads that were known to exist, but not found, when the newest catalogs were last looked up."""
         self.reads = 0
         """The number of times that the catalog heads were read."""
         self.needs_quorum = False
@@ -64,6 +67,7 @@ class GapLog:
         """Record from a reply which of the owner's computers did not answer, and whether there are other members."""
         self.reads += 1
         self.needs_quorum = reply.needs_quorum
+        self.missing_heads = reply.missing
         self.silent, self._has_other_members = reply.silent, reply.has_other_members
 
     def describe_silent(self) -> str:

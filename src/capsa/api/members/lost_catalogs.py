@@ -53,7 +53,7 @@ async def _find_unacknowledged(
     connection: CommandContext, contents: CurrentContents | None = None
 ) -> tuple[LostCatalog, ...]:
     contents = contents or await connection.contents()
-    if not contents.partial:
+    if not (contents.partial or contents.lost_catalogs):
         return ()
     summary = await cached_summary(connection.link)
     return unacknowledged(contents.lost_catalogs_since(summary.count), summary.acknowledged)

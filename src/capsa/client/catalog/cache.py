@@ -34,7 +34,7 @@ class CatalogCache:
         self.thumbnails: tuple[CatalogView, CatalogView] | None = None
         """A catalog, and the indexes of thumbnails that it points to."""
         self._spent = spent
-        self._last: tuple[Sequence[bytes], CurrentContents] | None = None
+        self._last: tuple[object, CurrentContents] | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._used = False
 
@@ -43,11 +43,12 @@ class CatalogCache:
         self._used = True
         if self._timer is None:
             self._expire()
-        if self._last is None or self._last[0] != heads or not self._last[1].is_plain or self._last[1].needs_recheck():
-            contents = await CurrentContents(link, owner, heads, self.pages).read()
+        state = heads, link.gaps.missing_heads
+        if self._last is None or self._last[0] != state or not self._last[1].is_plain or self._last[1].needs_recheck():
+            contents = await CurrentContents(link, owner, heads, self.pages).read(link.gaps.missing_heads)
             if self._spent is not None and contents.is_plain:
                 contents.spent = self._spent.pages_of(contents.entries)
-            self._last = heads, contents
+            self._last = state, contents
         return self._last[1]
 
     def clear(self) -> None:

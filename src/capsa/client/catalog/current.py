@@ -24,7 +24,7 @@ from capsa.core.catalog.branches import count_missing_entries
 from capsa.core.catalog.gaps import Gap, incomplete, matters, prune, refuse_read
 from capsa.core.catalog.heads import Head, newest, open_root
 from capsa.core.catalog.pages import Inner, Page, PageRef
-from capsa.core.control.catalog import DescribeDevice, DeviceReport
+from capsa.core.control.catalog import DescribeDevice, DeviceReport, MissingHead
 from capsa.core.control.commands import Heads, HeadsReply
 from capsa.core.copies.grades import FileCount, LostCatalog
 from capsa.core.gossip.quorum import advise_on_eventual_consistency
@@ -139,13 +139,13 @@ class CurrentContents(CatalogView):
         They are keyed by their catalog heads (root pointers), newest first.
         """
         self.gaps: dict[NodeId, Gap] = {}
-        """The devices whose catalogs are partly unreadable, in a way that must be reported to the user."""
+        """The devices whose newest catalogs are missing or partly unreadable, in a way that the user must be told."""
         self.awaited: set[NodeId] = set()
         """The devices, revoked or not, whose catalogs lack blocks that an offline node may have."""
         self.missing_pages: dict[BlockId, None] = {}
         """The ids of the catalog pages that could not be fetched, as an ordered set."""
         self.lost_catalogs: list[LostCatalog] = []
-        """The catalogs of revoked devices that have lost pages for good, unless the owner has acknowledged the loss."""
+        """The catalogs of revoked devices that have lost their head or pages, unless the owner acknowledged that."""
         self._acknowledged_losses: list[LostCatalog] = []
 
     @property
@@ -198,12 +198,18 @@ class CurrentContents(CatalogView):
         """Return the reported gaps, and also those of revoked devices whose missing pages an offline node may have."""
         return {device: Gap(device, revoked=True) for device in sorted(self.awaited)} | self.gaps
 
-    async def read(self) -> CurrentContents:
+    async def read(self, missing: Iterable[MissingHead] = ()) -> CurrentContents:
         """Prepare the catalog for reading, and return `self`.
 
         This fetches the other devices' catalog trees, falls back to earlier trees where pages are missing, and adds the
-        side branches of forked catalogs.
+        side branches of forked catalogs. `missing` has the newer heads that the node knows to exist.
         """
+        for one in missing:
+            gap = Gap(NodeId(one.device), one.name)
+            if one.revoked:
+                self.lost_catalogs.append(LostCatalog(one.loss, gap.called))
+            else:
+                self._note(gap)
         # A running node of an older release cannot gather pages. A missing page then raises an error when it is read.
         with suppress(UnknownKindError):
             await self._fetch_or_fall_back()
@@ -406,11 +412,14 @@ async def ask_heads(link: ControlClient, last: bytes = b"", *, may_be_stale: boo
 
 
 async def find_missing_roots(link: ControlClient, network: NetworkId, home: NodeId) -> None:
-    """Detect, without keys, which of the owner's other unrevoked devices have a catalog whose root is unavailable.
+    """Detect, without keys, which of the owner's other unrevoked devices lack their newest head or its root.
 
     Each is recorded in `link.gaps`, so that the user can be warned of incomplete results.
     """
     heads = newest(Head.parse(head, network) for head in await ask_heads(link, may_be_stale=True)).values()
+    for one in link.gaps.missing_heads:
+        if not one.revoked:
+            link.gaps.note(Gap(NodeId(one.device), one.name))
     devices = {head.root_id: head.device for head in heads if head.root_id is not None and head.device != home}
     for some in batched(list(devices), LIST_MAX):
         for root in (await link.gather_blocks(some)).missing:
@@ -421,7 +430,7 @@ async def find_missing_roots(link: ControlClient, network: NetworkId, home: Node
 
 async def read_contents(link: ControlClient, owner: Owner, lasting: CatalogPageCache | None = None) -> CurrentContents:
     """Read the owner's current catalog from the local node. `lasting` is an optional cache of catalog pages."""
-    contents = await CurrentContents(link, owner, await ask_heads(link), lasting).read()
+    contents = await CurrentContents(link, owner, await ask_heads(link), lasting).read(link.gaps.missing_heads)
     if link.gaps.needs_quorum:
         contents.check_current()
     return contents

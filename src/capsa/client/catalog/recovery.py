@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container
+from collections.abc import Callable
 from typing import Final
 
 from msgspec import Struct
 
 from capsa.client.catalog.contents import CatalogPageCache
-from capsa.client.catalog.current import CurrentContents, Owner
+from capsa.client.catalog.current import CurrentContents, Owner, ask_heads
 from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.catalog.heads import Head
 from capsa.core.control.catalog import (
-    DescribeDevice,
-    DeviceReport,
     FetchRemoteHeads,
     MembersSynced,
     RemoteHeads,
@@ -45,7 +43,7 @@ class Recovered(Struct, frozen=True):
     unreadable: tuple[NodeId, ...]
     """The devices for which no complete catalog can be read."""
     behind: tuple[NodeId, ...]
-    """The devices that are known to have a newer catalog than any that was found."""
+    """The unrevoked devices that are known to have a newer catalog than any that was found."""
     lost_catalogs: tuple[str, ...] = ()
     """The names of the revoked computers whose newest catalogs no member has in full, unless acknowledged."""
     computers: int = 0
@@ -69,19 +67,17 @@ async def recover(link: ControlClient, owner: Owner, pages: CatalogPageCache | N
     read.
     """
     heard = await link.ask(SyncWithMembers(), MembersSynced)
-    if awaited := heard.behind:
-        # While computers write, a head can overtake another head that it has seen. That one is then on its way.
-        heard = await link.ask(SyncWithMembers(), MembersSynced)
     lines, last = list(heard.heads), heard.last
     while last:
         more = await link.ask(SyncWithMembers(last), MembersSynced)
         lines, last = lines + list(more.heads), more.last
     pages = pages or CatalogPageCache()
     heads = [Head.parse(line.newest, owner.network) for line in lines]
-    sequences = {head.device: head.sequence for head in heads}
-    behind = [NodeId(one.device) for one in awaited if sequences.get(NodeId(one.device), 0) < one.sequence]
+    await ask_heads(link, may_be_stale=True)
+    missing = link.gaps.missing_heads
     lost = [head for head in heads if head.device == owner.device and not await _can_read(link, owner, head, pages)]
-    contents = await CurrentContents(link, owner, [head.signed for head in heads if head not in lost], pages).read()
+    contents = CurrentContents(link, owner, [head.signed for head in heads if head not in lost], pages)
+    await contents.read(one for one in missing if one.revoked)
     gaps = contents.open_gaps()
     fallen_back = [device for device in gaps if contents.partial[device]]
     unreadable = [*(head.device for head in lost), *(device for device in gaps if device not in fallen_back)]
@@ -95,20 +91,12 @@ async def recover(link: ControlClient, owner: Owner, pages: CatalogPageCache | N
         paths=await _count_paths(contents),
         fallen_back=tuple(fallen_back),
         unreadable=tuple(unreadable),
-        behind=tuple([device for device in behind if not await _was_merged(link, device, sequences)]),
+        behind=tuple(NodeId(one.device) for one in missing if not one.revoked),
         lost_catalogs=tuple(one.computer for one in contents.lost_catalogs),
         computers=heard.computers,
         silent=tuple(one.called for one in heard.silent),
         answering=frozenset(map(OwnerId, heard.answered)),
     )
-
-
-async def _was_merged(link: ControlClient, device: NodeId, with_head: Container[NodeId]) -> bool:
-    """Whether a device's head is missing only because another computer has merged that device's catalog.
-
-    A target has the head of each revoked computer, until that computer's catalog is merged.
-    """
-    return device not in with_head and (await link.ask(DescribeDevice(device), DeviceReport)).revoked
 
 
 async def _can_read(link: ControlClient, owner: Owner, head: Head, pages: CatalogPageCache) -> bool:

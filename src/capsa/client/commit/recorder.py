@@ -187,7 +187,7 @@ class Recorder:
             taken, _, session = await self.link.call(TakeHeadLock(), HeadLockTaken)
             try:
                 heads = [*taken.heads, *(await ask_heads(self.link, taken.last) if taken.last else ())]
-                before = await CurrentContents(self.link, self.owner, heads, self._pages).read()
+                before = await CurrentContents(self.link, self.owner, heads, self._pages).read(taken.missing)
                 if taken.needs_quorum:
                     before.check_current()
                 reply = await self._ask_chain()
@@ -527,7 +527,7 @@ class CatalogTransaction:
             if complete:
                 claims, replaced = [*claims, *replaced], []
             claims += [ClaimId(claim) for claim in self._taken.due[: RELEASED_MAX - len(claims)]]
-        head = self._next_head(update)
+        head = self._next_head(update, folds)
         publish = PublishHead(
             head.signed,
             tuple(entry.claim for entry in entries if isinstance(entry, VersionEntry)),
@@ -598,12 +598,14 @@ class CatalogTransaction:
         previous = self.before.newest.get(self.chain)
         return previous is None or previous.digest == self._taken.complete
 
-    def _next_head(self, update: Update) -> Head:
+    def _next_head(self, update: Update, folds: Sequence[MergeProgress]) -> Head:
         before, taken, owner = self.before, self._taken, self._recorder.owner
         previous = before.newest.get(self.chain)
         fallback = None
         if previous is not None:
             fallback = previous.ref if self._builds_on_complete else previous.complete
+        # Targets get no head of a merged catalog, so a recovery would miss that head if it were listed as seen.
+        unmerged = (head for head in before.newest.values() if MergeProgress(head.digest, head.entries) not in folds)
         return make_head(
             owner.keys,
             owner.network,
@@ -614,6 +616,6 @@ class CatalogTransaction:
             root=update.root,
             entries=update.entries,
             complete=fallback,
-            seen=seen_by(before.newest.values(), self.chain),
+            seen=seen_by(unmerged, self.chain),
             created=int(self._recorder.clock.now()),
         )

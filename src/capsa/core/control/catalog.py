@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import Annotated, TypeAlias
 
 import msgspec
 from msgspec import Meta
@@ -31,6 +31,19 @@ class DeviceBehind(msgspec.Struct, frozen=True, array_like=True):
 
     device: Id
     sequence: Count
+
+
+class MissingHead(msgspec.Struct, frozen=True, array_like=True):
+    """A head that another of the owner's devices has seen, but that no reachable node has."""
+
+    device: Id
+    name: Text
+    revoked: bool
+    loss: Id
+    """Stands for the head's unknown digest when the owner acknowledges the loss."""
+
+
+MissingHeads: TypeAlias = Annotated[tuple[MissingHead, ...], Meta(max_length=1024)]
 
 
 class MembersSynced(Message, frozen=True, array_like=True):

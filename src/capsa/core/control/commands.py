@@ -434,6 +434,8 @@ class HeadsReply(Message, frozen=True, array_like=True):
     """Whether the network has other owners, whose files are in catalogs of their own."""
     needs_quorum: bool = False
     """Whether the node requires a quorum, so that an incomplete catalog is an error for every reader."""
+    missing: catalog.MissingHeads = ()
+    """The newer heads that are known to exist, except those of revoked devices whose loss was acknowledged."""
 
 
 class TakeHeadLock(Message, frozen=True, array_like=True):
@@ -475,6 +477,8 @@ class HeadLockTaken(Message, frozen=True, array_like=True):
     """By how many seconds this computer's clock is ahead of most of the nodes that answer; 0 if it is not."""
     needs_quorum: bool = False
     """Whether the node requires a quorum, so that no write may build on an incomplete catalog."""
+    missing: catalog.MissingHeads = ()
+    """As in `HeadsReply`."""
 
 
 class FreeHeadLock(Message, frozen=True, array_like=True):

@@ -212,10 +212,10 @@ class NeededClaim(Struct, frozen=True, array_like=True):
 
 
 class LostCatalog(Struct, frozen=True, array_like=True):
-    """The newest catalog of a revoked computer, of which no member has all pages."""
+    """The newest catalog of a revoked computer, of which no member has the head and all pages."""
 
     head: Id
-    """The digest of the lost catalog's head."""
+    """The digest of the lost catalog's head, or `MissingHead.loss` if the head itself is lost."""
     computer: Text
     """The name of the computer, or the beginning of its id."""
 

@@ -25,6 +25,7 @@ def describe_lost_catalogs(computers: Sequence[str]) -> str:
     """Return a warning that files of these revoked computers may be missing; empty if there are none."""
     if not computers:
         return ""
+    computers = list(dict.fromkeys(computers))
     noun, catalog = ("computers", "their last catalogs") if computers[1:] else ("computer", "its last catalog")
     return f"Files from your revoked {noun} {join(computers)} may be missing: {catalog} cannot be found in full."
 

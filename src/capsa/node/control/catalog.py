@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
+from blake3 import blake3
 from msgspec.structs import replace
 
-from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain, first_number
+from capsa.core.catalog.chains import CLOSED, ChainReply, ChangeChain, TellChain, first_number
 from capsa.core.catalog.heads import Head, keep
 from capsa.core.control import catalog as h
 from capsa.core.control import commands as c
@@ -90,6 +91,8 @@ class CatalogHandlers(Component):
         self._last_count = replication.last_count
         self._offers = peers.members.offers
         self._deciding = asyncio.Lock()
+        self._not_found: dict[NodeId, int] = {}
+        """For each device, the sequence number of a head that all reachable nodes were asked for in vain."""
         self.head_lock = HeadLock()
         self.publishing = 0
         """The number of catalog heads that are currently being sent to other nodes."""
@@ -112,6 +115,7 @@ class CatalogHandlers(Component):
     async def _heads(self, session: Session, message: c.Heads, payload: memoryview) -> Answer:
         if not self.head_lock.is_held:
             await self._publish_undecided()
+        missing = await self._find_missing_heads()
         is_current = self._config.needs_quorum and not message.may_be_stale
         known = await self._quorum.read_heads() if is_current else self._members.own_heads()
         heads, last = fitting_heads([head for head in known if head.device > message.after])
@@ -121,7 +125,43 @@ class CatalogHandlers(Component):
             silent=() if is_current else self._silent_computers(),
             has_other_members=len(self._members.roster.members) > 1,
             needs_quorum=self._config.needs_quorum,
+            missing=missing,
         ), ()
+
+    async def _find_missing_heads(self) -> tuple[h.MissingHead, ...]:
+        """Return the heads that another of the owner's devices has seen, but that no reachable node has.
+
+        While several computers write, a head can overtake another head that it has seen. A connected computer sends its
+        own heads, so these are merely in transit. For any other head, all nodes are asked once.
+        """
+        members = self._members
+        if not (behind := members.behind()):
+            return ()
+        present = {self._config.node, *self._links.connected()}
+        # The head that ends a forked chain is empty, so no file is missing with it.
+        wanted = {one: seen for one, seen in behind.items() if members.home_of(one) not in present and seen < CLOSED}
+        if wanted.keys() - self._still_lacking(self._not_found).keys():
+            await self._gossiper.ask_all()
+            self._not_found = wanted
+        acknowledged = (await self._last_count.recall()).acknowledged
+        missing = [self._describe_missing(device, seen) for device, seen in sorted(self._still_lacking(wanted).items())]
+        return tuple(one for one in missing if not (one.revoked and one.loss in acknowledged))[:LIST_MAX]
+
+    def _still_lacking(self, sequences: Mapping[NodeId, int]) -> dict[NodeId, int]:
+        known = {head.device: head.sequence for head, _ in self._members.own_newest()}
+        return {device: sequence for device, sequence in sequences.items() if known.get(device, 0) < sequence}
+
+    def _describe_missing(self, device: NodeId, sequence: int) -> h.MissingHead:
+        loss = blake3(device + sequence.to_bytes(8, "big")).digest()
+        return h.MissingHead(device, self._name_of(device), self._is_revoked(device), loss)
+
+    def _name_of(self, device: NodeId) -> str:
+        record = self._members.record(device)
+        name = (record.name if record else "") or self._members.roster.device_name(device)
+        return "" if name == CHAIN_NAME else name
+
+    def _is_revoked(self, device: NodeId) -> bool:
+        return self._members.is_revoked(self._config.owner, device) and self._members.admitted
 
     def _silent_computers(self) -> tuple[NamedNode, ...]:
         if not (computers := self._members.other_computers()):
@@ -134,6 +174,7 @@ class CatalogHandlers(Component):
         await self._gossiper.catch_up()
         await self._publish_undecided()
         try:
+            missing = await self._find_missing_heads()
             known = await self._quorum.read_heads() if self._config.needs_quorum else self._members.own_heads()
         except CapsaError:
             self.head_lock.free(session)
@@ -162,6 +203,7 @@ class CatalogHandlers(Component):
             has_other_writers=self._members.has_had_other_computers(),
             clock_lead=await self._clocks.find_lead(),
             needs_quorum=self._config.needs_quorum,
+            missing=missing,
         ), ()
 
     async def _free_head_lock(self, session: Session, message: c.FreeHeadLock, payload: memoryview) -> Answer:
@@ -333,18 +375,17 @@ class CatalogHandlers(Component):
     async def _tell_device(self, session: Session, message: h.DescribeDevice, payload: memoryview) -> Answer:
         acknowledged = (await self._last_count.recall()).acknowledged
         device, chain = NodeId(message.device), self._members.chain.own
-        record, earlier = self._members.record(device), self._members.earlier_heads(device)
+        earlier = self._members.earlier_heads(device)
         newest_heads = [head for head, _ in self._members.own_newest()]
-        name = (record.name if record else "") or self._members.roster.device_name(device)
         # The most reliable fallbacks stay in the reply: the last head, the fully replicated one, and those of targets.
         reliable = {head.complete for head in newest_heads} | {head.ref for head in self._members.backed_up.of(device)}
         dispensable = [head for head in earlier[:-1] if head.ref not in reliable]
         while dispensable and sum(len(head.signed) for head in earlier) > _HEADS_SIZE_MAX:
             earlier.remove(dispensable.pop())
         return h.DeviceReport(
-            "" if name == CHAIN_NAME else name,
+            self._name_of(device),
             own=device in (self._config.node, chain.device, *chain.ended),
-            revoked=self._members.is_revoked(self._config.owner, device) and self._members.admitted,
+            revoked=self._is_revoked(device),
             earlier=tuple(head.signed for head in earlier),
             merged=tuple(head.digest for head in self._members.merged_among(earlier)),
             given_up=self._members.has_given_up(device),

@@ -112,6 +112,8 @@ class Members(Component):
         self._features: dict[NodeId, Features] | None = None
         self._own_heads: tuple[object, list[Head]] = None, []
         """The last result of `own_heads`, after the state from which it was computed."""
+        self._behind: tuple[object, dict[NodeId, int]] = None, {}
+        """The last result of `behind`, after the rollback protection from which it was computed."""
         self.chain = CatalogChainStore(context)
         self.offers = OfferedHeads(context)
         self.backed_up = BackedUpHeads(context)
@@ -350,12 +352,12 @@ class Members(Component):
 
     def behind(self) -> dict[NodeId, int]:
         """Return the owner's devices whose newest catalog head is missing here, each with its sequence number."""
-        best = {device: head.sequence for (_, device), head in newest(head for head, _ in self.own_newest()).items()}
-        return {
-            device: floor
-            for (owner, device), floor in self._floors.sequences.items()
-            if owner == self._config.owner and best.get(device, 0) < floor
-        }
+        # The floors are replaced whenever a head arrives.
+        if self._behind[0] is not self._floors:
+            best = {head.device: head.sequence for head, _ in self.own_newest()}
+            floors = {key[1]: floor for key, floor in self._floors.sequences.items() if key[0] == self._config.owner}
+            self._behind = self._floors, {one: floor for one, floor in floors.items() if best.get(one, 0) < floor}
+        return self._behind[1].copy()
 
     def alarms(self) -> list[InviteConflict]:
         """Return the invites that let in several owners, of whom more than one is a member still."""
