@@ -14,6 +14,7 @@ from capsa.core import messages
 from capsa.core.text.times import rfc3339
 from capsa.errors import NotFoundError
 from capsa.frontends.cli.exits import Exit
+from capsa.node.control.bin import BinHandlers
 from capsa.node.state.old_heads import OldHeads
 from tests.frontends.cli.commands.backing import write
 from tests.frontends.cli.commands.target_owner import DAY, ann
@@ -89,6 +90,19 @@ def test_after_a_recovery_from_a_disk_a_time_whose_update_was_thinned_out_is_ref
     earlier, _ = times_in(refused.last["error"]["hint"])
     assert run(ann.home, "bin", "restore", "--at", earlier).code in (Exit.DONE, Exit.FEWER_COPIES)
     assert ann.restored("--at", earlier)["note"] == "9:5"
+
+
+@pytest.mark.safety
+def test_beside_a_node_that_does_not_report_thinning_no_time_is_restored(ann, monkeypatch):
+    ann.backup("--to", ann.usb)
+    find = BinHandlers._find_old_heads
+
+    async def find_as_release_0_6_0(*request):
+        reply, payload = await find(*request)
+        return messages.OldHeads(reply.heads, reply.first), payload
+
+    monkeypatch.setattr(BinHandlers, "_find_old_heads", find_as_release_0_6_0)
+    assert "restart" in ann("bin", "restore", "--at", "today", code=Exit.REFUSED).last["error"]["hint"]
 
 
 def back_up_at(ann, set_clock, hour, note, **expected):

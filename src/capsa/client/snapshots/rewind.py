@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Iterable, Sequence
 from typing import Final
 
+from capsa.advice import advise
 from capsa.client.batches import abatched
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
 from capsa.client.catalog.contents import CatalogView
@@ -25,7 +26,7 @@ from capsa.core.control.catalog import FindOldHeads, FindReleased, ReleasedFound
 from capsa.core.ids import ClaimId, NodeId
 from capsa.core.messages import LIST_MAX, OldHeads
 from capsa.core.text.times import rfc3339, show_moment
-from capsa.errors import FormatError, IntegrityError, LostConnectionError, NotFoundError, UnreachableError
+from capsa.errors import FormatError, IntegrityError, LostConnectionError, NotFoundError, RefusedError, UnreachableError
 
 _SEARCH_ROUNDS_MAX: Final = 16
 """How many times are tried in the search for one that can be restored, before the start or end of the day is taken."""
@@ -65,6 +66,11 @@ async def read_past(
     old, and `ThinnedOutError` if a catalog of that time has been thinned out or was never copied.
     """
     reply = await _ask_old_heads(link, int(before), nodes)
+    if not reply.is_thinning_recorded:
+        raise RefusedError(
+            "The running node is an older version of capsa, which cannot tell whether the state of that time is kept.",
+            advise("Run `capsa restart`, and try again."),
+        )
     if reply.thinned:
         earlier = await find_restorable_time(link, int(before) - 1, nodes, later=False)
         later = await find_restorable_time(link, int(before) - 1, nodes, later=True)
