@@ -123,6 +123,12 @@ class IncompleteError(UnreachableError):
     """The device ids of the computers whose catalogs cannot be read."""
 
 
+class PartialResultError(IncompleteError):
+    """A change, backup or restore was carried out, but lacks something or may do so. Do not repeat it blindly."""
+
+    retryable = False
+
+
 class NoQuorumError(UnreachableError):
     """A majority of the owner's hosts is required, and does not answer. A failed write may still take effect."""
 

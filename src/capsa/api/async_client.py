@@ -21,7 +21,7 @@ from capsa.api.backup.shortfalls import find_shortfall
 from capsa.api.backup.target_bins import EmptiedTargetBin, empty_target_bin
 from capsa.api.backup.targets import sync_targets
 from capsa.api.catalog import listing
-from capsa.api.catalog.gaps import may_be_incomplete, may_end_incomplete
+from capsa.api.catalog.gaps import changes_despite_gaps, may_be_incomplete, may_end_incomplete, report_incomplete
 from capsa.api.catalog.lookup import refuse_caps, view_now
 from capsa.api.copies import compaction, holders, offload
 from capsa.api.copies.compaction import Compaction
@@ -235,9 +235,7 @@ class AsyncClient(OpenHome):
         key = optional_path_text(key)
         done = await backup(await self._unlocked(), folder, key, options, progress=progress)
         if not options.get("dry_run") and (error := find_shortfall(done)):
-            if self.on_incomplete is None:
-                raise error
-            self.on_incomplete(error)
+            report_incomplete(self, error)
         return done
 
     @may_be_incomplete
@@ -475,7 +473,7 @@ class AsyncClient(OpenHome):
         key = path_text(key)
         return (await share(await self._context_at(at, key), spellings(key))).cap
 
-    @may_be_incomplete
+    @changes_despite_gaps("The copy was made")
     async def copy(
         self,
         source: StoredPath,
@@ -509,7 +507,7 @@ class AsyncClient(OpenHome):
         )
         return [narrow(one, CopiedFile) async for one in copied]
 
-    @may_be_incomplete
+    @changes_despite_gaps("The files were moved")
     async def move(
         self,
         source: StoredPath,
@@ -531,7 +529,7 @@ class AsyncClient(OpenHome):
         )
         return [narrow(one, CopiedFile) async for one in moved]
 
-    @may_be_incomplete
+    @changes_despite_gaps("The files were removed")
     async def remove(
         self,
         key: StoredPath,
@@ -559,7 +557,7 @@ class AsyncClient(OpenHome):
         async for entry in list_bin(await self._unlocked(), prefix_spellings(prefix), after):
             yield narrow(entry, TrashEntry)
 
-    @may_be_incomplete
+    @changes_despite_gaps("The file was restored")
     async def restore(
         self, key: StoredPath, *, version: str | int | None = None, to: StoredPath | None = None
     ) -> StoredFile:
@@ -695,7 +693,7 @@ class AsyncClient(OpenHome):
         """Search the names of the files and folders that other members publish. Paging works as in `search`."""
         return await find.search_albums(await self._unlocked(), text, after=after, limit=limit)
 
-    @may_be_incomplete
+    @changes_despite_gaps("The album was saved")
     async def save_album(self, source: StoredPath, target: StoredPath) -> int:
         """Copy an album, or a file or folder in it, into your own files, and return the number of files.
 
@@ -740,7 +738,7 @@ class AsyncClient(OpenHome):
 
     # --- snapshots
 
-    @may_be_incomplete
+    @changes_despite_gaps("The snapshot was made")
     async def snapshot(self, prefix: StoredPath = "", name: str = "") -> Snapshot:
         """Make a snapshot of a stored folder, by default of all files.
 
@@ -768,7 +766,7 @@ class AsyncClient(OpenHome):
         async for change in point_in_time.list_changes(old, new, prefix, start_after):
             yield change
 
-    @may_be_incomplete
+    @changes_despite_gaps("The files were reverted")
     async def bring_back(self, key: StoredPath, at: When) -> list[StoredFile]:
         """Revert a stored file or folder to its content at an earlier time.
 
@@ -821,7 +819,7 @@ class AsyncClient(OpenHome):
         connection = await self._unlocked()
         return await restore_backup(connection, key, folder, progress, device=device, wait=wait, on_wait=on_wait)
 
-    @may_be_incomplete
+    @changes_despite_gaps("The backup was resumed")
     async def resume_backup(
         self, key: StoredPath, folder: str | os.PathLike[str] | None = None, *, anyway: bool = False
     ) -> Resumption:

@@ -6,13 +6,7 @@ from capsa.api.backup.dropped_attributes import advise_on_dropped, summarize_dro
 from capsa.api.backup.request import BackupSummary
 from capsa.api.snapshots.file_warnings import DOWNLOAD_REMEDY
 from capsa.core.text.quantities import count_of
-from capsa.errors import IncompleteError
-
-
-class _IncompleteBackupError(IncompleteError):
-    """A backup has made its snapshot, but without some files or attributes. Repeating it would not help."""
-
-    retryable = False
+from capsa.errors import IncompleteError, PartialResultError
 
 
 def find_shortfall(done: BackupSummary) -> IncompleteError | None:
@@ -20,11 +14,11 @@ def find_shortfall(done: BackupSummary) -> IncompleteError | None:
     start = f"The backup of {done.key} is incomplete."
     if done.failed:
         message = f"{start} {count_of(done.failed, 'file')} could not be stored. {done.failure}"
-        return _IncompleteBackupError(message.strip(), "Remove the cause, and back up again.")
+        return PartialResultError(message.strip(), "Remove the cause, and back up again.")
     if done.unacknowledged:
         message = f"{start} {count_of(done.unacknowledged, 'file is', 'files are')} only in the cloud."
-        return _IncompleteBackupError(message, f"{DOWNLOAD_REMEDY}.")
+        return PartialResultError(message, f"{DOWNLOAD_REMEDY}.")
     if done.dropped_attributes:
         hint = advise_on_dropped(done.key) if not (done.snapshot and done.snapshot.imported) else ""
-        return _IncompleteBackupError(f"{start} {summarize_dropped(done.dropped_attributes)}", hint)
+        return PartialResultError(f"{start} {summarize_dropped(done.dropped_attributes)}", hint)
     return None

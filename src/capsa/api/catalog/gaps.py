@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine
-from contextlib import aclosing
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Iterator
+from contextlib import aclosing, contextmanager
 from functools import wraps
 from typing import Any, Protocol, TypeAlias, TypeVar, cast
 
@@ -27,12 +27,32 @@ class GapReporter(Protocol):
     def gaps(self) -> GapLog: ...
 
 
-def _refuse(error: IncompleteError) -> None:
-    error.advice += "To get what can be read, create the client with `on_incomplete`."
-    raise error
+def report_incomplete(home: GapReporter, error: IncompleteError) -> None:
+    """Pass an error to the client's `on_incomplete`, or raise it if there is none."""
+    if home.on_incomplete is None:
+        error.advice += "To accept a partial result, create the client with `on_incomplete`."
+        raise error
+    home.on_incomplete(error)
 
 
-def may_be_incomplete(method: C) -> C:
+@contextmanager
+def _reporting_gaps(home: GapReporter, done: str = "") -> Iterator[None]:
+    """Report the catalogs that could not be read in the block. `done` says which change the block has made."""
+    gaps = home.gaps
+    mark = gaps.mark
+    try:
+        yield
+    except NotFoundError as error:
+        if met := gaps.since(mark):
+            raise incomplete(met, f"{error.message.rstrip('.')}, as far as is known") from None
+        home.gaps.explain(error)
+        raise
+    if met := gaps.since(mark):
+        consequence = f"{done}, but the result may be incomplete or out of date"
+        report_incomplete(home, incomplete(met, consequence, is_done=True) if done else incomplete(met))
+
+
+def may_be_incomplete(method: C, done: str = "") -> C:
     """Decorate a client method to raise `IncompleteError` at its end if a catalog could not be read during the call.
 
     A client with `on_incomplete` gets the result instead. For any client, `NotFoundError` then becomes
@@ -41,20 +61,15 @@ def may_be_incomplete(method: C) -> C:
 
     @wraps(method)
     async def call(home: GapReporter, /, *args: Any, **options: Any) -> Any:
-        gaps = home.gaps
-        mark = gaps.mark
-        try:
-            result = await method(home, *args, **options)
-        except NotFoundError as error:
-            if met := gaps.since(mark):
-                raise incomplete(met, f"{error.message.rstrip('.')}, as far as is known") from None
-            home.gaps.explain(error)
-            raise
-        if met := gaps.since(mark):
-            (home.on_incomplete or _refuse)(incomplete(met))
-        return result
+        with _reporting_gaps(home, done):
+            return await method(home, *args, **options)
 
     return cast(C, call)
+
+
+def changes_despite_gaps(done: str) -> Callable[[C], C]:
+    """Like `may_be_incomplete`, for a method that writes. Its error begins with `done`, and is not retryable."""
+    return lambda method: may_be_incomplete(method, done)
 
 
 def may_end_incomplete(method: G) -> G:
@@ -62,18 +77,9 @@ def may_end_incomplete(method: G) -> G:
 
     @wraps(method)
     async def each(home: GapReporter, /, *args: Any, **options: Any) -> AsyncIterator[Any]:
-        gaps = home.gaps
-        mark = gaps.mark
-        try:
+        with _reporting_gaps(home):
             async with aclosing(cast(AsyncGenerator[Any, None], method(home, *args, **options))) as items:
                 async for item in items:
                     yield item
-        except NotFoundError as error:
-            if met := gaps.since(mark):
-                raise incomplete(met, f"{error.message.rstrip('.')}, as far as is known") from None
-            home.gaps.explain(error)
-            raise
-        if met := gaps.since(mark):
-            (home.on_incomplete or _refuse)(incomplete(met))
 
     return cast(G, each)

@@ -17,7 +17,7 @@ from capsa.advice import Hint, advise, at_terminal, join_advice
 from capsa.core.catalog.pages import Child, Inner, Page, PageRef, Steps, fetch_root
 from capsa.core.ids import BlockId, NodeId, format_id
 from capsa.core.text.quantities import join
-from capsa.errors import IncompleteError
+from capsa.errors import IncompleteError, PartialResultError
 
 _CONTEXT: Final = b"capsa/1 pruned page"
 _ID_SHOWN: Final = 12
@@ -78,11 +78,14 @@ def advise_if_lost(device: bytes, name: str) -> Hint:
 
 
 def incomplete(
-    gaps: Iterable[Gap], consequence: str = "The result may be incomplete or out of date"
+    gaps: Iterable[Gap], consequence: str = "The result may be incomplete or out of date", *, is_done: bool = False
 ) -> IncompleteError:
-    """Return the error that names the computers with unreadable catalogs, and states the consequence."""
+    """Return the error that names the computers with unreadable catalogs, and states the consequence.
+
+    `is_done` says that a change was made nevertheless, so that the error is not retryable.
+    """
     gaps = tuple(gaps)
-    error = IncompleteError(f"{consequence}: {describe(gaps)}.", remedy(gaps))
+    error = (PartialResultError if is_done else IncompleteError)(f"{consequence}: {describe(gaps)}.", remedy(gaps))
     error.devices = tuple(format_id(gap.device) for gap in gaps)
     return error
 

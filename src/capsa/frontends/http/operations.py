@@ -164,7 +164,7 @@ def is_from_web_ui(request: Request) -> bool:
 def refuse_unless_allowed(error: IncompleteError) -> None:
     """Fail the current request because its result may be incomplete, unless the request accepts such a result."""
     if not _allows_incomplete.get():
-        error.advice += "To get what can be read, send the header Capsa-Allow-Incomplete: true."
+        error.advice += "To accept a partial result, send the header Capsa-Allow-Incomplete: true."
         raise error
 
 

@@ -27,6 +27,7 @@ _STATUSES: Final[tuple[tuple[type[CapsaError], int], ...]] = (
     (DeniedError, 403),
     (errors.RefusedError, 409),
     (errors.ChangedError, 409),
+    (errors.PartialResultError, 409),
     (errors.LockedError, 423),
     (errors.IntegrityError, 502),
     (errors.UnreachableError, 503),
