@@ -17,7 +17,7 @@ from capsa.api.backup.jobs.listing import list_backups
 from capsa.api.backup.jobs.resume import dismiss_backup, restore_backup, resume_backup
 from capsa.api.backup.jobs.targets import stop_using_target, use_target
 from capsa.api.backup.request import BackupSummary
-from capsa.api.backup.shortfalls import find_shortfall
+from capsa.api.backup.shortfalls import find_restore_shortfall, find_shortfall
 from capsa.api.backup.target_bins import EmptiedTargetBin, empty_target_bin
 from capsa.api.backup.targets import sync_targets
 from capsa.api.catalog import listing
@@ -256,13 +256,19 @@ class AsyncClient(OpenHome):
 
         With the option `wait`, the callback `on_wait` receives the names of the computers that the restore is waiting
         for, and no names when the restore continues.
+
+        A file that fails does not stop the rest. Raises `IncompleteError` at the end unless the result is `complete`.
+        If the client has `on_incomplete`, that callback gets the error instead, and the summary is returned.
         """
         if in_place + bool(target) + bool(options.get("into")) != 1:
             raise UsageError("Say where to restore it.", "Give one of a target, into and in_place=True.")
         options["into"] = options.get("into") or None  # an empty name must not mean the working directory
-        return await restore_folder(
+        done = await restore_folder(
             await self._unlocked(), os.fspath(key), target or None, options, progress=progress, on_wait=on_wait
         )
+        if not options.get("dry_run") and (error := find_restore_shortfall(done)):
+            report_incomplete(self, error)
+        return done
 
     @may_be_incomplete
     async def restore_as_tar(
@@ -275,9 +281,13 @@ class AsyncClient(OpenHome):
     ) -> RestoreSummary:
         """Write a folder or a file from a backup to a blocking binary stream, as a tar archive.
 
-        Unless the stream is an `io.RawIOBase`, its `write` must take all the bytes that it is given.
+        Unless the stream is an `io.RawIOBase`, its `write` must take all the bytes that it is given. An incomplete
+        result is reported as in `restore_folder`.
         """
-        return await restore_as_tar(await self._unlocked(), os.fspath(key), out, options, progress=progress)
+        done = await restore_as_tar(await self._unlocked(), os.fspath(key), out, options, progress=progress)
+        if error := find_restore_shortfall(done):
+            report_incomplete(self, error)
+        return done
 
     async def dismiss_restore(self, key: str | os.PathLike[str]) -> None:
         """Abandon an unfinished restore. Later backups treat the files that are still missing as deleted."""
@@ -573,6 +583,7 @@ class AsyncClient(OpenHome):
         return stored_or_raise(result)
 
     @must_be_iterated
+    @may_end_incomplete
     async def restore_removed(
         self, prefix: StoredPath, *, to: StoredPath | None = None
     ) -> AsyncIterator[StoredFile | FailedFile | SkippedFile]:
@@ -586,6 +597,7 @@ class AsyncClient(OpenHome):
             yield narrow(one, StoredFile) if isinstance(one, StoredFile) else one
 
     @must_be_iterated
+    @may_end_incomplete
     async def restore_at(
         self,
         at: str | datetime,
@@ -813,11 +825,15 @@ class AsyncClient(OpenHome):
         """Restore the last complete backup of a replaced computer's folder, without overwriting any file.
 
         The destination defaults to the folder's original location. Pass the `device` of a `Backup` to restore that
-        computer's folder even if this computer has not replaced it.
+        computer's folder even if this computer has not replaced it. An incomplete result is reported as in
+        `restore_folder`.
         """
         key = path_text(key)
         connection = await self._unlocked()
-        return await restore_backup(connection, key, folder, progress, device=device, wait=wait, on_wait=on_wait)
+        done = await restore_backup(connection, key, folder, progress, device=device, wait=wait, on_wait=on_wait)
+        if error := find_restore_shortfall(done):
+            report_incomplete(self, error)
+        return done
 
     @changes_despite_gaps("The backup was resumed")
     async def resume_backup(

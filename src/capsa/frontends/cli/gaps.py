@@ -16,8 +16,8 @@ from capsa.frontends.cli.output import Screen, safe_line, sentence
 
 _NOT_READERS: Final = frozenset({"put", "wait", "leave", "revoke", "unpublish"})
 """Commands that do not need the complete catalog. If a part is unreadable, they warn but keep their exit status."""
-_READING_ACTIONS: Final = {"bin": "list", "access": "remove"}
-"""For each of these commands, the only action that needs the complete catalog."""
+_READING_ACTIONS: Final = {"bin": ("list", "restore"), "access": ("remove",)}
+"""For each of these commands, the only actions that need the complete catalog."""
 _DIAGNOSTIC_COMMANDS: Final = frozenset({"status", "doctor", "support-bundle"})
 """Commands that report unreadable catalogs themselves, and so need no extra warning."""
 _QUERY_COMMANDS: Final = frozenset({"get", "ls", "info", "history", "find", "du", "diff", "snapshots"})
@@ -55,7 +55,7 @@ async def run_reporting_gaps(work: Coroutine[None, None, int | None], options: N
 
 def _reads(options: Namespace) -> bool:
     if options.command in _READING_ACTIONS:
-        return bool(options.action == _READING_ACTIONS[options.command])
+        return options.action in _READING_ACTIONS[options.command]
     return options.command not in _NOT_READERS
 
 
