@@ -229,8 +229,7 @@ class AsyncClient(OpenHome):
         `IncompleteError` if a file or an extended attribute could not be stored. If the client has `on_incomplete`,
         that callback gets the error instead, and the summary is returned.
 
-        If the keep rules of a new schedule forget existing snapshots, a warning is logged first, and is repeated in the
-        summary's `warnings`.
+        If the keep rules of a new schedule forget existing snapshots, the summary's `warnings` name them.
         """
         key = optional_path_text(key)
         done = await backup(await self._unlocked(), folder, key, options, progress=progress)

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.api.members.roster import ID_SHOWN, find_nodes
+from capsa.api.members.roster import find_nodes
 from capsa.core.control.status import PeerLine
 from capsa.core.ids import format_id
+from capsa.core.members.names import ID_SHOWN
 from capsa.errors import NotFoundError, UsageError
 
 

@@ -10,13 +10,13 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import PeerLine, ask_peers
 from capsa.api.members.loss import find_last_copies
 from capsa.api.members.network import ask_balance
-from capsa.api.members.roster import ID_SHOWN, find_nodes, find_subjects
+from capsa.api.members.roster import find_nodes, find_subjects
 from capsa.api.results import EvictedOwner
 from capsa.client.members import read_roster
 from capsa.core.control.copies import Evict, Evicted
 from capsa.core.ids import OwnerId, format_id, parse_id
 from capsa.core.members.member_list import list_members
-from capsa.core.members.names import Named, check_one_member, find_named
+from capsa.core.members.names import ID_SHOWN, Named, check_one_member, find_named
 from capsa.core.members.revocation import may_revoke, owner_of
 from capsa.core.members.roster import Roster
 from capsa.errors import NotFoundError

@@ -17,13 +17,13 @@ from capsa.api.members.inheritance import drop_large_local_copies
 from capsa.api.members.loss import try_predict_loss
 from capsa.api.members.lost_catalogs import find_lost_catalogs
 from capsa.api.members.revoke import Revocation, revoke
-from capsa.api.members.roster import ID_SHOWN, MemberDevice, ask_members
+from capsa.api.members.roster import MemberDevice, ask_members
 from capsa.client.members import publish
 from capsa.core.control.catalog import MembersSynced, SyncWithMembers
 from capsa.core.health.lost_catalogs import warn_of_lost_catalogs
 from capsa.core.ids import NodeId, format_id, parse_id
 from capsa.core.members.former import former_computers
-from capsa.core.members.names import Named, ambiguous_name, find_named
+from capsa.core.members.names import ID_SHOWN, Named, ambiguous_name, find_named
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import replace_device
 from capsa.core.text.times import moment, show_day

@@ -16,7 +16,7 @@ from capsa.api.members.loss import rescue, try_predict_loss, try_read_copies
 from capsa.api.members.lost_catalogs import record_lost_catalogs
 from capsa.api.members.network import ask_balance
 from capsa.api.members.quorum import find_quorum_fault, override_majority
-from capsa.api.members.roster import ID_SHOWN, Member, MemberDevice, device_of, find_subjects, list_named, member_of
+from capsa.api.members.roster import Member, MemberDevice, device_of, find_subjects, list_named, member_of
 from capsa.api.members.rotation import Rotation, rotate
 from capsa.api.results import Loss
 from capsa.client.members import publish, read_roster, read_statements
@@ -24,7 +24,7 @@ from capsa.core.catalog.chains import ChainReply, TellChain
 from capsa.core.control.members import PUBLISHED_MAX
 from capsa.core.ids import NodeId, OwnerId, format_id, parse_id
 from capsa.core.members.member_list import MemberEntry, list_members
-from capsa.core.members.names import Named, check_one_computer, is_id_prefix
+from capsa.core.members.names import ID_SHOWN, Named, check_one_computer, is_id_prefix
 from capsa.core.members.revocation import RevocationPlan, plan_revocation
 from capsa.core.members.roster import Roster
 from capsa.core.members.secrets import read_change

@@ -18,7 +18,6 @@ from capsa.client.catalog.current import ask_heads
 from capsa.client.members import read_roster
 from capsa.core.catalog.heads import Head
 from capsa.core.ids import NodeId, format_id
-from capsa.core.members import names as typed_names
 from capsa.core.members.member_list import DeviceEntry, MemberEntry, list_members
 from capsa.core.members.names import Named, ambiguous_name, check_one_computer, check_one_member, find_named
 from capsa.core.members.roster import Roster
@@ -27,7 +26,6 @@ from capsa.errors import NotFoundError
 
 _SUGGESTIONS_MAX: Final = 3
 """The maximum number of similar names to suggest for an unknown name."""
-ID_SHOWN: Final = typed_names.ID_SHOWN
 
 
 class MemberDevice(Struct, frozen=True):

@@ -9,11 +9,12 @@ from msgspec import Struct
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers
 from capsa.api.home.running_node import attempts
-from capsa.api.members.roster import ID_SHOWN, find_subjects
+from capsa.api.members.roster import find_subjects
 from capsa.client.members import publish, read_roster
 from capsa.core.ids import OwnerId, format_id
 from capsa.core.members.features import SUCCESSION, latest_features, nodes_without
 from capsa.core.members.member_list import list_members
+from capsa.core.members.names import ID_SHOWN
 from capsa.core.members.revocation import owner_of
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import KEEPS_MAX, name_follower, take_over

@@ -21,7 +21,7 @@ from capsa.core.files.caps import Cap
 from capsa.core.files.names import SEPARATOR, is_valid_path, last_part
 from capsa.core.files.pages import MEDIA_TYPE_SNAPSHOT
 from capsa.core.ids import OwnerId, format_id
-from capsa.core.members.names import Named, check_one_member, find_named, is_id_prefix
+from capsa.core.members.names import ID_SHOWN, Named, check_one_member, find_named, is_id_prefix
 from capsa.core.publications import Folder, Published
 from capsa.core.snapshots.listing import LISTING
 from capsa.core.snapshots.record import SnapshotRecord
@@ -29,7 +29,6 @@ from capsa.errors import FormatError, NotFoundError, RefusedError
 
 SIGN: Final = "@"
 """The first character of a published folder's path."""
-_ID_SHOWN: Final = 12
 
 E = TypeVar("E", bound=StoredEntry)
 
@@ -54,7 +53,7 @@ def path_of(publisher: PublishingMember, names: Iterable[str]) -> str:
     """Return the path of a member's publications: `@NAME`, or `@` and an id prefix if the name is not unique."""
     wanted = publisher.name.casefold()
     is_unique = sum(name.casefold() == wanted for name in names) == 1
-    return SIGN + (publisher.name if wanted and is_unique else format_id(publisher.owner)[:_ID_SHOWN])
+    return SIGN + (publisher.name if wanted and is_unique else format_id(publisher.owner)[:ID_SHOWN])
 
 
 def find_publisher(asked: str, members: Mapping[OwnerId, str]) -> tuple[str, OwnerId]:

@@ -16,11 +16,11 @@ from msgspec.structs import replace
 from capsa.advice import Hint, advise, at_terminal, join_advice
 from capsa.core.catalog.pages import Child, Inner, Page, PageRef, Steps, fetch_root
 from capsa.core.ids import BlockId, NodeId, format_id
+from capsa.core.members.names import ID_SHOWN
 from capsa.core.text.quantities import join
 from capsa.errors import IncompleteError, PartialResultError
 
 _CONTEXT: Final = b"capsa/1 pruned page"
-_ID_SHOWN: Final = 12
 
 
 class Gap(Struct, frozen=True):
@@ -33,7 +33,7 @@ class Gap(Struct, frozen=True):
     @property
     def called(self) -> str:
         """Return the computer's name for messages, or its shortened id if it has no name."""
-        return self.name or format_id(self.device)[:_ID_SHOWN]
+        return self.name or format_id(self.device)[:ID_SHOWN]
 
 
 def matters(*, revoked: bool, lost: bool, complete_missing: bool) -> bool:
@@ -67,7 +67,7 @@ def remedy(gaps: Iterable[Gap]) -> Hint:
 
 def advise_if_lost(device: bytes, name: str) -> Hint:
     """Say what to do about a lost computer of the owner: only a replacement takes over its backups."""
-    short = format_id(device)[:_ID_SHOWN]
+    short = format_id(device)[:ID_SHOWN]
     return advise(
         "If {name} is lost, run `capsa recover --replaces={short}` if this computer replaces it, or else "
         "`capsa revoke {short}`.",

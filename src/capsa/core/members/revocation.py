@@ -11,20 +11,18 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
-from typing import Final
 
 from msgspec import Struct
 
 from capsa.advice import at_terminal
 from capsa.core.ids import NodeId, OwnerId, format_id
 from capsa.core.keys import DeviceKey, SigningKey
+from capsa.core.members.names import ID_SHOWN
 from capsa.core.members.roster import Roster
 from capsa.core.members.secrets import change_secret, order_secrets, read_change, repeat_change
 from capsa.core.members.statements import KEEPS_MAX, Admission, Grant, admit, invite, read_statement, revoke
 from capsa.core.signatures import Signed
 from capsa.errors import NotFoundError, RefusedError, UsageError
-
-_ID_SHOWN: Final = 12
 
 
 class RevocationPlan(Struct, frozen=True):
@@ -59,7 +57,7 @@ def plan_revocation(
     me, owner = OwnerId(key.public), owner_of(roster, subject)
     if owner is None:
         raise NotFoundError(
-            f"No member or device has the id {format_id(subject)[:_ID_SHOWN]}.", at_terminal("See `capsa members`.")
+            f"No member or device has the id {format_id(subject)[:ID_SHOWN]}.", at_terminal("See `capsa members`.")
         )
     if with_invitees and owner != subject:
         raise UsageError("A device has no invitees.", at_terminal("Leave out --with-invitees, or name an owner."))
@@ -159,7 +157,7 @@ def _keep_secret(roster: Roster, outcome: Roster, key: SigningKey, created: int)
 
 
 def _called(roster: Roster, owner: OwnerId) -> str:
-    return roster.name_of(owner) or format_id(owner)[:_ID_SHOWN]
+    return roster.name_of(owner) or format_id(owner)[:ID_SHOWN]
 
 
 def _with(roster: Roster, drafts: Iterable[Signed]) -> Roster:

@@ -15,8 +15,9 @@ from typing import Final
 
 from msgspec.structs import asdict
 
-from capsa.api.members.roster import ID_SHOWN, Member, MemberDevice, ask_members
+from capsa.api.members.roster import Member, MemberDevice, ask_members
 from capsa.core.ids import format_id
+from capsa.core.members.names import ID_SHOWN
 from capsa.core.text.times import rfc3339, show_day
 from capsa.frontends.cli.commands.peers import show_seen
 from capsa.frontends.cli.drawing.cells import cells, left

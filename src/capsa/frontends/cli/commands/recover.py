@@ -39,12 +39,12 @@ from capsa.api.home.recovery_phrase import read_phrase, wordlist
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.members.replacement import NO_MEMBER_KNOWN, find_replaced, list_replaceable, replace_computer
 from capsa.api.members.revoke import revoke
-from capsa.api.members.roster import ID_SHOWN
 from capsa.api.recovery import find_source
 from capsa.api.results import Backups, RecoveredHome
 from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.recovery_phrase import PHRASE_WORDS
 from capsa.core.members.cards import ContactCard, parse_card_or_invite
+from capsa.core.members.names import ID_SHOWN
 from capsa.core.snapshots.selector import ID_SHOWN as SNAPSHOT_ID_SHOWN
 from capsa.core.target_kinds import FORMS, KINDS
 from capsa.core.text.armour import SCHEME_CARD, has_card, has_scheme
