@@ -35,6 +35,7 @@ PUBLIC = {
     "capsa.errors": """
         BusyError CapsaError ChangedError DeadlineError DiskError FormatError HomeError HomeInUseError
         IncompleteError IncompleteWarning IntegrityError LockedError LostConnectionError NoSpaceError NotFoundError
+        PartialResultError
         NotMemberError OverstrainedError ProtocolError RefusedError SignatureError SurpriseError UnknownKindError
         UnreachableError UsageError from_os_error from_wire leading without_secrets
     """,

@@ -198,6 +198,27 @@ def test_a_program_gets_no_result_that_may_be_outdated_unless_it_asks_for_one(de
     assert [len(error.devices) for error in told] == [1, 1]
 
 
+def test_a_change_that_is_made_nevertheless_says_so_and_invites_no_retry(desktop):
+    with capsa.Client(desktop.home) as client, pytest.raises(IncompleteError, match="The copy was made") as raised:
+        client.copy("docs/thesis", "copied/thesis")
+    assert not raised.value.retryable
+    answer = desktop.call("POST", "/snapshots", {"prefix": "copied"})
+    assert (answer.status, answer.json["kind"], answer.json["retryable"]) == (409, "incomplete", False)
+    assert answer.json["title"].startswith("The snapshot was made")
+
+
+@pytest.mark.safety
+def test_restoring_from_the_bin_delivers_what_is_known_and_fails(tmp_path):
+    with desktop_in(tmp_path) as desktop, capsa.Client(desktop.home) as client:
+        restored = []
+        with pytest.raises(IncompleteError, match="from laptop"):
+            restored.extend(one.key for one in client.restore_removed("docs"))
+        assert restored == ["docs/draft"]
+        with pytest.raises(IncompleteError, match="from laptop"):
+            list(client.restore_at("today"))
+        assert run(desktop.home, "bin", "restore", "-r", "docs").code == 6
+
+
 def test_the_command_that_the_error_names_ends_it_if_the_computer_is_lost(tmp_path):
     with desktop_in(tmp_path) as desktop, capsa.Client(desktop.home) as client:
         with pytest.raises(IncompleteError) as refusal:

@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import asyncio
-from functools import partial
 
 import pytest
 
 from capsa.api.members.revoke import revoke as revoke_device
 from capsa.client.listings.snapshots import read_snapshots
 from capsa.client.scan.jobs import PutOptions
+from capsa.core.catalog.heads import Head
 from capsa.core.catalog.pages import fetch_root
 from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.ids import format_id
 from capsa.errors import IncompleteError, UnreachableError
+from capsa.node.gossip.gossiper import Gossiper
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.homes import connect, create_data_directory
 from capsa.testing.world.inspection import forget_block
@@ -79,7 +80,7 @@ def test_a_catalog_that_is_just_being_written_is_no_gap(is_reachable):
     simulate(main, 0)
 
 
-def test_a_head_that_was_overtaken_by_one_that_has_seen_it_is_no_gap():
+def test_a_head_that_was_overtaken_by_one_that_has_seen_it_is_no_gap(monkeypatch):
     async def main(world):
         grid = Grid(world, ["ann", "ben"], bare=["ann"], copies=1)
         await grid.gather()
@@ -88,17 +89,19 @@ def test_a_head_that_was_overtaken_by_one_that_has_seen_it_is_no_gap():
         await grid.wait_connected()
         world.network.partition(["laptop"], ["ann"])
         await asyncio.sleep(60)
+        ann, laptop = (grid.members[name].device.node for name in ("ann", "laptop"))
+        tell = Gossiper._tell
 
-        async def write(client, name):
-            # A rapid series of heads is forwarded with a delay.
-            for number in range(30):
-                await client.put({f"{name} {number}": b"note"})
+        async def delay_heads_of_laptop(self, news, node):
+            is_delayed = node == ann and any(Head.parse(one, grid.network).device == laptop for one in news.heads)
+            return is_delayed or await tell(self, news, node)
 
-        writing = asyncio.gather(*(grid.run(one, partial(write, name=one)) for one in ("laptop", "attic")))
-        while not writing.done():
-            assert (await seen(grid))[1] == []
-            await asyncio.sleep(0.05)
-        await writing
+        monkeypatch.setattr(Gossiper, "_tell", delay_heads_of_laptop)
+        for number in range(3):
+            for name in ("laptop", "attic"):
+                await grid.put(name, {f"{name} {number}": b"note"})
+            paths, gaps = await seen(grid)
+            assert (f"laptop {number}" in paths, gaps) == (True, [])
 
     simulate(main, 0)
 

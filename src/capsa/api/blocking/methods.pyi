@@ -155,8 +155,7 @@ class BlockingMethods:
         `IncompleteError` if a file or an extended attribute could not be stored. If the client has `on_incomplete`,
         that callback gets the error instead, and the summary is returned.
 
-        If the keep rules of a new schedule forget existing snapshots, a warning is logged first, and is repeated in the
-        summary's `warnings`.
+        If the keep rules of a new schedule forget existing snapshots, the summary's `warnings` name them.
         """
 
     def restore_folder(
@@ -176,6 +175,9 @@ class BlockingMethods:
 
         With the option `wait`, the callback `on_wait` receives the names of the computers that the restore is waiting
         for, and no names when the restore continues.
+
+        A file that fails does not stop the rest. Raises `IncompleteError` at the end unless the result is `complete`.
+        If the client has `on_incomplete`, that callback gets the error instead, and the summary is returned.
         """
 
     def restore_as_tar(
@@ -188,7 +190,8 @@ class BlockingMethods:
     ) -> RestoreSummary:
         """Write a folder or a file from a backup to a blocking binary stream, as a tar archive.
 
-        Unless the stream is an `io.RawIOBase`, its `write` must take all the bytes that it is given.
+        Unless the stream is an `io.RawIOBase`, its `write` must take all the bytes that it is given. An incomplete
+        result is reported as in `restore_folder`.
         """
 
     def dismiss_restore(self, key: str | os.PathLike[str]) -> None:
@@ -524,7 +527,8 @@ class BlockingMethods:
         """Restore the last complete backup of a replaced computer's folder, without overwriting any file.
 
         The destination defaults to the folder's original location. Pass the `device` of a `Backup` to restore that
-        computer's folder even if this computer has not replaced it.
+        computer's folder even if this computer has not replaced it. An incomplete result is reported as in
+        `restore_folder`.
         """
 
     def resume_backup(
