@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import random
+
 import pytest
 
 import capsa
@@ -14,6 +16,8 @@ __all__ = ["ann"]
 @pytest.mark.safety
 def test_a_restore_with_a_lost_file_delivers_the_rest_and_raises_unless_a_partial_result_is_accepted(ann, tmp_path):
     with capsa.Client(ann.home) as client:
+        client.backup(ann.docs)
+        (ann.docs / "large").write_bytes(random.Random(0).randbytes(3_000_000))
         client.backup(ann.docs)
     segment = max(ann.home.glob("store/**/*.segment"), key=lambda path: path.stat().st_size)
     with segment.open("r+b") as file:

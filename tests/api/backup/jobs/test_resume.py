@@ -304,10 +304,13 @@ async def test_a_restore_that_passes_over_a_snapshot_without_a_record_is_no_succ
 
     monkeypatch.setattr(lookup, "fetch_small", fetch_small)
     new = await house.next("new", "laptop")
-    async with new.client() as client:
+    async with new.client(on_incomplete=lambda error: None) as client:
         done = await client.restore_backup("documents")
     assert (done.outdated, (new.documents / "letter").read_bytes()) == (True, b"Monday")
     assert f"{lost.id[:8]} cannot be read" in done.notes[-1]
+    async with new.client() as client:
+        with pytest.raises(capsa.errors.IncompleteError, match="restore of documents is incomplete"):
+            await client.restore_backup("documents")
 
 
 async def test_a_watched_folder_whose_newest_listing_is_lost_comes_back_from_the_snapshot_before(house, monkeypatch):
@@ -329,7 +332,7 @@ async def test_a_watched_folder_whose_newest_listing_is_lost_comes_back_from_the
         return await real(contents, steps)
 
     monkeypatch.setattr(CatalogView, "drive", drive)
-    async with new.client() as client:
+    async with new.client(on_incomplete=lambda error: None) as client:
         assert (await client.restore_backup("documents")).outdated
         await client.resume_backup("documents")
     assert (new.documents / "letter").read_bytes() == b"Monday"
@@ -503,7 +506,7 @@ async def test_a_snapshot_whose_files_were_still_being_copied_is_not_the_last_wh
         run = RunRecord(b"~/Documents", (await connection.contents()).lamport, owns=True)
         assert (await service.make("documents", run=run)).record.lacking
     new = await house.next("new", "laptop")
-    async with new.client() as client:
+    async with new.client(on_incomplete=lambda error: None) as client:
         newest = await client.restore_folder("documents", new.user / "newest")
         assert (newest.restored, newest.failed, newest.readable) == (2, 1, (await client.snapshots())[0])
         done = await client.restore_backup("documents")
@@ -524,7 +527,7 @@ async def test_a_computer_that_is_lost_in_its_first_night_is_covered(house, monk
     async with laptop.client() as client:
         await client.wait()
     new = await house.next("new", "laptop")
-    async with new.client() as client:
+    async with new.client(on_incomplete=lambda error: None) as client:
         done = await client.restore_backup("documents")
         assert (done.files, done.made, done.complete) == (1, None, False) and "never finished" in done.notes[0]
         await client.resume_backup("documents")
@@ -538,7 +541,7 @@ async def test_resume_does_not_overwrite_local_files_that_differ_from_the_backup
     new = await house.next("new", "laptop")
     new.write(edited=b"written here since", older=b"from an old disk", emptied=b"")
     os.utime(new.documents / "older", (1e9, 1e9))
-    async with new.client() as client:
+    async with new.client(on_incomplete=lambda error: None) as client:
         assert (await client.restore_backup("documents")).failed == 3
         assert (new.documents / "older").read_bytes() == b"from an old disk"
         with pytest.raises(RefusedError, match="is missing 2 files"):
