@@ -117,8 +117,7 @@ def test_a_recovery_does_not_miss_the_catalog_of_a_replaced_computer_that_was_me
 def test_a_recovery_is_complete_if_the_last_commit_has_merged_the_catalog_of_a_replaced_computer(ann):
     ann.backup("--to", ann.usb)
     ann.recover(ann.usb, "--name", "second", "--replaces", "Ann")
-    with capsa.Client(ann.home) as client:
-        client.write("one", b"commit")
+    # This makes one commit, which stores the list of targets.
     ann("target", "sync")
     assert ann.recover(ann.usb).last["complete"]
 
