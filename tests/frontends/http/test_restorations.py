@@ -9,6 +9,7 @@ import pytest
 
 from capsa.advice import Advice, at_terminal
 from capsa.api.results import Restoration, Resumption
+from capsa.client.gaps import GapLog
 from capsa.errors import NotFoundError, RefusedError
 from capsa.frontends.http.restorations import Restorations
 
@@ -18,6 +19,7 @@ class Home:
 
     def __init__(self, **failures: Exception) -> None:
         self.failures, self.restored, self.flaws = failures, [], {}
+        self.gaps = GapLog()
         self.half_way, self.go_on, self.resumed = asyncio.Event(), asyncio.Event(), asyncio.Event()
 
     async def backups(self):
