@@ -22,6 +22,7 @@ from capsa.api.results import Copies
 from capsa.api.view.files import hide
 from capsa.api.view.guard import CatalogContext
 from capsa.client.scan.jobs import PutOptions
+from capsa.client.snapshots.rewind import ThinnedOutError
 from capsa.core.conflicts import conflicting_versions
 from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.control.status import Status, StatusReply
@@ -289,6 +290,10 @@ def test_holders_that_were_off_do_not_vouch_for_a_catalog_that_may_have_expired(
         await asyncio.sleep(900)
         servers.split()
         await servers.catch_up()
+        with pytest.raises(ThinnedOutError):
+            await servers.command("n2", go_back)
+        # Holders of release 0.6.0 keep no record of the heads that they have missed.
+        monkeypatch.setattr("capsa.node.control.bin.find_missed", lambda *histories: [])
         for home in ("n1", "n2"):
             [message] = await servers.command(home, go_back)
             assert "may have expired" in message

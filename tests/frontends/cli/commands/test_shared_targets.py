@@ -397,7 +397,7 @@ def test_the_past_is_the_same_whichever_store_a_recovery_reads_first(ann, is_rev
     assert ann.restored() == read(ann.docs)
 
 
-def test_going_back_fails_if_a_catalog_has_expired_between_two_updates_of_the_laptop(ann):
+def test_going_back_fails_if_a_catalog_has_expired_between_two_updates_of_the_laptop(ann, monkeypatch):
     (note := ann.folder / "note").write_text("Its data outlives its first path.")
     ann("put", note, "--as", "notes/old", "--copies", 0)
     ann.backup("--to", ann.usb)
@@ -412,6 +412,9 @@ def test_going_back_fails_if_a_catalog_has_expired_between_two_updates_of_the_la
         ann.on(day, "backup", ann.docs)
     with at_the_laptop(ann):
         ann("target", "sync")
+        assert "Nothing was restored" in ann("bin", "restore", "--at", day_number(3), code=Exit.NOT_FOUND).stderr
+        # A history that release 0.6.0 has imported has no record of the missed heads.
+        monkeypatch.setattr("capsa.node.control.bin.find_missed", lambda *histories: [])
         assert "may have expired" in ann("bin", "restore", "--at", day_number(3), code=Exit.FAILED).stderr
         for folder in ([], ["work"]):  # now nothing is left to restore
             failed = ann("bin", "restore", *folder, "--at", day_number(3), code=Exit.NOT_FOUND)
