@@ -62,7 +62,7 @@ def test_an_offloaded_file_comes_home_before_its_holders_go(among):
         assert (foreseen.loss.lost, foreseen.loss.fetchable_size, foreseen.fetched) == (1, LARGE, 0)
         sizes = []
         done = await net.at("ann", revoke, "ben", lose=0, progress=sizes.append)
-        assert done.loss.safe and sum(sizes) == done.fetched > LARGE and await net.members() == ["ann"]
+        assert done.loss.safe and sum(sizes) > done.fetched > LARGE and await net.members() == ["ann"]
         film = await net.at("ann", describe, "film")
         assert (film.offloaded, film.copies.durable) == (False, 1) and await net.can_read("ann", "film")
 

@@ -221,7 +221,8 @@ def test_a_block_that_is_lost_is_an_error_not_a_missing_file(home):
     assert mounted(home, work) == ["/now"]
 
 
-def test_a_gap_in_the_catalog_fails_the_listings_that_it_may_shorten_until_it_closes(home, monkeypatch):
+@pytest.mark.safety
+def test_a_gap_in_the_catalog_fails_the_reads_that_may_be_outdated_until_it_closes(home, monkeypatch):
     monkeypatch.setattr(volume, "FRESH_SECONDS", 0)
     monkeypatch.setattr(volume, "_RETRY_SECONDS", 0)
     with capsa.Client(home) as client:
@@ -229,9 +230,9 @@ def test_a_gap_in_the_catalog_fails_the_listings_that_it_may_shorten_until_it_cl
     run_well(home, "snapshot", "--name", "tax")
     gaps, read = {(laptop := NodeId(bytes(32))): Gap(laptop, "laptop")}, CurrentContents.read
 
-    async def with_gaps(contents):
+    async def with_gaps(contents, missing_heads=()):
         contents.gaps |= gaps
-        return await read(contents)
+        return await read(contents, missing_heads)
 
     def work(kernel):
         snapshot = f"/snapshots/{kernel.operations.readlink('/snapshots/tax')}"
@@ -239,11 +240,13 @@ def test_a_gap_in_the_catalog_fails_the_listings_that_it_may_shorten_until_it_cl
             kernel.fails(errno.EIO, kernel.names, folder)
             kernel.fails(errno.EIO, kernel.stat, f"{folder}/x")
         kernel.fails(errno.EIO, kernel.open, "/now/x")
-        assert {kernel.read(f"{top}/d/a") for top in ("/now", "/snapshots/latest", snapshot)} == {b"a"}
+        for top in ("/now", "/snapshots/latest"):
+            kernel.fails(errno.EIO, kernel.open, f"{top}/d/a")
+        assert kernel.read(f"{snapshot}/d/a") == b"a"
         assert (kernel.names("/"), kernel.names(f"{snapshot}/d")) == (["now", "snapshots"], ["a"])
         kernel.fails(errno.ENOENT, kernel.stat, f"{snapshot}/x")
         gaps.clear()
-        assert kernel.names("/now/d") == ["a"]
+        assert (kernel.names("/now/d"), kernel.read("/now/d/a")) == (["a"], b"a")
         kernel.fails(errno.ENOENT, kernel.stat, "/now/x")
 
     monkeypatch.setattr(CurrentContents, "read", with_gaps)

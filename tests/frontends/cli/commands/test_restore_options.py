@@ -403,7 +403,9 @@ def test_into_is_exactly_that_folder_and_gets_only_the_folders_of_included_files
 def test_a_tar_stream_names_what_it_cannot_hold(ann):
     os.mknod(ann.docs / "socket", 0o140600)
     ann.backup()
-    with capsa.Client(ann.home) as client:
+    with capsa.Client(ann.home) as client, pytest.raises(capsa.errors.IncompleteError, match="docs/socket"):
+        client.restore_as_tar("docs", io.BytesIO())
+    with capsa.Client(ann.home, on_incomplete=lambda error: None) as client:
         done = client.restore_as_tar("docs", out := io.BytesIO(), exclude=["b"])
     with tarfile.open(fileobj=io.BytesIO(out.getvalue())) as archive:
         assert archive.getnames() == ["docs", "docs/a", "docs/sub", "docs/sub/c"]
