@@ -80,7 +80,7 @@ def test_slips_are_named_and_no_secret_stays_in_the_browser(ann: Site, page: Pag
     for label in (WORDS, CARD, "Passphrase"):
         expect(page.get_by_label(label)).to_have_attribute("autocomplete", "off")
     expect(page.get_by_label(WORDS)).to_have_attribute("spellcheck", "false")
-    assert page.evaluate("({...localStorage, ...sessionStorage})").keys() == {"first-steps"}
+    assert page.evaluate("({...localStorage, ...sessionStorage})").keys() == {"first-steps", "session-key"}
     assert set(page.evaluate("JSON.parse(localStorage['first-steps'])")) == {"name", "computer"}
     with page.expect_request("**/first-steps/recovery"):
         page.get_by_role("button", name="Find my files").click()
