@@ -95,3 +95,9 @@ def test_a_seed_that_has_found_a_fault(seed):
 def test_a_seed_with_a_change_of_networks_that_has_found_a_fault(seed):
     [result] = run_seeds([seed], jobs=1, workload=YEARS)
     assert not result.invariant, format_result(result)
+
+
+@pytest.mark.full
+def test_a_snapshot_that_may_be_on_a_newly_added_target_is_damaged_once_verify_has_searched_it():
+    [result] = run_seeds([1230063], jobs=1, workload=YEARS)
+    assert not result.invariant, format_result(result)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import random
 import shutil
 
+from capsa.api.copies.reconciliation import verify_and_count
 from capsa.api.home.connection import CommandContext
 from capsa.api.restore.plan import RestoreArguments
 from capsa.api.restore.run import restore_folder
@@ -50,7 +51,7 @@ class Restores:
             return False
         snapshots = await self._undamaged(how.home)
         for snapshot in snapshots:
-            await self.check(how.home, snapshot, Invariant.SNAPSHOTS_RESTORE, absent=snapshot.unchecked)
+            await self.check(how.home, snapshot, Invariant.SNAPSHOTS_RESTORE, unchecked=snapshot.unchecked)
         return bool(snapshots)
 
     async def restore_elsewhere(self, how: Command, rng: random.Random) -> bool:
@@ -88,11 +89,19 @@ class Restores:
             cluster.coverage.note(RareEvent.DAMAGE_REPORTED)
         return [one for one in listed if not one.damaged]
 
-    async def check(self, home: str, snapshot: Snapshot, invariant: Invariant, *, absent: tuple[str, ...] = ()) -> None:
+    async def _is_damaged_after_verifying(self, home: str, snapshot: Snapshot) -> bool:
+        """Whether a snapshot is reported as damaged once `verify` has searched the connected targets."""
+        await self._cluster.command(Command(home), verify_and_count)
+        return snapshot.id not in {one.id for one in await self._undamaged(home)}
+
+    async def check(
+        self, home: str, snapshot: Snapshot, invariant: Invariant, *, unchecked: tuple[str, ...] = ()
+    ) -> None:
         """Restore a snapshot into an empty folder; raise a `ViolationError` unless it is exactly what was backed up.
 
         If no backup reported this snapshot, its files must have been stored once, and be the same in each restore.
-        The restore may fail only by naming one of the `absent` targets, which the listing has named before.
+        The restore may fail only if the listing has named `unchecked` targets. It must then name one of them as
+        absent, or else `verify` must find the snapshot damaged.
         """
         cluster, model, target = self._cluster, self._model, self._cluster.scratch / "restored"
         name = f"snapshot {snapshot.id[:8]} of {snapshot.prefix!r}"
@@ -106,7 +115,8 @@ class Restores:
 
         target.mkdir()
         if (failure := await cluster.command(Command(home), work)) != "":
-            if any(f"it may be on {one}" in str(failure) for one in absent):
+            is_on_absent_target = any(f"it may be on {one}" in str(failure) for one in unchecked)
+            if is_on_absent_target or (unchecked and await self._is_damaged_after_verifying(home, snapshot)):
                 shutil.rmtree(target)
                 return
             violated(invariant, f"{home} cannot restore {name}: {failure!r}")
