@@ -38,7 +38,7 @@ from capsa.core.control.copies import Finding, Verified, Verify
 from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import format_id
 from capsa.core.snapshots.runs import RunRecord
-from capsa.errors import IncompleteError, NotFoundError, RefusedError, UnreachableError, UsageError
+from capsa.errors import IncompleteError, NotFoundError, PartialResultError, RefusedError, UnreachableError, UsageError
 from capsa.frontends.cli.demo import processes
 from capsa.node.blocks.fetcher import Fetcher
 from tests.api.backup.jobs.lost_computer import NIGHTLY, house, running, tree
@@ -705,7 +705,8 @@ async def test_a_record_alone_does_not_choose_a_delicate_place(house, path):
             assert refused.value.hint.endswith("--folder PATH")
         with pytest.raises(UsageError):
             await client.restore_backup("documents", "")
-        await client.restore_backup("documents", new.user / ".chosen")
+        with pytest.raises(PartialResultError, match="not finished"):  # the folder has no snapshot
+            await client.restore_backup("documents", new.user / ".chosen")
     assert (new.user / ".chosen" / "planted").exists()
 
 
