@@ -145,7 +145,7 @@ class FinalChecks:
             await self._rewrite_worn_files(how)
         if cluster.plan.has(ActionKind.FAIL_READS):
             await owner.sync_targets(how, check=True)
-        if any(map(cluster.plan.has, (ActionKind.WEAR, ActionKind.DAMAGE, ActionKind.FAIL_READS))):
+        if any(map(cluster.plan.has, (ActionKind.WEAR, ActionKind.DAMAGE, ActionKind.FAIL_READS, ActionKind.HIDE))):
             await cluster.command(how, acknowledge_bad_sectors)
             self._statements.lasting_faults.note_acknowledged(home)
         if isinstance(in_vain := await cluster.command(how, follow_remedies), Finding):
