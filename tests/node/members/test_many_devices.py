@@ -18,7 +18,7 @@ from capsa.core.signatures import encode_signed
 from tests.node.liar import lying
 from tests.node.network import live, noise, secret_of, write
 
-MANY = LIST_MAX + 10
+MANY = LIST_MAX + MERGES_MAX + 10
 LONG = 20
 """Of their heads, those that need an answer of their own in tens."""
 
