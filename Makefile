@@ -1,9 +1,8 @@
-# The README's commands. A machine needs Python 3.11 or newer, make and sh; the rest goes into .venv.
+# The README's commands. A machine needs Python 3.14 or newer, make and sh; the rest goes into .venv.
 
-# The first Python that will do; `make test PYTHON=/path/to/python3` chooses another. The system's comes first: it is
-# built with optimizations that pyenv leaves out, and capsa needs a fifth less CPU time on it.
-PYTHONS = /usr/bin/python3 python3 python3.14 python3.13 python3.12 python3.11
-WILL_DO = -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 11))' 2>/dev/null
+# The first Python that will do; `make test PYTHON=/path/to/python3` chooses another.
+PYTHONS = python3.15 python3 python3.14
+WILL_DO = -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 14))' 2>/dev/null
 PYTHON = $(shell for python in $(PYTHONS); do if $$python $(WILL_DO); then echo $$python; break; fi; done)
 
 # More for what is run, as in `make test FLAGS='-x tests/core'`, `make torture FLAGS='--seed 7'` and `make bench
@@ -150,7 +149,7 @@ test-windows:
 
 # Capsa with Python and all libraries, in a folder: both packages are made of it.
 program:
-	@PYTHON="$(PYTHON)" packages/program/build.sh
+	@packages/program/build.sh $(if $(filter command line,$(origin PYTHON)),"$(PYTHON)",$(PYTHONS))
 
 # Renews the lock file with the newest versions that pyproject.toml allows, for all systems and versions of Python.
 # FLAGS=--no-upgrade changes only what pyproject.toml requires, and FLAGS='--upgrade-package NAME' renews one package.
@@ -158,7 +157,7 @@ program:
 lock: | .venv/bin/python
 	@$(INSTALL) uv
 	@.venv/bin/uv pip compile pyproject.toml --all-extras --group build --group windows-installer --group lock \
-		--universal --python .venv/bin/python --python-version 3.11 --custom-compile-command 'make lock' \
+		--universal --python .venv/bin/python --python-version 3.14 --custom-compile-command 'make lock' \
 		--quiet --output-file constraints.txt $(or $(FLAGS),--upgrade)
 	@$(INSTALL) uv # the lock file may now have another version of it
 
@@ -184,6 +183,6 @@ clean:
 
 .venv/bin/python:
 	@$(or $(PYTHON),false) $(WILL_DO) || { \
-		echo "capsa needs Python 3.11 or newer with its venv module: install both (Debian 12, Ubuntu 24.04 and newer:" \
-			"apt-get install python3-venv), or name it with 'make PYTHON=/path/to/python3'." >&2; exit 1; }
+		echo "capsa needs Python 3.14 or newer with its venv module: install it, for example with" \
+			"'uv python install 3.15', or name it with 'make PYTHON=/path/to/python3'." >&2; exit 1; }
 	@$(PYTHON) -m venv --clear .venv

@@ -21,7 +21,7 @@ class CommitHook(BuildHookInterface):
         command = ["git", "-C", self.root, "describe", "--always", "--abbrev=10", "--exclude=*", "--dirty=+"]
         try:
             described = subprocess.run(command, capture_output=True, check=True).stdout
-        except (OSError, subprocess.SubprocessError):
+        except OSError, subprocess.SubprocessError:
             return
         with tempfile.NamedTemporaryFile(delete=False) as file:
             file.write(described)

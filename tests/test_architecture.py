@@ -39,12 +39,10 @@ PURE = {
         "capsa.shell",
         "capsa.runtime",
     ),
-    *("array", "backports.zstd", "compression.zstd", "numpy", "pyfastcdc", "pyexpat", "xml.parsers", "xml.etree"),
+    *("array", "compression.zstd", "numpy", "pyfastcdc", "pyexpat", "xml.parsers", "xml.etree"),
 }
 """What `core` may import, with what lies below."""
-OF_OTHER_PYTHONS = "backports" if sys.version_info >= (3, 14) else "compression"
-"""Where zstd is imported from in a branch that this Python does not take."""
-NOT_INSTALLED = {OF_OTHER_PYTHONS} | (set() if find_spec("zlib_ng") else {"zlib_ng"})
+NOT_INSTALLED = set() if find_spec("zlib_ng") else {"zlib_ng"}
 """zlib-ng is a dependency only on the platforms for which it has wheels."""
 IMPURE_METHODS = {"now", "today", "utcnow", "generate", "generate_key"}
 """Clocks and random sources within what is pure otherwise."""
@@ -278,7 +276,6 @@ def test_core_is_pure() -> None:
     core = [module for module in MODULES if _where(module).startswith("core/")]
     assert core
     found = {_where(module): impure for module in core if (impure := _impurities(_tree(module)))}
-    assert found.pop("core/compression.py") == {"sys"}, "it asks for Python's version, to import zstd"
     assert not found, "core/ takes bytes, values, `now` and entropy as arguments, and decides at once: no I/O, no async"
 
 

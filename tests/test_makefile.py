@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[1]
-NAMES = ["python3", "python3.14", "python3.13", "python3.12", "python3.11"]
+NAMES = ["python3.15", "python3", "python3.14"]
 SENTENCE = (
-    "capsa needs Python 3.11 or newer with its venv module: install both (Debian 12, Ubuntu 24.04 and newer: "
-    "apt-get install python3-venv), or name it with 'make PYTHON=/path/to/python3'."
+    "capsa needs Python 3.14 or newer with its venv module: install it, for example with "
+    "'uv python install 3.15', or name it with 'make PYTHON=/path/to/python3'."
 )
 
 OLD = """#!/bin/sh

@@ -18,8 +18,8 @@ from packaging.version import Version
 
 from tools.locked_pip import LOCK
 
-_EXEMPT: Final = ("capsa", "pip", "setuptools")
-"""capsa comes from the clone, and a new virtual environment gets the other two from Python itself."""
+_EXEMPT: Final = ("capsa", "pip")
+"""capsa comes from the clone, and a new virtual environment gets pip from Python itself."""
 
 
 def read_pins(lock: Path = LOCK) -> list[Requirement]:

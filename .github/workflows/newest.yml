@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        python: ["3.11", "3.14"] # the newest versions of some libraries do not support the oldest Python
+        python: ["3.14", "3.15"]
     runs-on: ubuntu-latest
     container: python:${{ matrix.python }}-bookworm
     timeout-minutes: 240

@@ -16,10 +16,9 @@ concurrency:
 jobs:
   linux:
     runs-on: ubuntu-latest
-    container: debian:12
+    container: python:3.15-bookworm
     timeout-minutes: 60
     steps:
-      - run: apt-get update -q && apt-get install -q -y --no-install-recommends ca-certificates git
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # the tests run earlier releases from the history
@@ -44,7 +43,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
+          python-version-file: .python-version
       - name: Make a virtual environment, without the packages that the runner brings
         shell: bash
         run: |
@@ -59,13 +58,10 @@ jobs:
   packages:
     runs-on: ubuntu-latest
     container:
-      image: debian:12 # the packages for Linux need a glibc that is as new as this one's
+      image: python:3.15-bookworm # the packages for Linux need a glibc that is as new as this one's
       options: --privileged # for the network namespace of the tests under Wine
     timeout-minutes: 90
     steps:
-      - run: >-
-          apt-get update -q && apt-get install -q -y --no-install-recommends
-          binutils bzip2 ca-certificates git libpython3.11 make python3-venv
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0

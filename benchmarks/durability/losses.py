@@ -9,11 +9,8 @@ from __future__ import annotations
 import math
 from collections.abc import Collection, Sequence
 from random import Random
-from typing import TypeVar
 
 from msgspec import Struct
-
-Node = TypeVar("Node")
 
 
 class Losses(Struct, frozen=True):
@@ -40,7 +37,7 @@ class Losses(Struct, frozen=True):
             lost, rate = lost * here, rate * here + lost * spared * growth
         return rate
 
-    def simulate(
+    def simulate[Node](
         self, houses: Sequence[Collection[Node]], blocks: Collection[frozenset[Node]], years: float, rng: Random
     ) -> int:
         """Return how many losses of `blocks`, given by their holders, there are in so many years."""

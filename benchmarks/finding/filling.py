@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import Any, BinaryIO, Final, TypeVar, cast
+from typing import Any, BinaryIO, Final, cast
 
 import msgspec
 from blake3 import blake3
@@ -32,7 +32,6 @@ _WORDS: Final = (
     *("film", "music", "scan", "draft", "budget", "family", "garden"),
 )
 _TYPES: Final = {"jpg": "image/jpeg", "png": "image/png", "pdf": "application/pdf", "txt": "text/plain"}
-T = TypeVar("T")
 
 
 def names(count: int) -> list[str]:
@@ -110,7 +109,7 @@ class Shelf:
             file.seek(start)
             return file.read(size)
 
-    def _drive(self, steps: Steps[T]) -> T:
+    def _drive[T](self, steps: Steps[T]) -> T:
         try:
             wanted = next(steps)
             while True:

@@ -42,7 +42,7 @@ def ask(url: str, headers: Mapping[str, str] | None = None, method: str = "GET",
     try:
         connection.request(method, _target(url), body, {"Accept": "application/json", **(headers or {})})
         return json.loads(connection.getresponse().read(_ANSWER_MAX))
-    except (OSError, HTTPException, ValueError):
+    except OSError, HTTPException, ValueError:
         return None
     finally:
         connection.close()

@@ -15,7 +15,6 @@ from contextlib import AbstractContextManager
 from functools import partial
 from itertools import count
 from pathlib import Path
-from typing import TypeVar
 
 from benchmarks import ground
 from benchmarks.processes import FailedError, telling_failures
@@ -31,7 +30,6 @@ _PART = 8 * 1024 * 1024
 _PARTS_AT_ONCE = 10
 """As the AWS command and boto3 have them."""
 _CHANCE = random.Random(1)
-T = TypeVar("T")
 
 
 def _names(folder: str) -> Iterator[str]:
@@ -39,7 +37,7 @@ def _names(folder: str) -> Iterator[str]:
     return (f"{folder}/{_CHANCE.getrandbits(64):016x}" for _ in count())
 
 
-def _for(seconds: float, items: Iterator[T]) -> Iterator[T]:
+def _for[T](seconds: float, items: Iterator[T]) -> Iterator[T]:
     end = time.monotonic() + seconds
     while time.monotonic() < end:
         yield next(items)
@@ -49,7 +47,7 @@ async def _put_small(line: Line, key: str) -> None:
     await line.ask("PUT", key, os.urandom(_SMALL))
 
 
-async def _rate(
+async def _rate[T](
     system: System, what: str, lines: int, items: Iterator[T], do: Callable[[Line, T], Awaitable[object]]
 ) -> None:
     cpu, began = system.cpu_seconds(), time.perf_counter()

@@ -12,7 +12,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from functools import cache
 from hashlib import sha256
-from typing import Protocol, TypeVar
+from typing import Protocol
 from urllib.parse import quote
 
 from benchmarks.processes import FailedError
@@ -22,7 +22,6 @@ _LENGTH = re.compile(rb"\r\ncontent-length: *(\d+)", re.IGNORECASE)
 _ETAG = re.compile(rb"\r\netag: *([^\r]+)", re.IGNORECASE)
 _BUFFER = 4 * 1024 * 1024
 _PIECE = 1024 * 1024
-T = TypeVar("T")
 
 
 class Endpoint(Protocol):
@@ -131,7 +130,9 @@ async def connect(endpoint: Endpoint) -> AsyncIterator[Line]:
         writer.close()
 
 
-async def spread(endpoint: Endpoint, lines: int, items: Iterable[T], do: Callable[[Line, T], Awaitable[object]]) -> int:
+async def spread[T](
+    endpoint: Endpoint, lines: int, items: Iterable[T], do: Callable[[Line, T], Awaitable[object]]
+) -> int:
     """Do something for each item, on so many connections at once; return how many there were."""
     left, done = iter(items), 0
 

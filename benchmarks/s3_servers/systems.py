@@ -101,6 +101,6 @@ def _succeeds(s3: S3, method: str) -> bool:
 
     try:
         asyncio.run(ask())
-    except (OSError, FailedError):
+    except OSError, FailedError:
         return False
     return True

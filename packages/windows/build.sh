@@ -4,7 +4,7 @@
 set -eu
 cd "$(dirname "$0")/../.."
 build=$PWD/build/windows
-python=python=3.13
+python=python=3.14 # the newest that conda-forge has for Windows
 
 environment() { # FOLDER OPTION...
     folder=$build/$1

@@ -79,7 +79,7 @@ def _source(direct_url: str | None) -> tuple[str, bool]:
             return facts["url"], False
         path = unquote(url.path)
         return (path, bool(facts.get("dir_info", {}).get("editable"))) if Path(path).exists() else ("", False)
-    except (ValueError, LookupError, TypeError, OSError):
+    except ValueError, LookupError, TypeError, OSError:
         return "", False
 
 

@@ -8,17 +8,12 @@ replaces.
 from __future__ import annotations
 
 import asyncio
-import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Coroutine, Generator, Iterable
 from contextlib import asynccontextmanager
 from enum import StrEnum
-from typing import Any, ParamSpec, Protocol, TypeVar
+from typing import Any, Protocol
 
 from capsa.errors import leading
-
-P = ParamSpec("P")
-R = TypeVar("R")
-T = TypeVar("T")
 
 
 class Clock(Protocol):
@@ -57,7 +52,7 @@ class Lane(StrEnum):
 class Workers(Protocol):
     """Runs blocking work in threads. No other code starts threads, except the helpers of a running job."""
 
-    async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    async def run[**P, R](self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Call a blocking function in a thread of the given lane, and return its result.
 
         `fn` must not use objects of the event loop. Cancelling the caller does not stop `fn`.
@@ -73,12 +68,12 @@ def loop_time() -> float:
 class TaskGroup(asyncio.TaskGroup):
     """A task group whose tasks never start eagerly, for the reasons that `start_task` gives."""
 
-    def create_task(self, coro: Generator[Any, None, R] | Coroutine[Any, Any, R], **options: Any) -> asyncio.Task[R]:
+    def create_task[R](self, coro: Generator[Any, None, R] | Coroutine[Any, Any, R], **options: Any) -> asyncio.Task[R]:
         create: Callable[..., asyncio.Task[R]] = super().create_task
         return _without_task_factory(create, coro, **options)
 
 
-def start_task(work: Coroutine[Any, Any, R]) -> asyncio.Task[R]:
+def start_task[R](work: Coroutine[Any, Any, R]) -> asyncio.Task[R]:
     """Create a task that begins only after its creator has yielded to the event loop.
 
     A program may give its event loop `asyncio.eager_task_factory`, which runs a task inside the call that creates it.
@@ -88,7 +83,7 @@ def start_task(work: Coroutine[Any, Any, R]) -> asyncio.Task[R]:
     return _without_task_factory(asyncio.create_task, work)
 
 
-def _without_task_factory(create: Callable[P, T], /, *args: P.args, **options: P.kwargs) -> T:
+def _without_task_factory[**P, T](create: Callable[P, T], /, *args: P.args, **options: P.kwargs) -> T:
     loop = asyncio.get_running_loop()
     factory = loop.get_task_factory()
     loop.set_task_factory(None)
@@ -134,7 +129,7 @@ class Signal:
             await self._event.wait()
 
 
-def shielded(job: asyncio.Future[R]) -> asyncio.Future[R]:
+def shielded[R](job: asyncio.Future[R]) -> asyncio.Future[R]:
     """Return a future with the outcome of `job` that can be cancelled without cancelling `job`.
 
     This replaces `asyncio.shield`, which in Python 3.14 reports a later error of the job to the event loop even if the
@@ -185,7 +180,7 @@ async def wait_uncancelled(job: asyncio.Future[Any]) -> None:
         raise cancelled
 
 
-async def concurrently(jobs: Iterable[Coroutine[Any, Any, R]]) -> list[R]:
+async def concurrently[R](jobs: Iterable[Coroutine[Any, Any, R]]) -> list[R]:
     """Run jobs in one task group, and return their results in order; if one fails, the others are cancelled."""
     async with TaskGroup() as group:
         tasks = [group.create_task(job) for job in jobs]
@@ -195,22 +190,14 @@ async def concurrently(jobs: Iterable[Coroutine[Any, Any, R]]) -> list[R]:
 @asynccontextmanager
 async def flat_task_group() -> AsyncIterator[TaskGroup]:
     """Open a task group that raises a single error, preferably a `CapsaError`, instead of an exception group."""
-    parent = asyncio.current_task()
-    assert parent is not None
-    cancellations = None
     try:
         async with TaskGroup() as group:
             yield group
-            cancellations = parent.cancelling()
     except BaseExceptionGroup as errors:
-        # A task that fails after the group's body has ended cancels the parent, and before Python 3.13 the group does
-        # not take that back (gh-116720). An `asyncio.timeout` of the parent could then raise `CancelledError`.
-        if sys.version_info < (3, 13) and cancellations is not None and parent.cancelling() > cancellations:
-            parent.uncancel()
         raise leading(errors) from None
 
 
-async def in_parallel(job: Callable[[T], Awaitable[R]], items: Collection[T], at_once: int = 16) -> list[R]:
+async def in_parallel[T, R](job: Callable[[T], Awaitable[R]], items: Collection[T], at_once: int = 16) -> list[R]:
     """Run `job` on all items concurrently, and return the results in order.
 
     `at_once` is the maximum number of running jobs. The first error cancels the other jobs.

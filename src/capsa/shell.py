@@ -6,9 +6,7 @@ import re
 import shlex
 import sys
 from collections.abc import Callable, Iterable, Mapping
-from typing import Final, TypeVar
-
-T = TypeVar("T")
+from typing import Final
 
 _PLAIN: Final = re.compile(r"[\w+=:./\\-]+")
 _ACTIVE_IN_DOUBLE_QUOTES: Final = re.compile('[$`"\u201c-\u201e]')
@@ -50,7 +48,7 @@ def set_variables(values: Mapping[str, str], system: str = sys.platform) -> str:
     return "export " + " ".join(f"{name}={shlex.quote(value)}" for name, value in values.items())
 
 
-def platform_wording(usual: T, *, on_windows: T, system: str = sys.platform) -> T:
+def platform_wording[T](usual: T, *, on_windows: T, system: str = sys.platform) -> T:
     """Choose between the usual wording of a message and its wording for Windows."""
     return on_windows if system == "win32" else usual
 

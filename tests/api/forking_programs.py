@@ -178,18 +178,23 @@ def exiting_child():
 def exiting_async_child():
     def fork_and_wait():
         if not (child := os.fork()):
-            # asyncio reports the errors with which the inherited tasks end.
-            os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stderr.fileno())
             sys.exit()
         os.waitpid(child, 0)
 
-    async def main():
+    async def use_client():
         async with capsa.AsyncClient() as client:
             await client.write("file", DATA)
             fork_and_wait()
             async with capsa.AsyncClient() as other:
                 await other.write("later", b"x")
             assert [await client.read(key) for key in ("file", "later")] == [DATA, b"x"]
+
+    async def main():
+        try:
+            await use_client()
+        except SystemExit:
+            # An event loop that a child has inherited never ends, with or without capsa.
+            os._exit(0)
 
     # With epoll, the child would unregister asyncio's own descriptors for its parent, too.
     with asyncio.Runner(loop_factory=lambda: asyncio.SelectorEventLoop(selectors.PollSelector())) as runner:

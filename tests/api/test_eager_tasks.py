@@ -1,7 +1,4 @@
-"""Peers, clients and nodes work in a program whose event loop starts tasks eagerly.
-
-`.ci/run` also runs this file on the newest Python, because eager tasks exist only from Python 3.12 on.
-"""
+"""Peers, clients and nodes work in a program whose event loop starts tasks eagerly."""
 
 from __future__ import annotations
 
@@ -18,13 +15,11 @@ SECRET = "not random, but long enough"
 
 @pytest.fixture(autouse=True)
 async def _eager_tasks():
-    """Switch eager tasks on if they exist, and check on any Python that no task of capsa could be one."""
+    """Switch eager tasks on, and check that no task of capsa is one."""
 
     def create_task(loop, coroutine, **options):
         modules.add(coroutine.cr_frame.f_globals["__name__"] if hasattr(coroutine, "cr_frame") else "")
-        if hasattr(asyncio, "eager_task_factory"):
-            return asyncio.eager_task_factory(loop, coroutine, **options)
-        return asyncio.Task(coroutine, loop=loop, **options)
+        return asyncio.eager_task_factory(loop, coroutine, **options)
 
     loop, modules = asyncio.get_running_loop(), set()
     loop.set_task_factory(create_task)

@@ -110,7 +110,7 @@ class StorageCluster:
             try:
                 connection.request("GET", "/readyz")
                 return connection.getresponse().status
-            except (OSError, HTTPException):
+            except OSError, HTTPException:
                 return None
 
     def cut_off(self, name: str) -> AbstractContextManager[None]:

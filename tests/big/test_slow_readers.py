@@ -64,7 +64,7 @@ def test_ten_thousand_slow_readers_leave_room_for_others(tmp_path: Path) -> None
 def site_is_busy(site: Site) -> bool:
     try:
         return site.call("GET", "/status").status != 200
-    except (ConnectionError, HTTPException):
+    except ConnectionError, HTTPException:
         return True
 
 

@@ -75,7 +75,7 @@ def is_painted(sight: Sight) -> bool:
 def matches(sight: Sight, *patterns: str) -> bool:
     """Whether it told just these lines."""
     told = sight.told
-    return len(told) == len(patterns) and all(map(re.fullmatch, patterns, told))
+    return len(told) == len(patterns) and all(map(re.fullmatch, patterns, told, strict=True))
 
 
 @pytest.fixture(params=[{}, {"NO_COLOR": "1"}], ids=["colour", "no colour"])

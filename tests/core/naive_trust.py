@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import Generic, TypeAlias, TypeVar
+from typing import TypeAlias
 
 from capsa.core.members.statements import (
     Admission,
@@ -18,14 +18,13 @@ from capsa.core.members.statements import (
 )
 from capsa.core.signatures import Signed
 
-B = TypeVar("B", bound=Body)
 Kept: TypeAlias = frozenset[bytes] | None
 PathStatus: TypeAlias = tuple[bytes, Kept, bool]
 """An owner, which of its statements count on the strength of one way in (None: all), whether invites are among them."""
 
 
 @dataclass(frozen=True)
-class Fact(Generic[B]):
+class Fact[B: Body]:
     """What was said, by whom, in which statement."""
 
     name: bytes
@@ -110,5 +109,5 @@ class NaiveTrust:
         return ruling is None or statement in ruling.body.keeps
 
 
-def _of(kind: type[B], facts: Iterable[Fact[Body]]) -> list[Fact[B]]:
+def _of[B: Body](kind: type[B], facts: Iterable[Fact[Body]]) -> list[Fact[B]]:
     return [Fact(fact.name, fact.signer, fact.body) for fact in facts if isinstance(fact.body, kind)]

@@ -16,12 +16,13 @@ def test_members_are_found_and_others_are_not():
 
 
 def test_a_member_takes_few_bytes_and_a_repeat_none():
-    found = HashSet()
-    for number in range(60_000):
-        found.add(str(number))
+    found, count = HashSet(), 65_536
     tracemalloc.start()
-    for number in range(120_000):
+    for number in range(count):
         found.add(str(number))
-    grown, _ = tracemalloc.get_traced_memory()
+    before, _ = tracemalloc.get_traced_memory()
+    for number in range(2 * count):
+        found.add(str(number))
+    after, _ = tracemalloc.get_traced_memory()
     tracemalloc.stop()
-    assert grown < 30 * 60_000
+    assert after - before < 12 * count

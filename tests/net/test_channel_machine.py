@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from typing import TypeVar
 
 import pytest
 from hypothesis import settings
@@ -16,8 +15,6 @@ from capsa.core.wire.frames import Outgoing
 from capsa.testing.transports import pattern
 from tests.net.line import Side, join, settle
 from tests.variants import some
-
-R = TypeVar("R")
 
 SMALL, FRAME = 40, 100
 SIZES = (1, SMALL, SMALL + 1, 2 * FRAME, 7 * FRAME + 1, 20_000)
@@ -112,7 +109,7 @@ class ChannelMachine(RuleBasedStateMachine):
     def settle(self) -> None:
         self.runner.run(settle(*self.sides, portion=self.portion))
 
-    def run(self, what: Callable[[], R]) -> R:
+    def run[R](self, what: Callable[[], R]) -> R:
         """Do it on the loop, which then turns once."""
 
         async def do() -> R:

@@ -119,7 +119,7 @@ class BufferingServer:
                     await writer.drain()
                 writer.write(b"0\r\n\r\n")
             await writer.drain()
-        except (ConnectionError, asyncio.IncompleteReadError):
+        except ConnectionError, asyncio.IncompleteReadError:
             writer.close()  # as the node did
         finally:
             await closed(to_node)

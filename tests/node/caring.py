@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from types import SimpleNamespace
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 
 import apsw
 
@@ -15,14 +15,11 @@ from capsa.node.state.tables import State
 from capsa.runtime import Lane
 from capsa.testing.store_cast import TestClock
 
-P = ParamSpec("P")
-R = TypeVar("R")
-
 
 class Direct:
     """Workers that do what they are told at once."""
 
-    async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    async def run[**P, R](self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         return fn(*args, **kwargs)
 
 

@@ -9,7 +9,6 @@ import asyncio
 import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
-from typing import TypeVar
 
 import apsw
 
@@ -46,7 +45,6 @@ from capsa.runtime import Lane
 from tests.node.network import ROOMY, Network
 from tests.node.stubs import first_identity, members_of
 
-M = TypeVar("M", bound=Message)
 Lie = Callable[[Session, Message, memoryview], Answer]
 
 
@@ -110,7 +108,7 @@ class Liar:
         """Its session with a running node."""
         return await self.pool.session(self._network.node(name), (self._network.address(name),))
 
-    async def ask(self, name: str, message: Message, answer: type[M]) -> M:
+    async def ask[M: Message](self, name: str, message: Message, answer: type[M]) -> M:
         """What a running node answers to any member; raises what it raises."""
         reply = await (await self.session(name)).call(message, timeout=10)
         assert isinstance(reply.body, answer)

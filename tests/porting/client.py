@@ -17,6 +17,7 @@ import socket
 import sys
 import time
 from collections.abc import Iterator
+from compression import zstd
 from typing import Any, NamedTuple, Self
 
 from blake3 import blake3
@@ -24,11 +25,6 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey,
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey, X25519PublicKey
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from msgspec.msgpack import decode, encode
-
-if sys.version_info >= (3, 14):
-    from compression import zstd
-else:
-    from backports import zstd
 
 FAILURE, HELLO, ADMIT, GET = 1, 10, 16, 30  # codes of messages
 MESSAGE_SIZE_MAX = 16 + 1024 * 1024 + 4 * 1024 * 1024

@@ -54,9 +54,7 @@ def test_the_client_knows_nothing_of_capsa() -> None:
     imported |= {node.module or "." for node in ast.walk(tree) if isinstance(node, ast.ImportFrom)}
     assert {name.partition(".")[0] for name in imported} <= {
         *sys.stdlib_module_names,
-        "backports",
         "blake3",
-        "compression",
         "cryptography",
         "msgspec",
     }

@@ -85,9 +85,7 @@ def until(holds: Callable[[], object], what: str) -> None:
 def unpack(archive: bytes, folder: Path) -> None:
     """Lay out a tar archive, packed or not, with the modes it says."""
     with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
-        # Absent before Python 3.11.4, and one is demanded from 3.14 on.
-        tar.extraction_filter = getattr(tarfile, "tar_filter", None)
-        tar.extractall(folder)
+        tar.extractall(folder, filter="tar")
 
 
 @cache

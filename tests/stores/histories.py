@@ -11,7 +11,7 @@ import errno
 import random
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import Final, ParamSpec, TypeVar
+from typing import Final
 
 import apsw
 
@@ -26,9 +26,6 @@ from capsa.testing.world.faults import Faults, Operation
 from capsa.testing.world.sources import SeededEntropy
 from tests.stores.contents import INDEX, contents, remove_index
 from tests.stores.rigs import sim_disk
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 TIERS: Final = (4, 8, 32, 128)
 """So few rows that each history folds most tiers of the index."""
@@ -49,7 +46,7 @@ _ERRORS: Final = (
 class YieldingWorkers:
     """`Workers` that let others go first before they run a job on the loop's thread."""
 
-    async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    async def run[**P, R](self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         await asyncio.sleep(0)
         return fn(*args, **kwargs)
 
@@ -99,7 +96,7 @@ class History:
             self._cut_power_within(40)
         try:
             await store.open()
-        except (CapsaError, OSError):
+        except CapsaError, OSError:
             assert self._shut or self._disk.power_fails_at is not None
         else:
             await self._use(store)
@@ -235,7 +232,7 @@ class History:
             await compacting
 
 
-async def _went_well(call: Callable[P, Awaitable[object]], /, *args: P.args, **kwargs: P.kwargs) -> bool:
+async def _went_well[**P](call: Callable[P, Awaitable[object]], /, *args: P.args, **kwargs: P.kwargs) -> bool:
     """Whether a call was acknowledged. One that was refused, or failed for the disk's sake, is none of our promises."""
     try:
         await call(*args, **kwargs)

@@ -6,13 +6,9 @@ import os
 import sys
 from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import ParamSpec, TypeVar
 
 from capsa.runtime import Lane
 from tests.stores.rigs import InlineWorkers
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 
 class InterposingWorkers(InlineWorkers):
@@ -22,7 +18,7 @@ class InterposingWorkers(InlineWorkers):
         self.turn = -1
         self.interposed: Callable[[], Awaitable[None]] | None = None
 
-    async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    async def run[**P, R](self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         self.turn -= 1
         if self.turn == 0 and self.interposed is not None:
             await self.interposed()

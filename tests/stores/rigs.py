@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import ParamSpec, TypeVar
 
 from capsa.core.bucket.budget import Budget
 from capsa.core.ids import OwnerId
@@ -19,9 +18,6 @@ from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.sources import SeededEntropy
 from tests.stores.memory_store import MemoryStore
 
-P = ParamSpec("P")
-R = TypeVar("R")
-
 SEGMENT_SIZE = 16 * 1024
 """Small, so that tests cross the borders of segments."""
 
@@ -29,7 +25,7 @@ SEGMENT_SIZE = 16 * 1024
 class InlineWorkers:
     """`Workers` that run every job at once, on the loop's thread."""
 
-    async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    async def run[**P, R](self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         return fn(*args, **kwargs)
 
 

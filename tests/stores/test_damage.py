@@ -6,7 +6,6 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from pathlib import Path
-from typing import ParamSpec, TypeVar
 
 import pytest
 from blake3 import blake3
@@ -21,9 +20,6 @@ from capsa.testing.store_cast import START, claim_id, claim_part, ids_of, make_b
 from capsa.testing.world.disk import SimDisk
 from tests.stores.contents import INDEX, remove_index
 from tests.stores.rigs import InlineWorkers, SegmentRig, sim_disk
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 SEGMENTS = "store/segments"
 
@@ -173,7 +169,7 @@ async def test_rot_is_never_served_and_can_be_healed() -> None:
                 for block, data in blocks:
                     try:
                         assert await store.get(block) == data
-                    except (IntegrityError, NotFoundError):
+                    except IntegrityError, NotFoundError:
                         assert await store.missing([block]) == [block]
                 with suppress(IntegrityError, NotFoundError):
                     assert await store.part(part.digest) == part.signed
@@ -344,7 +340,7 @@ async def test_what_comes_while_a_store_is_closing_is_told_so() -> None:
     class Putting(InlineWorkers):
         put: asyncio.Task[None] | None = None
 
-        async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+        async def run[**P, R](self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
             if closing and self.put is None:
                 self.put = asyncio.ensure_future(store.put(claim_id(1), make_blocks(1)))
                 await asyncio.sleep(0)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
-from typing import TypeAlias, TypeVar
+from typing import TypeAlias
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -41,7 +41,6 @@ from tests.stores.memory_store import MemoryStore
 from tests.stores.rigs import InlineWorkers
 from tests.variants import some
 
-R = TypeVar("R")
 Call: TypeAlias = Callable[[BlockStore], Awaitable[None]]
 
 SEGMENT_SIZE = 1536
@@ -385,7 +384,7 @@ class StoreMachine(RuleBasedStateMachine):
         here = self.model.here
         return {block for block, data in BLOCKS if block not in here and any(data in one for one in segments)}
 
-    def run(self, what: Awaitable[R]) -> R:
+    def run[R](self, what: Awaitable[R]) -> R:
         async def wait() -> R:
             return await what
 

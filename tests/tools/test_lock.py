@@ -64,7 +64,7 @@ def publish(tmp_path, monkeypatch):
     return add_wheel
 
 
-@pytest.mark.parametrize("python", ["3.11.2", "3.11.9", "3.12.0", "3.13.0", "3.14.0"])
+@pytest.mark.parametrize("python", ["3.14.0", "3.15.0"])
 @pytest.mark.parametrize("system", SYSTEMS)
 def test_the_lock_satisfies_every_requirement_of_pyproject(system, python):
     """If this fails, run `make lock FLAGS=--no-upgrade`."""

@@ -120,8 +120,7 @@ def _usage(form: str, parser: argparse.ArgumentParser) -> str:
                 choice = " | ".join(spellings[each] for each in alternatives)
                 words.append(f"({choice})" if group.required else f"[{choice}]")
         else:
-            # In Python 3.11, argparse calls an operand required even if it may be given zero times.
-            words.append(word if argument.required and argument.nargs != "*" else f"[{word}]")
+            words.append(word if argument.required else f"[{word}]")
     text = textwrap.fill(" ".join(words), _USAGE_WIDTH, subsequent_indent="    ", break_on_hyphens=False)
     return text.replace("\0", " ")
 

@@ -89,7 +89,7 @@ def fields(cls: type) -> list[Field]:
 
 
 def _own_bases(cls: type) -> list[type]:
-    """Return the base classes from the same project. A `TypedDict` does not remember its bases in Python 3.11."""
+    """Return the base classes from the same project. A `TypedDict` does not list its own in `__bases__`."""
     node = definition(cls)
     assert isinstance(node, ast.ClassDef)
     namespace = vars(sys.modules[cls.__module__])
@@ -156,6 +156,6 @@ def _parameters(arguments: ast.arguments, module: str) -> Iterator[str]:
                 yield "/"
     if arguments.vararg or arguments.kwonlyargs:
         yield f"*{_code(arguments.vararg)}"
-    yield from map(show, arguments.kwonlyargs, arguments.kw_defaults)
+    yield from map(show, arguments.kwonlyargs, arguments.kw_defaults, strict=True)
     if arguments.kwarg:
         yield f"**{_code(arguments.kwarg)}"

@@ -57,7 +57,9 @@ def copy_sources(root: Path, sources: Path) -> None:
                 text = text.replace(f"]({link})", f"](/source/{name}.md)")
         if page == root / "README.md":
             sections = navigation(text, [each.relative_to(root).as_posix() for each in pages])
-            text = blocks(text, _toctree("", ["Overview <self>"]), *map(_toctree, sections, sections.values()))
+            text = blocks(
+                text, _toctree("", ["Overview <self>"]), *map(_toctree, sections, sections.values(), strict=True)
+            )
         _write(sources / page.relative_to(root), text.encode())
 
 

@@ -13,13 +13,11 @@ import weakref
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import aclosing
 from functools import wraps
-from typing import Any, Protocol, TypeVar, cast
+from typing import Any, Protocol, cast
 
 from msgspec import Struct
 
 from capsa.errors import UsageError
-
-M = TypeVar("M", bound=Callable[..., AsyncIterator[Any]])
 
 
 class _LazyCall(Struct, frozen=True, eq=False):
@@ -95,10 +93,10 @@ class _Client(Protocol):
     _unstarted: UnstartedCalls
 
 
-def must_be_iterated(method: M) -> M:
+def must_be_iterated[M: Callable[..., AsyncIterator[Any]]](method: M) -> M:
     """Decorate an asynchronous generator method that changes something, to report a result that is never iterated."""
 
-    async def each(items: AsyncGenerator[Any, None], reminder: IterationReminder) -> AsyncIterator[Any]:
+    async def each(items: AsyncGenerator[Any], reminder: IterationReminder) -> AsyncIterator[Any]:
         reminder.cancel()
         async with aclosing(items):
             async for item in items:
@@ -106,7 +104,7 @@ def must_be_iterated(method: M) -> M:
 
     @wraps(method)
     def call(self: _Client, /, *args: Any, **options: Any) -> AsyncIterator[Any]:
-        items = cast(AsyncGenerator[Any, None], method(self, *args, **options))
+        items = cast(AsyncGenerator[Any], method(self, *args, **options))
         return each(items, self._unstarted.add(method.__name__))
 
     return cast(M, call)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from datetime import datetime
-from typing import TYPE_CHECKING, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, TypeAlias
 
 from msgspec import Struct, field
 from msgspec.structs import astuple
@@ -27,7 +27,6 @@ if TYPE_CHECKING:
 
 VersionCopies: TypeAlias = counts.VersionCopies
 """A file version with its numbers of copies and its offline holders, from which a `File` is built."""
-_Result = TypeVar("_Result", bound=Struct)
 
 
 class Copies(Struct, frozen=True):
@@ -737,7 +736,7 @@ def removal_result(removed: Removed) -> RemovedFile | FailedFile:
     return RemovedFile(removed.path, removed.versions, removed.size)
 
 
-def narrow(details: Struct, kind: type[_Result]) -> _Result:
+def narrow[Result: Struct](details: Struct, kind: type[Result]) -> Result:
     """Convert a detailed result to its public base class, dropping the fields that only the command line uses."""
     return kind(*astuple(details)[: len(kind.__struct_fields__)])
 

@@ -11,7 +11,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from queue import SimpleQueue
 from threading import Thread
-from typing import Any, Final, ParamSpec, TypeVar
+from typing import Any, Final
 
 from capsa.errors import UsageError
 from capsa.platform.entropy import SystemEntropy
@@ -22,9 +22,6 @@ __all__ = ["SystemClock", "SystemEntropy", "ThreadWorkers"]
 
 _PARALLEL_MAX: Final = 8
 """The maximum number of parallel worker threads. The one thread that reads files cannot keep more busy."""
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 
 class SystemClock:
@@ -45,7 +42,7 @@ class ThreadWorkers:
         self._inline: Lane | None = None
         self._process = os.getpid()
 
-    async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    async def run[**P, R](self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         # A forked child has none of the threads, and must not write to the files of its parent's node.
         if self._process != os.getpid():
             raise UsageError("This work began before the process was forked, and continues only in the parent.")
@@ -108,7 +105,7 @@ class _LaneThreads:
         """Whether no job is queued or running. This is only exact for a pool of one thread."""
         return self._submitted == self._finished
 
-    def put(self, done: asyncio.Future[R], work: Callable[[], R]) -> None:
+    def put[R](self, done: asyncio.Future[R], work: Callable[[], R]) -> None:
         """Queue a job whose result or error will be set on `done`. It is skipped if that future is cancelled first."""
         self._submitted += 1
         self._jobs.put((done, work))

@@ -4,13 +4,9 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterable, Sequence
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
-R = TypeVar("R")
 
 
-async def abatched(items: AsyncIterable[T], count_max: int) -> AsyncIterator[list[T]]:
+async def abatched[T](items: AsyncIterable[T], count_max: int) -> AsyncIterator[list[T]]:
     """Yield the items in order, at most `count_max` together; no batch is empty."""
     batch: list[T] = []
     async for item in items:
@@ -22,7 +18,7 @@ async def abatched(items: AsyncIterable[T], count_max: int) -> AsyncIterator[lis
         yield batch
 
 
-class SharedAnswer(Generic[R]):
+class SharedAnswer[R]:
     """Coalesces concurrent calls of an async function, so that waiting callers share one result.
 
     A result is never stale: it comes from a call of `find` that began after the caller asked.
@@ -51,7 +47,7 @@ class SharedAnswer(Generic[R]):
                 self._last = None
 
 
-class _SharedCall(Generic[T, R]):
+class _SharedCall[T, R]:
     def __init__(self) -> None:
         self.items: list[T] = []
         self.outcome: tuple[R] | Exception | None = None
@@ -59,7 +55,7 @@ class _SharedCall(Generic[T, R]):
         """An event that signals the end or cancellation of the running call; None if no caller is making the call."""
 
 
-class CallBatcher(Generic[T, R]):
+class CallBatcher[T, R]:
     """Merges the items of concurrent callers into one call. Callers that arrive during a call share the next one."""
 
     def __init__(self) -> None:

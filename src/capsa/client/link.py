@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from capsa.advice import advise
 from capsa.client.change_gate import ChangeGate
@@ -38,8 +38,6 @@ _QUESTIONS: Final = frozenset((Fetch, Heads, TellChain, CheckFormats, DescribeSt
 
 They are frequent, have no payload, change no session state, and may be cancelled.
 """
-
-M = TypeVar("M", bound=Message)
 
 
 class ControlClient:
@@ -92,14 +90,14 @@ class ControlClient:
         self.recording = asyncio.Lock()
         """Serialises the catalog transactions on this connection, which the node's own lock cannot tell apart."""
 
-    async def ask(self, message: Message, answer: type[M], payload: Sequence[Buffer] = ()) -> M:
+    async def ask[M: Message](self, message: Message, answer: type[M], payload: Sequence[Buffer] = ()) -> M:
         """Send a request to the node, and return its reply or raise its error.
 
         Raises `LostConnectionError` if the node has stopped and does not return in time.
         """
         return (await self.call(message, answer, payload))[0]
 
-    async def ask_on(self, session: Session, message: Message, answer: type[M]) -> M:
+    async def ask_on[M: Message](self, session: Session, message: Message, answer: type[M]) -> M:
         """Send a request over the given session, without retrying.
 
         Use this if it needs a lock that the session holds.
@@ -147,7 +145,7 @@ class ControlClient:
         reply, payload, _ = await self.call(request, GotSeveral)
         return dict(unpack(reply.ids, reply.sizes, payload)) if reply.ids else {}
 
-    async def call(
+    async def call[M: Message](
         self, message: Message, answer: type[M], payload: Sequence[Buffer] = ()
     ) -> tuple[M, memoryview, Session]:
         """Send a request to the node, and return the reply, its payload, and the session that carried it.
@@ -238,7 +236,7 @@ def _silent() -> LostConnectionError:
     )
 
 
-def _expected(reply: Reply, answer: type[M]) -> M:
+def _expected[M: Message](reply: Reply, answer: type[M]) -> M:
     if not isinstance(reply.body, answer):
         raise ProtocolError("The node sent an unexpected answer.", "Restart the node with this version of capsa.")
     return reply.body

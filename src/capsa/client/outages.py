@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from capsa.core.control.visits import ListOutages, Outages
 from capsa.core.members.named_nodes import NamedNode
@@ -16,8 +16,6 @@ OUTAGE_SECONDS: Final = 180
 _POLL_SECONDS: Final = 1.0
 _WAITS_MAX: Final = 5
 """How many outages one request waits for. The node that comes and goes may not be the one that it needs."""
-
-T = TypeVar("T")
 
 
 class OutageWaiter:
@@ -40,7 +38,9 @@ class OutageWaiter:
         self._given_up = set[NamedNode]()
         """The nodes that the last wait has awaited in vain, although the local node still lists them."""
 
-    async def repeat(self, request: Callable[[], Awaitable[T]], lacks_node: Callable[[T], bool] = lambda _: False) -> T:
+    async def repeat[T](
+        self, request: Callable[[], Awaitable[T]], lacks_node: Callable[[T], bool] = lambda _: False
+    ) -> T:
         """Return the result of an idempotent request, which is made again after each outage that has made it fail.
 
         The request has failed if it raises `UnreachableError`, or if `lacks_node` is true for its result.

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Container
-from typing import TypeVar
 
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.commit.recorder import CatalogTransaction, Recorder
@@ -17,8 +16,6 @@ from capsa.core.control.catalog import MembersSynced, SyncWithMembers
 from capsa.core.ids import BlockId
 from capsa.core.shared_keys import FOLDER, NONCE_SIZE, SharedKey, read_key, write_key, write_removal
 from capsa.runtime import Entropy
-
-T = TypeVar("T")
 
 
 async def read_shared_keys(contents: CurrentContents, identifier: str | None = None) -> list[SharedKey]:
@@ -50,7 +47,7 @@ def _visit_keys(root: PageRef | None) -> Steps[None]:
         pass
 
 
-def _needs_any(steps: Steps[T], pages: Container[BlockId]) -> Steps[bool]:
+def _needs_any[T](steps: Steps[T], pages: Container[BlockId]) -> Steps[bool]:
     """Run an operation on a tree until it asks for one of the given pages; return whether it did."""
     try:
         wanted = next(steps)

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from math import inf
-from typing import Final, TypeAlias, TypeVar
+from typing import Final, TypeAlias
 
 from capsa.core.ids import BlockId, Buffer
 from capsa.errors import ProtocolError
 
-T = TypeVar("T")
 BlockBatch: TypeAlias = Sequence[tuple[BlockId, Buffer]]
 
 
-def batched(
+def batched[T](
     items: Iterable[T], count_max: float = inf, *, size_max: int = 0, size: Callable[[T], int] = lambda item: 0
 ) -> Iterator[list[T]]:
     """Yield the items in order, in batches that are limited in count and in total size.

@@ -6,16 +6,11 @@ such as an encryption key, must never be derived from the uncompressed bytes.
 
 from __future__ import annotations
 
-import sys
+from compression import zstd
 from typing import Final
 
 from capsa.core.ids import Buffer
 from capsa.errors import FormatError
-
-if sys.version_info >= (3, 14):
-    from compression import zstd
-else:
-    from backports import zstd
 
 QUICK_LEVEL: Final = 3
 THOROUGH_LEVEL: Final = 6

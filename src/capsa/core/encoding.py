@@ -8,14 +8,12 @@ decoded by `capsa.core.messages` instead.
 
 from __future__ import annotations
 
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
 from capsa.core.ids import Buffer
 from capsa.errors import FormatError
-
-T = TypeVar("T")
 
 _DEPTH_MAX = 256
 _encoder = msgspec.msgpack.Encoder(order="deterministic")
@@ -37,7 +35,7 @@ def without_added(value: msgspec.Struct, count: int) -> tuple[object, ...]:
     return fields[:-count] if fields[-count:] == defaults else fields
 
 
-def decode(kind: type[T], data: Buffer, *, size_max: int, grows: bool = False, grown: bool = False) -> T:
+def decode[T](kind: type[T], data: Buffer, *, size_max: int, grows: bool = False, grown: bool = False) -> T:
     """Decode a value. Raises `FormatError` if the data is larger than `size_max`, malformed or not canonical.
 
     `grows` allows fields that a later release has appended to any struct. They are not returned, so keep the original
@@ -67,7 +65,7 @@ def _agrees(data: bytes, known: bytes, *, longer: bool, shorter: bool) -> bool:
             and _encoder.encode(whole) == data
             and _begins_alike(whole, msgspec.msgpack.decode(known), longer, shorter)
         )
-    except (ValueError, TypeError, OverflowError, RecursionError):  # msgspec's errors are `ValueError`s
+    except ValueError, TypeError, OverflowError, RecursionError:  # msgspec's errors are `ValueError`s
         return False
 
 

@@ -217,5 +217,5 @@ def verify(public: bytes, message: bytes, signature: bytes) -> None:
         raise SignatureError("A public key is weak: anybody can sign for it.")
     try:
         Ed25519PublicKey.from_public_bytes(public).verify(signature, message)
-    except (InvalidSignature, ValueError):
+    except InvalidSignature, ValueError:
         raise SignatureError("A signature is invalid.") from None

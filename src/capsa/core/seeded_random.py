@@ -2,11 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TypeVar
-
 from blake3 import blake3
-
-_T = TypeVar("_T")
 
 
 class SeededRandom:
@@ -21,7 +17,7 @@ class SeededRandom:
         self._drawn += 1
         return int.from_bytes(blake3(self._seed + self._drawn.to_bytes(8, "big")).digest(8), "big") % below
 
-    def shuffled(self, things: list[_T]) -> list[_T]:
+    def shuffled[T](self, things: list[T]) -> list[T]:
         """Return a pseudo-randomly shuffled copy of a list."""
         order = list(things)
         for last in range(len(order) - 1, 0, -1):

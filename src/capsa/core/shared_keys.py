@@ -81,7 +81,7 @@ def _open(owner: OwnerKeys, identifier: str, sealed: bytes) -> AccessKey | None:
     try:
         plain = _cipher(owner).decrypt(sealed[:NONCE_SIZE], sealed[NONCE_SIZE:], _aad(identifier))
         record = decode(_Record, plain, size_max=_RECORD_SIZE_MAX)
-    except (InvalidTag, ValueError, FormatError):
+    except InvalidTag, ValueError, FormatError:
         return None
     return AccessKey(
         name=record.name,

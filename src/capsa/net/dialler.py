@@ -6,7 +6,7 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
-from typing import Final, TypeAlias, TypeVar
+from typing import Final
 
 from capsa.core.peers.relays import is_relayed
 from capsa.errors import CapsaError, UnreachableError
@@ -14,7 +14,6 @@ from capsa.net.base import Receiver, Transport
 from capsa.net.transports.table import cost_of
 from capsa.runtime import TaskGroup
 
-T = TypeVar("T")
 _log = logging.getLogger(__name__)
 
 STAGGER_SECONDS: Final = 0.25
@@ -29,7 +28,7 @@ A listener has up to eight addresses, so none of them has to wait until a silent
 RELAY_SECONDS: Final = 2.0
 """The delay after the start of the last attempt before a relay is tried, too. A silent address takes 10 s to fail."""
 
-Attempt: TypeAlias = Callable[[str, asyncio.Lock], Awaitable[T]]
+type Attempt[T] = Callable[[str, asyncio.Lock], Awaitable[T]]
 """A function that dials one address in a race.
 
 It must acquire the lock before any step that only the winner may take, and keep the lock if it succeeds.
@@ -58,14 +57,14 @@ async def connect(transport: Transport, address: str, receiver: Receiver) -> Non
     """
     try:
         await transport.dial(address, receiver)
-    except (CapsaError, TimeoutError):
+    except CapsaError, TimeoutError:
         raise
     except Exception as error:
         _log.exception("an unexpected error when connecting to %s", address)
         raise UnreachableError(f"Cannot connect to {address}: {type(error).__name__}.") from error
 
 
-async def race(addresses: Sequence[str], attempt: Attempt[T]) -> T:
+async def race[T](addresses: Sequence[str], attempt: Attempt[T]) -> T:
     """Return the result of the first attempt that works; the others have been cancelled by then.
 
     Relays are tried one at a time: once all other addresses have failed, or none of those has answered for a while.
@@ -122,13 +121,13 @@ def _next(direct: deque[str], relays: deque[str], running: Collection[str]) -> d
     return relays if relays and not relayed else None
 
 
-def resolve(dial: asyncio.Future[T], session: T) -> None:
+def resolve[T](dial: asyncio.Future[T], session: T) -> None:
     """Complete a dial's future with its session, unless the future is already done."""
     if not dial.done():
         dial.set_result(session)
 
 
-def fail(dial: asyncio.Future[T], error: CapsaError) -> None:
+def fail[T](dial: asyncio.Future[T], error: CapsaError) -> None:
     """Fail a dial's future with an error, unless the future is already done."""
     if not dial.done():
         dial.set_exception(error)

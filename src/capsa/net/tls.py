@@ -110,9 +110,8 @@ def _client_context(authorities: str, bundle: str, _versions: tuple[object, ...]
     `_versions` only serves as part of the cache key.
     """
     context = ssl.create_default_context()
-    # The flags are set so that all Python versions behave alike. From 3.13 on, the default would refuse an authority
-    # that plain `openssl req -x509` has made.
-    context.verify_flags = context.verify_flags & ~ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN
+    # The strict default would refuse an authority that plain `openssl req -x509` has made.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     if bundle:
         # An unreadable bundle is ignored, as OpenSSL does with its own, so that the configured authorities still work.
         with suppress(OSError):

@@ -51,7 +51,7 @@ async def call_webhook(
         reason = explain(error)[0]
     except OSError as error:
         reason = f"the server cannot be reached ({socket_error_reason(error) if error.errno else 'no address answers'})"
-    except (h11.ProtocolError, ValueError):
+    except h11.ProtocolError, ValueError:
         reason = "the server did not answer in HTTP"
     raise UnreachableError(reason)
 

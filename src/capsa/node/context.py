@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
-from typing import ParamSpec, TypeVar
 
 from msgspec import Struct
 
@@ -13,9 +12,6 @@ from capsa.errors import FormatError
 from capsa.node.settings import NodeConfig
 from capsa.node.storage import Storage
 from capsa.runtime import Clock, Entropy, Lane, Workers
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 _log = logging.getLogger(__name__)
 
@@ -42,11 +38,11 @@ class Component:
         self._clock = context.clock
         self._entropy = context.entropy
 
-    async def _on_disk(self, job: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    async def _on_disk[**P, R](self, job: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Run a blocking function in the disk worker thread. All access to `state.db` must go through that thread."""
         return await self._workers.run(Lane.DISK, job, *args, **kwargs)
 
-    async def _load_value(self, key: str, kind: type[R], *, size_max: int) -> R | None:
+    async def _load_value[R](self, key: str, kind: type[R], *, size_max: int) -> R | None:
         """Return the value that `_save_value` stored under a key; None if there is none, or it cannot be decoded."""
         stored = await self._on_disk(self._state.value, key)
         try:

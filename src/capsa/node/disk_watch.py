@@ -7,16 +7,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from typing import Final, ParamSpec, TypeVar
+from typing import Final
 
 from capsa.core.peers.disk_states import DiskState, judge_busy_disk
 from capsa.errors import DiskError, NoSpaceError
 from capsa.node.context import Component, NodeContext
 from capsa.runtime import Lane, Workers, loop_time, wait_at_most
 from capsa.suppression import suppress_and_log
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 _TEST_WRITES: Final = 2
 """The number of test writes in a row that must be slow, so that a single hiccup does not count."""
@@ -39,7 +36,7 @@ class WatchedWorkers:
         """Return for how long jobs have been waiting without any of them finishing."""
         return loop_time() - self._progressed_at if self._waiting else 0.0
 
-    async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    async def run[**P, R](self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         if lane is not Lane.DISK:
             return await self._workers.run(lane, fn, *args, **kwargs)
         if not self._waiting:

@@ -311,7 +311,7 @@ class PeerHandlers(Component):
         """Return a block's proof of storage, or empty bytes if it is lost, so that the rest of the request succeeds."""
         try:
             sample, length = await self._store.sample(block, sample_offset(nonce, block), SAMPLE_SIZE)
-        except (IntegrityError, NotFoundError):
+        except IntegrityError, NotFoundError:
             return b""
         return proof(nonce, self._config.node, block, sample, length)
 

@@ -216,7 +216,7 @@ class Storage:
         """
         try:
             return await self.load_part(digest)
-        except (IntegrityError, NotFoundError):
+        except IntegrityError, NotFoundError:
             return None
 
     async def is_full(self) -> bool:

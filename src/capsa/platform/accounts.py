@@ -32,7 +32,7 @@ def account_number(name: str, *, is_group: bool = False) -> int | None:
     else:
         try:
             return grp.getgrnam(name).gr_gid if is_group else pwd.getpwnam(name).pw_uid
-        except (KeyError, ValueError):
+        except KeyError, ValueError:
             return None
 
 

@@ -11,7 +11,7 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Final, TypeAlias, TypeVar
+from typing import Final, TypeAlias
 
 from capsa.platform.files import open_file, open_folder
 
@@ -20,7 +20,6 @@ if sys.platform == "win32":
 else:
     import fcntl
 
-R = TypeVar("R")
 Buffer: TypeAlias = bytes | bytearray | memoryview
 
 TAKES_CACHE_HINTS: Final[bool] = sys.platform == "linux"
@@ -267,7 +266,7 @@ def read_from_drive(descriptor: int, offset: int, size: int) -> bytes:
         return read_at(descriptor, offset, size)
 
 
-def retry_while_held(operation: Callable[[], R]) -> R:
+def retry_while_held[R](operation: Callable[[], R]) -> R:
     """Run an operation on a file. On Windows, repeat it for 2.5 seconds while another program holds the file.
 
     Virus scanners and indexers do that briefly. A file that is still held then raises EBUSY, which is no disk failure.

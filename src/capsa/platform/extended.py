@@ -63,7 +63,7 @@ def set_extended(target: Target, name: bytes, value: bytes | None) -> bool:
             from capsa.platform.macos import extended as macos
 
             macos.write(target, name, value)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     return HAS_EXTENDED
 

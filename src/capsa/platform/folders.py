@@ -260,6 +260,6 @@ def set_owner(target: int | str, user: int, group: int) -> bool:
     else:
         try:
             os.chown(target, user, group, follow_symlinks=isinstance(target, int))
-        except (OSError, OverflowError):
+        except OSError, OverflowError:
             return False
         return True

@@ -52,7 +52,7 @@ def open_watches(mounts: Path | None = None) -> FolderWatches:
         raise OSError(errno.ENOTSUP, "This system watches only whole trees")
 
 
-def watch_tree(folder: str, ignored: str, tick_s: float) -> Generator[bool, None, None]:
+def watch_tree(folder: str, ignored: str, tick_s: float) -> Generator[bool]:
     """Yield False once a tree is watched; then, at least every `tick_s`, whether it changed outside of `ignored`."""
     below, tick_ms = os.path.normcase(os.path.realpath(ignored) + os.sep), int(1000 * tick_s)
     # The private class is used because `watchfiles.watch` does not report when the watching has begun.

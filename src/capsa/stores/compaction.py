@@ -223,7 +223,7 @@ class RecordLocations:
     def sort(self) -> None:
         """Sort the locations by their offset in the segment."""
         offsets, lengths = self._offsets, self._lengths
-        if any(map(gt, offsets, islice(offsets, 1, None))):
+        if any(map(gt, offsets, islice(offsets, 1, None), strict=False)):
             order = sorted(range(len(offsets)), key=offsets.__getitem__)
             self._offsets = array("q", map(offsets.__getitem__, order))
             self._lengths = array("I", map(lengths.__getitem__, order))

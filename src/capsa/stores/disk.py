@@ -266,7 +266,7 @@ class SystemDisk:
         """Return the metadata of a file or folder, following symbolic links; None if it does not exist."""
         try:
             found = read_status(self._path(name))
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return None
         return FileStatus((found.st_dev, found.st_ino), found.st_size, found.st_mtime_ns)
 

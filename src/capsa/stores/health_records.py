@@ -24,7 +24,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import msgspec
 from blake3 import blake3
@@ -39,8 +39,6 @@ from capsa.stores.checksums import fails_checksum, remove_checksum, write_checks
 from capsa.stores.ownership import make_folder, open_or_create, write_file
 from capsa.suppression import suppress_and_log
 
-T = TypeVar("T")
-
 _SET_ASIDE: Final = ".damaged"
 _DAMAGED: Final = "it is damaged"
 _EARLIER_LOST: Final = "it was damaged, or could not be saved"
@@ -48,7 +46,7 @@ _SIZE_MAX: Final = 1024**3
 """The size limit of a record in bytes. The largest ones list all files that a backup could not read."""
 
 
-class Codec(Struct, Generic[T], frozen=True):
+class Codec[T](Struct, frozen=True):
     """How the records of one kind are encoded."""
 
     encode: Callable[[T], bytes]
@@ -56,12 +54,12 @@ class Codec(Struct, Generic[T], frozen=True):
     """Parses a record. It returns None, or raises `ValueError`, if the bytes are not a valid record."""
 
 
-def as_msgpack(kind: type[T]) -> Codec[T]:
+def as_msgpack[T](kind: type[T]) -> Codec[T]:
     """Return the codec for values of a type in MessagePack."""
     return Codec(msgspec.msgpack.encode, partial(msgspec.msgpack.decode, type=kind))
 
 
-def as_json(kind: type[T], *required: str) -> Codec[T]:
+def as_json[T](kind: type[T], *required: str) -> Codec[T]:
     """Return the codec for a struct in JSON.
 
     `required` are the fields that carry its warnings. Without that check, a damaged field name would be skipped as
@@ -80,7 +78,7 @@ def name_for(text: str) -> str:
     return blake3(text.encode()).hexdigest(16)
 
 
-class Reading(Struct, Generic[T], frozen=True):
+class Reading[T](Struct, frozen=True):
     """All records of one kind, as they were found in one pass."""
 
     records: Mapping[str, T]
@@ -89,7 +87,7 @@ class Reading(Struct, Generic[T], frozen=True):
     """The records that could not be read. Callers must assume the worst that these could have said."""
 
 
-class RecordKind(Struct, Generic[T], frozen=True):
+class RecordKind[T](Struct, frozen=True):
     """One kind of health record, with methods to read and write its files.
 
     `capsa.api.health.warnings` lists all kinds.

@@ -7,14 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Final, ParamSpec, TypeVar
+from typing import Final
 
 from capsa.core.store.free_space import Margin
 from capsa.errors import NoSpaceError
 from capsa.stores.disk import Disk
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 RESERVE_SIZE: Final = 16 * 1024 * 1024
 _SHARE: Final = 100
@@ -94,7 +91,7 @@ class Reserve:
                 file.close()
         return False
 
-    def retrying(self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    def retrying[**P, R](self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Call `fn`. If it raises `NoSpaceError`, release the reserve and call it once more."""
         try:
             return fn(*args, **kwargs)

@@ -153,7 +153,7 @@ def _prepare(reader: SegmentReader, segment: int, batch: Sequence[ListedRecord])
         file = reader.file(segment)
         file.forget(start, stop)
         return decode_segment_header(file.read(0, SEGMENT_HEADER_SIZE))
-    except (OSError, IntegrityError):
+    except OSError, IntegrityError:
         return None
 
 

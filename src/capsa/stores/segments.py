@@ -12,7 +12,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Final, ParamSpec, TypeVar
+from typing import Final
 
 import apsw
 
@@ -54,10 +54,6 @@ from capsa.stores.reserve import RESERVE_SIZE, Reserve
 from capsa.stores.scrub import Scrub
 from capsa.stores.tables.schema import ERRORS
 from capsa.stores.tables.sums import PartSum
-
-P = ParamSpec("P")
-R = TypeVar("R")
-Asked = TypeVar("Asked", DropBlocks, AbandonBlocks)
 
 _DROPPED_MAX: Final = 4096
 """The maximum number of blocks or claims that one job drops, so that other writes need not wait for all of them."""
@@ -322,7 +318,7 @@ class SegmentStore:
                 size += sum(request.forgotten.values())
         return size
 
-    async def _submit_in_steps(
+    async def _submit_in_steps[Asked: (DropBlocks, AbandonBlocks)](
         self, ask: Callable[[Sequence[BlockId]], Asked], blocks: Sequence[BlockId]
     ) -> list[Asked]:
         """Submit a deletion in batches, and return the submitted requests. `ask` builds the request for one batch.
@@ -450,7 +446,7 @@ class SegmentStore:
         """Return the owners of all stored claims, released or not, or only the owners of the given claim."""
         return await self._read(self._reading.index.coverage.claimants, claim)
 
-    def _update_index(self, take_out: Callable[[], R]) -> R:
+    def _update_index[R](self, take_out: Callable[[], R]) -> R:
         def attempt() -> R:
             try:
                 return take_out()
@@ -474,7 +470,7 @@ class SegmentStore:
 
         return await self._checked(look) or []
 
-    async def _checked(self, look: Callable[[], tuple[R, dict[int, int]]]) -> R | None:
+    async def _checked[R](self, look: Callable[[], tuple[R, dict[int, int]]]) -> R | None:
         """Run an index query, and check that the segment files on which its result relies are still complete.
 
         `look` returns a result and the required size of each segment. If data is lost, it is marked as damaged, and the
@@ -646,7 +642,7 @@ class SegmentStore:
     def _unlisted(self) -> dict[int, int]:
         return self._file_guard.unlisted(self._reading.index)
 
-    async def _read(self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    async def _read[**P, R](self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         with translating_store_errors():
             return await self._workers.run(Lane.READ, fn, *args, **kwargs)
 

@@ -4,15 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from typing import ParamSpec, TypeVar
 
 from capsa.core.backup.history import FolderHistory, Run
 from capsa.core.backup.settings import BackupSettings
 from capsa.runtime import Lane
 
 HOUR = 3600.0
-P = ParamSpec("P")
-R = TypeVar("R")
 
 
 class Wall:
@@ -28,7 +25,7 @@ class Wall:
 class AtOnce:
     """Workers without threads."""
 
-    async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    async def run[**P, R](self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         return fn(*args, **kwargs)
 
 

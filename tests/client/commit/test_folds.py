@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TypeVar
 
 import pytest
 from msgspec.structs import replace
@@ -23,7 +22,6 @@ from capsa.net.session import Session
 from tests.core.catalog.samples import later, version
 from tests.node.network import Client, live, noise, write
 
-M = TypeVar("M", bound=Message)
 GOOD, BAD = MergeProgress(bytes(32), 1), MergeProgress(b"\1" * 32, 1)
 
 
@@ -31,7 +29,7 @@ def published(client: Client, monkeypatch: pytest.MonkeyPatch) -> list[c.Publish
     """What the home's node is told of heads from now on."""
     ask_on, told = client.link.ask_on, list[c.PublishHead]()
 
-    async def ask_and_note(session: Session, message: Message, answer: type[M]) -> M:
+    async def ask_and_note[M: Message](session: Session, message: Message, answer: type[M]) -> M:
         if isinstance(message, c.PublishHead):
             told.append(message)
         return await ask_on(session, message, answer)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TypeVar
 
 import pytest
 from msgspec.structs import replace
@@ -14,8 +13,6 @@ from capsa.core.ids import Buffer
 from capsa.core.messages import Message
 from capsa.net.session import Session
 from tests.node.network import live, noise, write
-
-M = TypeVar("M", bound=Message)
 
 
 @pytest.mark.gate
@@ -29,7 +26,7 @@ async def test_a_head_is_complete_only_if_the_one_it_builds_on_was(
         taken: list[c.HeadLockTaken] = []
         published: list[c.PublishHead] = []
 
-        async def call_where_pages_are_short(
+        async def call_where_pages_are_short[M: Message](
             message: Message, answer: type[M], payload: Sequence[Buffer] = ()
         ) -> tuple[M, memoryview, Session]:
             told, data, session = await call(message, answer, payload)
@@ -38,7 +35,7 @@ async def test_a_head_is_complete_only_if_the_one_it_builds_on_was(
                 told = told if base_complete else replace(told, complete=b"")
             return told, data, session
 
-        async def ask_and_note(session: Session, message: Message, answer: type[M]) -> M:
+        async def ask_and_note[M: Message](session: Session, message: Message, answer: type[M]) -> M:
             if isinstance(message, c.PublishHead):
                 published.append(message)
             return await ask_on(session, message, answer)

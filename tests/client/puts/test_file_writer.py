@@ -6,7 +6,6 @@ import asyncio
 import io
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TypeVar
 
 import pytest
 
@@ -21,8 +20,6 @@ from capsa.core.signatures import decode_signed
 from capsa.errors import CapsaError, ChangedError, NotFoundError, RefusedError
 from tests.node.liar import lying
 from tests.node.network import Client, job_of, live, noise, until, write
-
-M = TypeVar("M", bound=Message)
 
 
 async def put_all(client: Client, jobs: list[Job]) -> dict[str, Stored]:
@@ -155,7 +152,7 @@ async def test_an_old_claim_stays_until_the_new_one_has_as_many_copies(tmp_path:
     source = write(tmp_path / "film.bin", noise(20_000))
     asked: list[Message] = []
 
-    async def ask(message: Message, answer: type[M], payload: Sequence[Buffer] = ()) -> M:
+    async def ask[M: Message](message: Message, answer: type[M], payload: Sequence[Buffer] = ()) -> M:
         asked.append(message)
         return (await link.call(message, answer, payload))[0]
 

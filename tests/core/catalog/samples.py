@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TypeVar
 
 import msgspec
 from blake3 import blake3
@@ -15,8 +14,6 @@ from capsa.core.catalog.update import Update, insert
 from capsa.core.encoding import encode
 from capsa.core.files.pages import Kind
 from capsa.core.ids import BlockId, ClaimId, NodeId
-
-T = TypeVar("T")
 
 SECRET = bytes(range(32))
 LAPTOP = NodeId(b"\x01" * 32)
@@ -84,7 +81,7 @@ class Shelf:
     def forget(self) -> None:
         self.asked.clear()
 
-    def drive(self, steps: Steps[T]) -> T:
+    def drive[T](self, steps: Steps[T]) -> T:
         """Run a generator to its end, handing it the pages it asks for."""
         try:
             need = next(steps)

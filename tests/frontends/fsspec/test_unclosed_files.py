@@ -95,6 +95,7 @@ def cache(request, fs, tmp_path):
 
 
 @pytest.mark.safety
+@pytest.mark.filterwarnings("ignore:unclosed GzipFile:ResourceWarning")
 @pytest.mark.parametrize("wrapper", HALF_WRITERS)
 def test_a_file_that_only_a_dropped_wrapper_closes_does_not_replace_the_stored_file(fs, wrapper):
     fs.pipe("wrapped", b"whole")

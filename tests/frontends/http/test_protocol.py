@@ -74,9 +74,9 @@ async def talk(pieces: Iterable[bytes]) -> tuple[float, bytes]:
     ("begins", "goes_on", "says"),
     [
         (b"", b"", b""),
-        (b"GET / HTTP/1.1\r\n", b"x: y\r\n", b"HTTP/1.1 408 "),
-        (b"PUT / HTTP/1.1\r\ncontent-length: 99999\r\n\r\n", b"x", b"HTTP/1.1 200 "),
-        (b"GET / HTTP/1.1\r\n\r\n", b"\r\n", b"HTTP/1.1 200 "),
+        (b"GET / HTTP/1.1\r\nhost: h\r\n", b"x: y\r\n", b"HTTP/1.1 408 "),
+        (b"PUT / HTTP/1.1\r\nhost: h\r\ncontent-length: 99999\r\n\r\n", b"x", b"HTTP/1.1 200 "),
+        (b"GET / HTTP/1.1\r\nhost: h\r\n\r\n", b"\r\n", b"HTTP/1.1 200 "),
     ],
     ids=["nothing", "headers without end", "a refused body", "empty lines"],
 )
@@ -89,7 +89,7 @@ def test_a_connection_without_a_request_is_ended(begins: bytes, goes_on: bytes, 
 
 def test_a_request_under_way_may_take_its_time() -> None:
     size = 10 * int(HEAD_SECONDS)
-    begins = b"POST / HTTP/1.1\r\nconnection: close\r\ncontent-length: %d\r\n\r\n" % size
+    begins = b"POST / HTTP/1.1\r\nhost: h\r\nconnection: close\r\ncontent-length: %d\r\n\r\n" % size
     ended, answered = run(talk([begins, *repeat(b"x", size)]))
     assert ended > size
     assert answered.startswith(b"HTTP/1.1 200 ")
@@ -103,7 +103,7 @@ def test_too_many_connections_are_told_when_to_come_back() -> None:
         for protocol, line in zip(protocols, lines, strict=True):
             protocol.connection_made(line)
             if not line.closed:
-                protocol.data_received(b"GET / HTTP/1.1\r\n\r\n")
+                protocol.data_received(b"GET / HTTP/1.1\r\nhost: h\r\n\r\n")
         await asyncio.sleep(1)
         for protocol in protocols:
             protocol.connection_lost(None)
@@ -128,7 +128,7 @@ def test_a_client_that_left_without_a_word_is_noticed() -> None:
 
 
 OFFER = b"connection: Upgrade, HTTP2-Settings\r\nupgrade: h2c\r\nhttp2-settings: AAMAAABk\r\n"
-REQUEST_AS_BODY = b"DELETE /all HTTP/1.1\r\n\r\n"
+REQUEST_AS_BODY = b"DELETE /all HTTP/1.1\r\nhost: h\r\n\r\n"
 
 
 def hear(pieces):
@@ -158,11 +158,14 @@ def hear(pieces):
 def test_requests_that_offer_another_protocol_keep_their_bodies(step):
     sent = b"".join(
         [
-            b"PUT /length HTTP/1.1\r\n%bcontent-length: %d\r\n\r\n%b" % (OFFER, len(REQUEST_AS_BODY), REQUEST_AS_BODY),
-            b"GET /none HTTP/1.1\r\n%b\r\n" % OFFER,
-            b"PUT /chunks HTTP/1.1\r\ntransfer-encoding: chunked\r\n%b\r\n2\r\nab\r\n1\r\nc\r\n0\r\n\r\n" % OFFER,
-            b"PUT /plain HTTP/1.1\r\ncontent-length: 1\r\n\r\nx",
-            b"PUT /last HTTP/1.1\r\nconnection: close, upgrade\r\nupgrade: websocket\r\ncontent-length: 1\r\n\r\ny",
+            b"PUT /length HTTP/1.1\r\nhost: h\r\n%bcontent-length: %d\r\n\r\n%b"
+            % (OFFER, len(REQUEST_AS_BODY), REQUEST_AS_BODY),
+            b"GET /none HTTP/1.1\r\nhost: h\r\n%b\r\n" % OFFER,
+            b"PUT /chunks HTTP/1.1\r\nhost: h\r\ntransfer-encoding: chunked\r\n%b\r\n2\r\nab\r\n1\r\nc\r\n0\r\n\r\n"
+            % OFFER,
+            b"PUT /plain HTTP/1.1\r\nhost: h\r\ncontent-length: 1\r\n\r\nx",
+            b"PUT /last HTTP/1.1\r\nhost: h\r\nconnection: close, upgrade\r\n"
+            b"upgrade: websocket\r\ncontent-length: 1\r\n\r\ny",
         ]
     )
     heard, answered = hear([sent[start : start + step] for start in range(0, len(sent), step)])
@@ -177,7 +180,7 @@ def test_requests_that_offer_another_protocol_keep_their_bodies(step):
 
 
 def test_a_request_with_an_offer_is_told_to_send_its_body():
-    head = b"PUT / HTTP/1.1\r\n%bexpect: 100-continue\r\ncontent-length: 1\r\n\r\n" % OFFER
+    head = b"PUT / HTTP/1.1\r\nhost: h\r\n%bexpect: 100-continue\r\ncontent-length: 1\r\n\r\n" % OFFER
     assert hear([head]) == ([], b"HTTP/1.1 100 Continue\r\n\r\n")
     assert hear([head, b"x"])[0] == [("/", b"x")]
 
@@ -193,12 +196,12 @@ def test_a_request_with_an_offer_is_told_to_send_its_body():
     ids=["short", "no last chunk", "broken chunk", "two lengths"],
 )
 def test_a_broken_body_behind_an_offer_is_not_taken_for_whole(rest):
-    assert hear([b"PUT / HTTP/1.1\r\n" + OFFER + rest])[0] == []
+    assert hear([b"PUT / HTTP/1.1\r\nhost: h\r\n" + OFFER + rest])[0] == []
 
 
 @pytest.mark.parametrize("offer", [b"", OFFER])
 def test_a_tunnel_is_refused(offer):
-    heard, answered = hear([b"CONNECT / HTTP/1.1\r\n%b\r\n" % offer])
+    heard, answered = hear([b"CONNECT / HTTP/1.1\r\nhost: h\r\n%b\r\n" % offer])
     assert (heard, answered[:12]) == ([], b"HTTP/1.1 400")
     assert b"\r\ndate: " in answered
 
@@ -241,7 +244,7 @@ def test_only_a_small_body_is_joined_with_its_headers(size, writes, connection):
         state = ServerState()
         protocol = BoundedProtocol(uvicorn.Config(answer, ws="none", lifespan="off", log_config=None), state, {})
         protocol.connection_made(line)
-        protocol.data_received(b"GET / HTTP/1.1\r\nconnection: %b\r\n\r\n" % connection)
+        protocol.data_received(b"GET / HTTP/1.1\r\nhost: h\r\nconnection: %b\r\n\r\n" % connection)
         await asyncio.gather(*state.tasks)
         assert line.closed == (connection == b"close")
         protocol.connection_lost(None)

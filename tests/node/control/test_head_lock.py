@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from pathlib import Path
-from typing import TypeVar
 
 import pytest
 
@@ -13,8 +12,6 @@ from capsa.core.messages import Message
 from capsa.errors import RefusedError
 from capsa.net.session import Session
 from tests.node.network import Client, live, noise, write
-
-M = TypeVar("M", bound=Message)
 
 
 async def paths_of(client: Client) -> list[str]:
@@ -32,7 +29,7 @@ async def test_a_head_whose_lock_has_passed_on_is_made_anew(tmp_path: Path, monk
     ):
         ask_on, broken = first.link.ask_on, False
 
-        async def ask_on_a_line_that_breaks(session: Session, message: Message, answer: type[M]) -> M:
+        async def ask_on_a_line_that_breaks[M: Message](session: Session, message: Message, answer: type[M]) -> M:
             nonlocal broken
             if isinstance(message, c.PublishHead) and not broken:
                 broken = True

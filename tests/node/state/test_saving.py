@@ -6,7 +6,6 @@ import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import ParamSpec, TypeVar
 
 import apsw
 import pytest
@@ -22,9 +21,6 @@ from capsa.runtime import Lane
 from tests.node.network import Network
 from tests.node.stubs import members_of
 
-P = ParamSpec("P")
-R = TypeVar("R")
-
 
 class Hindered(ThreadWorkers):
     """Runs nothing while `full`, and lets everybody wait while `held`."""
@@ -36,7 +32,7 @@ class Hindered(ThreadWorkers):
         self.free = asyncio.Event()
         self.free.set()
 
-    async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    async def run[**P, R](self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         if self.full:
             raise NoSpaceError("The data directory's disk is full.")
         await self.free.wait()

@@ -47,7 +47,7 @@ async def chat(host: Host) -> None:
             async with asyncio.timeout(1 + host.entropy.take(1)[0] / 256), asyncio.TaskGroup() as group:
                 for other in NAMES:
                     group.create_task(say(host, other))
-        except* (OSError, TimeoutError, UnreachableError):
+        except* OSError, TimeoutError, UnreachableError:
             await asyncio.sleep(0.5)
 
 

@@ -131,7 +131,7 @@ def parse_past_time(time: str | datetime, now: float) -> int:
     """Return the Unix time at which a given day, minute or second begins; `UsageError` unless it has passed."""
     try:
         seconds = time.timestamp() if isinstance(time, datetime) else parse_instant(time, now)
-    except (ValueError, OverflowError, OSError):  # the system cannot convert a local time that is so far away
+    except ValueError, OverflowError, OSError:  # the system cannot convert a local time that is so far away
         seconds = -1
     if not 0 <= seconds <= now:
         raise UsageError(f"--time {time} is not between 1970 and now.", "Give the time of the state that you import.")

@@ -5,16 +5,13 @@ from __future__ import annotations
 import inspect
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from functools import update_wrapper
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from capsa.api.blocking.thread import CallingThread, ClientThread
 from capsa.api.files.content import Content, accept_content
 from capsa.api.reminders import IterationReminder, UnstartedCalls
 from capsa.api.stored_paths import StoredPath
 from capsa.errors import CapsaError
-
-F = TypeVar("F", bound=Callable[..., Any])
-T = TypeVar("T")
 
 
 class _Client(Protocol):
@@ -25,7 +22,7 @@ class _Client(Protocol):
     def _opened(self) -> ClientThread: ...
 
 
-def _named_like(method: Callable[..., Any]) -> Callable[[F], F]:
+def _named_like[F: Callable[..., Any]](method: Callable[..., Any]) -> Callable[[F], F]:
     """Return a decorator like `functools.wraps`, after which `pickle` finds the function in `capsa.Client`."""
 
     def rename(function: F) -> F:
@@ -37,7 +34,7 @@ def _named_like(method: Callable[..., Any]) -> Callable[[F], F]:
     return rename
 
 
-def blocking_method(method: Callable[..., Coroutine[Any, Any, T]]) -> Callable[..., T]:
+def blocking_method[T](method: Callable[..., Coroutine[Any, Any, T]]) -> Callable[..., T]:
     """Wrap a coroutine method."""
 
     @_named_like(method)
@@ -48,7 +45,7 @@ def blocking_method(method: Callable[..., Coroutine[Any, Any, T]]) -> Callable[.
     return call
 
 
-def blocking_write(method: Callable[..., Coroutine[Any, Any, T]]) -> Callable[..., T]:
+def blocking_write[T](method: Callable[..., Coroutine[Any, Any, T]]) -> Callable[..., T]:
     """Wrap `write`, so that a generator runs in the calling thread, to which a database connection may be bound."""
 
     @_named_like(method)
@@ -61,7 +58,7 @@ def blocking_write(method: Callable[..., Coroutine[Any, Any, T]]) -> Callable[..
     return write
 
 
-def blocking_iterator(
+def blocking_iterator[T](
     method: Callable[..., AsyncIterator[T]], *, batch_size: int = 1, must_be_iterated: bool = False
 ) -> Callable[..., Iterator[T]]:
     """Wrap an asynchronous generator method.
@@ -97,7 +94,7 @@ def blocking_iterator(
     return call
 
 
-async def _take(items: AsyncIterator[T], count: int) -> tuple[list[T], CapsaError | None]:
+async def _take[T](items: AsyncIterator[T], count: int) -> tuple[list[T], CapsaError | None]:
     """Return up to `count` items of an iterator, and the error that interrupted it, if any.
 
     The list is empty when the iterator is exhausted.

@@ -11,13 +11,11 @@ from concurrent.futures import CancelledError, Future
 from contextlib import suppress
 from pathlib import Path
 from queue import SimpleQueue
-from typing import Any, TypeVar
+from typing import Any
 
 from capsa.api.async_client import AsyncClient
 from capsa.api.home.hosting import check_may_block
 from capsa.errors import CapsaError, LostConnectionError, UsageError
-
-T = TypeVar("T")
 
 
 class CallingThread:
@@ -26,7 +24,7 @@ class CallingThread:
     def __init__(self) -> None:
         self._jobs: SimpleQueue[tuple[Callable[[], Any], Future[Any]] | None] = SimpleQueue()
 
-    async def run(self, job: Callable[[], T]) -> T:
+    async def run[T](self, job: Callable[[], T]) -> T:
         """Call a function in the waiting thread, and return its result. This is awaited in the background thread."""
         outcome: Future[T] = Future()
         self._jobs.put((job, outcome))
@@ -67,7 +65,7 @@ class ClientThread:
         """Whether this is a forked process, in which the thread does not exist."""
         return self._process != os.getpid()
 
-    def run(self, work: Coroutine[Any, Any, T], caller: CallingThread | None = None) -> T:
+    def run[T](self, work: Coroutine[Any, Any, T], caller: CallingThread | None = None) -> T:
         """Run a coroutine in the background thread, and return its result. An interrupt cancels the coroutine."""
         try:
             self._check_may_wait()
@@ -89,7 +87,7 @@ class ClientThread:
             )
         check_may_block(self._place)
 
-    def _run(self, work: Coroutine[Any, Any, T], caller: CallingThread | None = None) -> T:
+    def _run[T](self, work: Coroutine[Any, Any, T], caller: CallingThread | None = None) -> T:
         try:
             future = asyncio.run_coroutine_threadsafe(work, self._loop)
         except RuntimeError:  # the loop is closed

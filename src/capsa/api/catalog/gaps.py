@@ -5,15 +5,13 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Iterator
 from contextlib import aclosing, contextmanager
 from functools import wraps
-from typing import Any, Protocol, TypeAlias, TypeVar, cast
+from typing import Any, Protocol, TypeAlias, cast
 
 from capsa.client.gaps import GapLog
 from capsa.core.catalog.gaps import incomplete
 from capsa.errors import IncompleteError, NotFoundError
 
 # The decorators return their argument's own type, so that editors show its parameters and its docstring.
-C = TypeVar("C", bound=Callable[..., Coroutine[Any, Any, Any]])
-G = TypeVar("G", bound=Callable[..., AsyncIterator[Any]])
 OnIncomplete: TypeAlias = Callable[[IncompleteError], None] | None
 """Called instead of raising the error for a result that may be incomplete, which is then returned."""
 
@@ -52,7 +50,7 @@ def _reporting_gaps(home: GapReporter, done: str = "") -> Iterator[None]:
         report_incomplete(home, incomplete(met, consequence, is_done=True) if done else incomplete(met))
 
 
-def may_be_incomplete(method: C, done: str = "") -> C:
+def may_be_incomplete[C: Callable[..., Coroutine[Any, Any, Any]]](method: C, done: str = "") -> C:
     """Decorate a client method to raise `IncompleteError` at its end if a catalog could not be read during the call.
 
     A client with `on_incomplete` gets the result instead. For any client, `NotFoundError` then becomes
@@ -67,18 +65,18 @@ def may_be_incomplete(method: C, done: str = "") -> C:
     return cast(C, call)
 
 
-def changes_despite_gaps(done: str) -> Callable[[C], C]:
+def changes_despite_gaps[C: Callable[..., Coroutine[Any, Any, Any]]](done: str) -> Callable[[C], C]:
     """Like `may_be_incomplete`, for a method that writes. Its error begins with `done`, and is not retryable."""
     return lambda method: may_be_incomplete(method, done)
 
 
-def may_end_incomplete(method: G) -> G:
+def may_end_incomplete[G: Callable[..., AsyncIterator[Any]]](method: G) -> G:
     """Decorate a generator method to raise `IncompleteError` after its last item if a catalog was unreadable."""
 
     @wraps(method)
     async def each(home: GapReporter, /, *args: Any, **options: Any) -> AsyncIterator[Any]:
         with _reporting_gaps(home):
-            async with aclosing(cast(AsyncGenerator[Any, None], method(home, *args, **options))) as items:
+            async with aclosing(cast(AsyncGenerator[Any], method(home, *args, **options))) as items:
                 async for item in items:
                     yield item
 

@@ -83,7 +83,7 @@ def parse_manifest(data: bytes) -> Manifest | None:
     """Return the manifest in these bytes; None if it is damaged, or has another format."""
     try:
         manifest = msgspec.json.decode(data[:_MANIFEST_SIZE_MAX], type=Manifest)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     return manifest if manifest.format == _FORMAT and len(set(manifest.nodes)) == len(manifest.nodes) else None
 
@@ -94,7 +94,7 @@ def read_manifest(folder: Path) -> Manifest | None:
     try:
         with os.fdopen(open_file(path), "rb") as file:
             manifest = parse_manifest(file.read(_MANIFEST_SIZE_MAX))
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
     if manifest is None:
         raise HomeError(

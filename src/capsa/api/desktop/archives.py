@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing
-from os.path import commonprefix
+from itertools import takewhile
 
 from capsa.api.home.connection import CommandContext
 from capsa.api.publications.folders import means_published, open_published
@@ -43,7 +43,7 @@ class Archive:
         """Return how many files were left out so far; a text in the archive names them."""
         return self._archiver.left_out
 
-    async def stream(self) -> AsyncGenerator[bytes, None]:
+    async def stream(self) -> AsyncGenerator[bytes]:
         """Yield the archive's bytes; call this only once. After an error, the output is not a valid ZIP file."""
         async with aclosing(self._archiver.stream(self._versions(), self._connection.clock.now())) as pieces:
             async for piece in pieces:
@@ -89,4 +89,5 @@ async def find_archive(
 
 def _common_parent(paths: Sequence[str]) -> str:
     """Return the deepest folder that contains all the given paths."""
-    return commonprefix(list(paths)).rpartition(SEPARATOR)[0]  # noqa: RUF071 - it is cut at a separator
+    levels = zip(*(path.split(SEPARATOR)[:-1] for path in paths), strict=False)
+    return SEPARATOR.join(names[0] for names in takewhile(lambda names: len(set(names)) == 1, levels))

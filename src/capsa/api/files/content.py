@@ -112,7 +112,7 @@ def _takes_size(read: Callable[..., object]) -> bool:
 def _is_seekable(file: Any) -> bool:
     try:
         return bool(file.seekable())
-    except (AttributeError, OSError):  # A member of a streamed tar archive has the method, and raises in it.
+    except AttributeError, OSError:  # A member of a streamed tar archive has the method, and raises in it.
         return False
 
 
@@ -126,7 +126,7 @@ def _position_of(file: Any) -> Any:
 def _has_buffer(given: Any) -> bool:
     try:
         memoryview(given).release()
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return False
     return not isinstance(given, str)  # numpy's strings have a buffer
 

@@ -164,7 +164,7 @@ async def get_folder(
     prefetcher: Prefetcher | None = None,
     progress: Progress,
     begin: Callable[[str], None] = lambda stored_path: None,
-) -> AsyncGenerator[FetchedDetails | FailedFile, None]:
+) -> AsyncGenerator[FetchedDetails | FailedFile]:
     """Download a folder, given by its stored path or a cap, and yield the result for each file.
 
     A file that fails does not stop the others. Close the generator to stop early.

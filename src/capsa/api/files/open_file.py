@@ -95,7 +95,7 @@ class AsyncStoredFile:
         self._position = base + offset
         return self._position
 
-    async def pieces(self, wanted: range, size_max: int) -> AsyncGenerator[memoryview, None]:
+    async def pieces(self, wanted: range, size_max: int) -> AsyncGenerator[memoryview]:
         """Yield a range of the file's bytes in pieces, and close the file. Nothing beyond the range is fetched."""
         async with self:
             self._position, self._end = wanted.start, wanted.stop

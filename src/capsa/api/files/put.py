@@ -338,7 +338,7 @@ def _nanoseconds(modified: datetime | None) -> int | None:
         return None
     try:
         aware = modified if modified.tzinfo is not None else modified.astimezone()
-    except (OverflowError, OSError, ValueError):
+    except OverflowError, OSError, ValueError:
         raise UsageError(f"A file cannot have been modified at {modified}.", "Give another time.") from None
     return (aware - _EPOCH) // timedelta(microseconds=1) * 1000
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from enum import Enum, auto
 from pathlib import Path
-from typing import Any, ClassVar, Final, Generic, Protocol, TypeVar
+from typing import Any, ClassVar, Final, Protocol
 
 from msgspec import Struct
 
@@ -109,10 +109,7 @@ class _FolderRecord(Protocol):
         """The stored path of the folder that the record is about."""
 
 
-R = TypeVar("R", bound=_FolderRecord)
-
-
-class _FolderWarnings(WarningKind, Generic[R]):
+class _FolderWarnings[R: _FolderRecord](WarningKind):
     """A kind of health warning that is saved as one record for each affected folder.
 
     Acknowledging the warning removes its record, unless the callback `accepted` returns a replacement.

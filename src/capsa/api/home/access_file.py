@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -16,8 +16,6 @@ from capsa.errors import HomeError, from_os_error
 FILE: Final = "access.json"
 REMOVED_FILE: Final = "access.removed"
 _FILE_SIZE_MAX: Final = 8 * 1024 * 1024
-
-T = TypeVar("T")
 
 
 def read_access_keys(root: Path) -> list[AccessKey]:
@@ -30,7 +28,7 @@ def read_removed_ids(root: Path) -> list[str]:
     return _read(root / REMOVED_FILE, list[str], "Remove the file. The catalog records the removals too.")
 
 
-def _read(path: Path, kind: type[list[T]], remedy: str) -> list[T]:
+def _read[T](path: Path, kind: type[list[T]], remedy: str) -> list[T]:
     try:
         with path.open("rb") as file:
             return msgspec.json.decode(file.read(_FILE_SIZE_MAX), type=kind)

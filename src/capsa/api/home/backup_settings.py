@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from datetime import time
 from itertools import pairwise
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from msgspec import Struct
 from msgspec.structs import asdict
@@ -27,7 +27,6 @@ from capsa.core.text.quantities import parse_duration, parse_size, show_seconds
 from capsa.errors import UsageError
 from capsa.platform.machine.paths import is_full_path, native_path
 
-T = TypeVar("T")
 _WORDS_MAX: Final = 64
 _MIRROR_MAX: Final = "10%"
 _KEEP_RULES: Final = tuple(f"keep_{name}" for name in KeepRules.__struct_fields__)
@@ -271,7 +270,7 @@ def _at(table: Mapping[str, object], path: Path) -> int | None:
     return _parse(parse_time_of_day, "at", table, path)
 
 
-def _parse(parse: Callable[[str], T], name: str, table: Mapping[str, object], path: Path) -> T | None:
+def _parse[T](parse: Callable[[str], T], name: str, table: Mapping[str, object], path: Path) -> T | None:
     """Return a setting as parsed from its text; None if the table does not have it."""
     try:
         return parse(str(table[name])) if name in table else None

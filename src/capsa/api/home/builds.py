@@ -61,7 +61,7 @@ def build_of(package: Path) -> Build:
 def _read_commit_file(file: Path) -> str:
     try:
         return file.read_text("ascii")[:_SIZE_MAX].strip()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""
 
 
@@ -84,7 +84,7 @@ def _git_describe(clone: Path) -> str:
             timeout=_GIT_SECONDS,
             env={**ours, "GIT_OPTIONAL_LOCKS": "0"},
         )
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return ""
     return done.stdout.decode("ascii", "replace").strip()
 

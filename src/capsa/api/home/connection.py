@@ -10,7 +10,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from functools import partial, wraps
 from pathlib import Path
-from typing import TYPE_CHECKING, Concatenate, Final, NoReturn, ParamSpec, TypeAlias, TypeVar, cast
+from typing import TYPE_CHECKING, Concatenate, Final, NoReturn, TypeAlias, cast
 
 from capsa.api.home.folder import DataDirectory
 from capsa.api.home.hosting import check_may_host, may_host
@@ -48,8 +48,6 @@ if TYPE_CHECKING:
     from capsa.client.puts.file_writer import FileWriter
     from capsa.core.members.roster import Roster
 
-P = ParamSpec("P")
-T = TypeVar("T")
 SETTLE_SECONDS: Final = 5.0
 """How long a command that runs its own temporary node waits to reach other members before it proceeds."""
 _ADMISSION_POLL_SECONDS: Final = 0.1
@@ -223,7 +221,7 @@ async def connect_home(
                 done.set()
 
 
-def despite_invalid_settings(
+def despite_invalid_settings[**P, T](
     operation: Callable[Concatenate[CommandContext, P], AsyncIterator[T]],
 ) -> Callable[Concatenate[CommandContext, P], AsyncIterator[T]]:
     """Let an asynchronous generator that restores data change the catalog while `capsa.toml` is invalid.
@@ -233,7 +231,7 @@ def despite_invalid_settings(
 
     @wraps(operation)
     async def exempted(connection: CommandContext, /, *arguments: P.args, **keywords: P.kwargs) -> AsyncIterator[T]:
-        async with aclosing(cast(AsyncGenerator[T, None], operation(connection, *arguments, **keywords))) as results:
+        async with aclosing(cast(AsyncGenerator[T], operation(connection, *arguments, **keywords))) as results:
             while True:
                 with connection.link.changes.exempt():
                     try:

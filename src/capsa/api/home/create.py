@@ -15,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from msgspec import Struct
 
@@ -50,8 +50,6 @@ from capsa.core.text.times import show_moment
 from capsa.errors import CapsaError, RefusedError, UnreachableError, UsageError
 from capsa.runtime import Lane
 from capsa.suppression import suppress_and_log
-
-T = TypeVar("T")
 
 _ASK_FOR_CARD: Final = advise(
     "Try again when one is online, or ask any member for a new card (`capsa card`), and give it as CARD.",
@@ -156,7 +154,7 @@ def _mark_words_shown(new: NewHome) -> NewHome:
     return new
 
 
-def run_in_thread(work: Coroutine[Any, Any, T]) -> T:
+def run_in_thread[T](work: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine to completion in a separate thread, since the calling thread may already have an event loop."""
     with ThreadPoolExecutor(1) as threads:
         return threads.submit(asyncio.run, work).result()

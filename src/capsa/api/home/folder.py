@@ -235,7 +235,7 @@ class DataDirectory(Struct, frozen=True):
                 has_changed_networks=int(facts["format"]) == CONVERTED_FORMAT,
                 is_changing_networks=bool(facts.get(_CHANGING)),
             )
-        except (AttributeError, KeyError, TypeError, ValueError, UsageError):
+        except AttributeError, KeyError, TypeError, ValueError, UsageError:
             raise HomeError(
                 f"The data directory {root} is damaged: home.json cannot be read.", "Restore it from a backup."
             ) from None
@@ -273,7 +273,7 @@ class DataDirectory(Struct, frozen=True):
             return Credentials(self.new_identity.statements, self.new_identity.addresses)
         try:
             return decode(Credentials, _read(self.root, "papers"), size_max=_FILE_SIZE_MAX)
-        except (OSError, FormatError):
+        except OSError, FormatError:
             raise HomeError(
                 f"The data directory {self.root} is damaged: its file 'papers' cannot be read.",
                 "Restore it from a backup.",
@@ -307,7 +307,7 @@ class DataDirectory(Struct, frozen=True):
             keystore = self.keystore()
             if isinstance(keystore, OpenKeystore):
                 keystore.reveal(self.owner)
-        except (HomeError, LockedError):
+        except HomeError, LockedError:
             return None
         return keystore
 
@@ -335,7 +335,7 @@ class DataDirectory(Struct, frozen=True):
         """Return the id of the process that last held the data directory's lock; None if it is unknown."""
         try:
             return int(_read(self.root, "lock", _NUMBER_SIZE_MAX))
-        except (HomeError, OSError, ValueError):
+        except HomeError, OSError, ValueError:
             return None
 
     def is_held(self) -> bool:
@@ -518,7 +518,7 @@ def read_note(root: Path, name: str, size_max: int = _FILE_SIZE_MAX) -> bytes:
     """Read an optional file of the data directory, up to a size limit; return empty bytes if it cannot be read."""
     try:
         return _read(root, name, size_max)
-    except (OSError, HomeError):
+    except OSError, HomeError:
         return b""
 
 
@@ -538,7 +538,7 @@ def _read_json(root: Path, name: str) -> dict[str, Any]:
             "Create one with `capsa init`, `capsa join` or `capsa recover`, or select another with --home."
         )
         raise HomeError(f"There is no data directory in {root}.", hint) from None
-    except (OSError, ValueError):
+    except OSError, ValueError:
         raise HomeError(
             f"The data directory {root} is damaged: {name} cannot be read.", "Restore it from a backup."
         ) from None
@@ -571,7 +571,7 @@ def _read_committed_identity(root: Path) -> NetworkIdentity | None:
 def _read_secret(root: Path, name: str, size: int) -> bytes:
     try:
         return _check_length(from_base32(_read(root, name).decode().strip()), size)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         raise HomeError(
             f"The key file {name} of this data directory cannot be read.", "Restore it from a backup."
         ) from None

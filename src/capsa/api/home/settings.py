@@ -10,7 +10,7 @@ import re
 import tomllib
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from msgspec import Struct
 
@@ -61,7 +61,6 @@ from capsa.stores.log import SEGMENT_SIZE
 from capsa.stores.ownership import write_file
 from capsa.suppression import log_suppressed, suppress_and_log
 
-T = TypeVar("T")
 SETTINGS_FILE: Final = "capsa.toml"
 _SIZE_MAX: Final = 64 * 1024
 _REMEDY: Final = "Correct the file."
@@ -813,7 +812,7 @@ class _Setting(Struct, frozen=True):
             raise self._error("is not text.")
         return self.value
 
-    def _checked(self, check: Callable[[str], T]) -> T:
+    def _checked[T](self, check: Callable[[str], T]) -> T:
         text = self._text()
         try:
             return check(text)

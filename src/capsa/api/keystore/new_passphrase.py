@@ -67,6 +67,6 @@ async def does_unlock(home: DataDirectory, passphrase: str) -> bool:
     """Whether the keys can be used with this passphrase. That is true of any passphrase if they have none."""
     try:
         await unlock_with(passphrase).reveal(home)
-    except (LockedError, HomeError):
+    except LockedError, HomeError:
         return False
     return True

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from difflib import get_close_matches
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -62,9 +62,6 @@ class Member(Struct, frozen=True):
     """When the member's last computer left the network; None while the member has a computer."""
 
 
-_Seen = TypeVar("_Seen", MemberDevice, Peer)
-
-
 async def ask_members(connection: CommandContext, *, revoked: bool = False) -> list[Member]:
     """Return the members, each listed after their inviter. `revoked` includes former members and devices."""
     roster = await read_roster(connection.link, connection.home.network)
@@ -86,7 +83,7 @@ async def ask_last_stored(connection: CommandContext) -> dict[str, datetime]:
     return {format_id(head.device): moment(min(head.created, now)) for head in heads if head.created}
 
 
-def last_seen(computer: _Seen, stored: Mapping[str, datetime]) -> _Seen:
+def last_seen[Seen: (MemberDevice, Peer)](computer: Seen, stored: Mapping[str, datetime]) -> Seen:
     """Return a computer with its last-seen time raised to the time when it last stored a file.
 
     This matters after a recovery, because the new node has never been connected to the lost computer.

@@ -172,7 +172,7 @@ class Conversion(Component):
         async def append(digest: bytes) -> None:
             try:
                 part = await self._storage.load_part_as_signed(digest)
-            except (IntegrityError, NotFoundError):
+            except IntegrityError, NotFoundError:
                 return
             items = [replace(item, copies=max(1, item.copies)) for item in part.items] if raises_copies else part.items
             again = make_part(self._keys.signing, identity.network, part.home, part.number, items)

@@ -287,7 +287,7 @@ async def _can_fetch(link: ControlClient, version: VersionEntry) -> bool:
     try:
         async for block in block_ids(link, version):
             await link.fetch(block)
-    except (IntegrityError, NotFoundError):
+    except IntegrityError, NotFoundError:
         return False
     return True
 
@@ -364,7 +364,7 @@ async def find_last_complete(connection: CommandContext, snapshots: Sequence[Sto
                 return snapshot
         except LostConnectionError:
             raise
-        except (IntegrityError, NotFoundError, UnreachableError):
+        except IntegrityError, NotFoundError, UnreachableError:
             # A snapshot whose listing cannot be read is not complete either.
             continue
     return snapshots[-1] if snapshots else None

@@ -323,7 +323,7 @@ async def _survey(
             chosen.take_totals(whole)
         else:
             await chosen.survey(backup.contents)
-    except (IntegrityError, NotFoundError):
+    except IntegrityError, NotFoundError:
         if backup.snapshot is None:
             raise
         backup.contents = await open_remains(connection.link, backup.snapshot)

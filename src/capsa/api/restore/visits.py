@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress
 from enum import Enum, auto
 from pathlib import Path
-from typing import Final, TypeAlias, TypeVar
+from typing import Final, TypeAlias
 
 from capsa.advice import Hint, advise, at_terminal
 from capsa.api.home.connection import CommandContext
@@ -57,7 +57,6 @@ _POLLS_MAX: Final = 300
 
 A transfer may have failed, or disk space may have been freed.
 """
-_T = TypeVar("_T")
 
 
 class Choice(Enum):
@@ -124,7 +123,7 @@ class HolderVisits:
         """Keep prefetched blocks on the disk of the path that is restored."""
         await self.spool_in(await self._connection.workers.run(Lane.SEAL, _writable_beside, path))
 
-    async def plan(self, read: Callable[[], Awaitable[tuple[_T, Choice]]]) -> _T:
+    async def plan[T](self, read: Callable[[], Awaitable[tuple[T, Choice]]]) -> T:
         """Retry the planning function `read` until the catalog and snapshots are available; return its result.
 
         A restore that does not wait goes on with an incomplete catalog, as all readers do.
@@ -139,7 +138,7 @@ class HolderVisits:
             except UnreachableError:
                 if visited.issuperset(one.node for one in before.offline):
                     raise
-            except (NotFoundError, RefusedError):
+            except NotFoundError, RefusedError:
                 if not await self._may_learn_more(mark):
                     raise
             else:

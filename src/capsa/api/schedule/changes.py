@@ -41,7 +41,7 @@ class Notice(Struct, frozen=True):
     """Whether watching has just begun or resumed, for example because the folder's disk is back."""
 
 
-async def notice_changes(jobs: Sequence[BackupSettings], root: Path) -> AsyncGenerator[Notice, None]:
+async def notice_changes(jobs: Sequence[BackupSettings], root: Path) -> AsyncGenerator[Notice]:
     """Yield a notice whenever a folder starts being watched, changes or cannot be watched. This never ends or fails.
 
     Changes in the data directory (`root`) are ignored. On Linux, so are changes in folders that the backup excludes.
@@ -62,7 +62,7 @@ async def notice_changes(jobs: Sequence[BackupSettings], root: Path) -> AsyncGen
             why = "the process that watches it does not answer"
         except CapsaError as error:
             why = f"it cannot be watched ({error.message.rstrip('.')})"
-        except (OSError, TypeError, ValueError):
+        except OSError, TypeError, ValueError:
             why = "the process that watches it failed"
         for place in range(len(jobs)):
             if slower.get(place) != why:
@@ -73,7 +73,7 @@ async def notice_changes(jobs: Sequence[BackupSettings], root: Path) -> AsyncGen
         pause_s = min(2 * pause_s, _RETRY_S[1])
 
 
-async def _reports(order: bytes, count: int) -> AsyncGenerator[tuple[int, str, str], None]:
+async def _reports(order: bytes, count: int) -> AsyncGenerator[tuple[int, str, str]]:
     """Start the process that watches `count` folders for changes, and yield its reports until it ends.
 
     `order` is the process's encoded input. A report has the folder's index, the event (`began`, `changed` or `alive`),

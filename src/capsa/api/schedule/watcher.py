@@ -31,7 +31,7 @@ from capsa.platform.watches import HAS_FOLDER_WATCHES, LIMITS, FolderWatches, op
 
 Report: TypeAlias = tuple[str, str]
 """A watched folder's event (`began`, `changed` or `alive`), and any reason why changes may go unnoticed."""
-Source: TypeAlias = Callable[[BackupSettings, Path, float], Generator[Report, None, None]]
+Source: TypeAlias = Callable[[BackupSettings, Path, float], Generator[Report]]
 """A watching backend, which yields the events of a backup's folder.
 
 It takes the backup job, the data directory to ignore, and the maximum number of seconds between reports.
@@ -50,9 +50,7 @@ _REASON_MAX: Final = 100
 """The maximum length of a report's error text, so that the line fits an atomic pipe write of 4,096 bytes."""
 
 
-def watch_folder(
-    source: Source, job: BackupSettings, root: Path, tick_s: float = _TICK_S
-) -> Generator[Report, None, None]:
+def watch_folder(source: Source, job: BackupSettings, root: Path, tick_s: float = _TICK_S) -> Generator[Report]:
     """Yield a folder's events forever. The watch restarts if it fails, or if the folder appears or is replaced."""
     folder, pause_s = job.folder, tick_s
     while True:
@@ -131,9 +129,7 @@ class _WatchedTree:
                 raise
 
 
-def inotify_reports(
-    job: BackupSettings, root: Path, tick_s: float, mounts: Path | None = None
-) -> Generator[Report, None, None]:
+def inotify_reports(job: BackupSettings, root: Path, tick_s: float, mounts: Path | None = None) -> Generator[Report]:
     """Yield a folder's events using Linux's inotify.
 
     If an inotify limit is reached, all watches are released for other folders and programs, and `OSError` is raised.
@@ -170,7 +166,7 @@ def _exclude_file_stamps(job: BackupSettings) -> list[tuple[int, int] | None]:
     return [(found.st_ctime_ns, found.st_size) if found else None for found in statuses]
 
 
-def library_reports(job: BackupSettings, root: Path, tick_s: float) -> Generator[Report, None, None]:
+def library_reports(job: BackupSettings, root: Path, tick_s: float) -> Generator[Report]:
     """Yield a folder's events on macOS and Windows, which can watch a whole tree at once."""
     with closing(watch_tree(job.folder, str(root), tick_s)) as changes:
         next(changes)

@@ -180,9 +180,7 @@ def _query(prefix: str, options: FindArguments, now: float) -> Query:
     )
 
 
-async def _hit_batches(
-    connection: CommandContext, contents: CatalogView, query: Query
-) -> AsyncGenerator[list[Hit], None]:
+async def _hit_batches(connection: CommandContext, contents: CatalogView, query: Query) -> AsyncGenerator[list[Hit]]:
     """Yield batches of the entries that match a query.
 
     The current catalog is searched through the name index. Snapshots and published folders have no index, and are

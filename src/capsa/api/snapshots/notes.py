@@ -7,7 +7,7 @@ import os
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, suppress
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 from blake3 import blake3
@@ -20,8 +20,6 @@ from capsa.platform.durable_files import remove_file, replace_file
 from capsa.platform.locks import file_locked, is_locked
 from capsa.stores.checksums import fails_checksum, remove_checksum, write_checksum
 from capsa.stores.ownership import make_folder, open_or_create, write_unsynced
-
-T = TypeVar("T")
 
 _FOLDER: Final = "snapshots"
 _RECONCILED: Final = "reconciled"
@@ -49,7 +47,7 @@ class StateFiles:
         except OSError:
             return b""
 
-    def read_all(self, prefix: str, kind: type[T]) -> list[T]:
+    def read_all[T](self, prefix: str, kind: type[T]) -> list[T]:
         """Decode all MessagePack state files whose names begin with a prefix, skipping damaged files."""
         found = []
         for path in sorted(self._folder.glob(f"{prefix}*")):

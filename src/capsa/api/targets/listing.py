@@ -6,7 +6,7 @@ import os
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct
 
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
     from capsa.client.listings.snapshots import StoredSnapshot
 
 _ID_SIZE_MIN: Final = 4
-_Named = TypeVar("_Named", TargetLine, OtherTarget)
 
 
 class Target(Struct, frozen=True):
@@ -232,7 +231,7 @@ def overdue_days(connection: CommandContext) -> int:
     return settings_or_defaults(connection.home.root).target_days or OVERDUE_DAYS
 
 
-def find_target(lines: Sequence[_Named], word: str) -> _Named | None:
+def find_target[Named: (TargetLine, OtherTarget)](lines: Sequence[Named], word: str) -> Named | None:
     """Find a target by its name or the beginning of its id; None if none matches, `UsageError` if several do."""
     typed = word.strip().casefold()
     found = {line.id: line for line in reversed(lines) if line.id == typed} or {

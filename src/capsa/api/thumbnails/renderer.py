@@ -64,7 +64,7 @@ class Renderer:
                     await self.close()
                     return b""
                 picture = await process.stdout.readexactly(length)
-        except (ConnectionError, EOFError, TimeoutError):
+        except ConnectionError, EOFError, TimeoutError:
             await self.close()
             # A crash is taken to be caused by the photo, so another attempt would not help.
             if has_crashed(process.returncode):

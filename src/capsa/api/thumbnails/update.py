@@ -112,7 +112,7 @@ class _Update:
                 if self._stops == _STOPS_MAX:
                     await self._writer.flush()
                     raise
-            except (IntegrityError, UnreachableError):
+            except IntegrityError, UnreachableError:
                 pass
         self.is_complete = False
         return None

@@ -11,7 +11,7 @@ import os
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -38,10 +38,8 @@ _ID_SIZE: Final = 9
 _SECRET_SIZE: Final = 25
 """The random bytes in an access key's secret. In base32 they give 40 characters, as at AWS; an id likewise has 20."""
 
-T = TypeVar("T")
 
-
-class _CachedFile(Generic[T]):
+class _CachedFile[T]:
     """The parsed content of a file, which is read again whenever the file changes."""
 
     def __init__(self, path: Path, read: Callable[[], T], if_missing: T) -> None:

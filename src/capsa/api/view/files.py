@@ -10,7 +10,7 @@ import unicodedata
 from collections.abc import AsyncIterable, Sequence
 from contextlib import suppress
 from datetime import datetime
-from typing import TypeVar, Unpack
+from typing import Unpack
 
 from msgspec.structs import replace
 
@@ -34,8 +34,6 @@ from capsa.core.files.restore_paths import Selection
 from capsa.core.messages import LIST_MAX
 from capsa.errors import NotFoundError, RefusedError, SurpriseError, UsageError
 from capsa.runtime import in_parallel
-
-_Stored = TypeVar("_Stored", StoredFile, CopiedFile)
 
 
 class FileView:
@@ -196,7 +194,7 @@ class FileView:
                 raise DeniedError(f"This would replace the settings of the bucket {target}.", "Name a folder in it.")
         return source, target
 
-    def _redact_result(self, stored: _Stored) -> _Stored:
+    def _redact_result[Stored: (StoredFile, CopiedFile)](self, stored: Stored) -> Stored:
         return stored if self._program is None else replace(stored, cap="", new_bytes=0)
 
     # --- removing

@@ -31,7 +31,7 @@ from capsa.core.encryption import padme
 from capsa.core.files.chunks import open_chunk
 from capsa.core.files.exact_names import path_of_name, stored_form
 from capsa.core.files.pages import CHUNK_SIZE, INLINE_SIZE_MAX, BlockRef
-from capsa.core.files.uploads import NONCE_SIZE, PartRecord, R, UploadRecord, open_record, seal_record
+from capsa.core.files.uploads import NONCE_SIZE, PartRecord, UploadRecord, open_record, seal_record
 from capsa.core.ids import CLAIM_ID_SIZE, Buffer, ClaimId
 from capsa.errors import BusyError, CapsaError, IntegrityError, NotFoundError, from_os_error
 from capsa.platform.durable_files import remove_file, sync_folder
@@ -268,7 +268,9 @@ class Uploads:
         except OSError as error:
             raise from_os_error(error, "The record of an upload cannot be written") from None
 
-    async def _read(self, connection: CommandContext, identifier: str, names: Sequence[str], kind: type[R]) -> list[R]:
+    async def _read[R: (UploadRecord, PartRecord)](
+        self, connection: CommandContext, identifier: str, names: Sequence[str], kind: type[R]
+    ) -> list[R]:
         def read() -> list[R]:
             records = []
             for place in (f"{identifier}/{name}" for name in names):

@@ -177,6 +177,6 @@ def is_link_used(link: str, tls: ssl.SSLContext | None) -> bool:
     except HTTPError as refusal:
         refusal.close()
         return True
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         return False
     return False

@@ -214,7 +214,7 @@ async def _count_tree_blocks(link: ControlClient, version: VersionEntry, shape: 
     except LostConnectionError:
         # Losing the connection to the local node must not be mistaken for a loss of the file.
         raise
-    except (IntegrityError, NotFoundError, UnreachableError):
+    except IntegrityError, NotFoundError, UnreachableError:
         blocks = blocks.plus(BlockCounts(walked=False))
     return blocks.plus(await _count_blocks(link, batch)) if batch else blocks
 

@@ -175,7 +175,7 @@ class BinRestorer:
         for _ in range(_TRIES - 1):
             try:
                 return await self._restore(wanted, progress)
-            except (ChangedError, NotFoundError):
+            except ChangedError, NotFoundError:
                 # Another command has restored one of the files meanwhile, or has emptied the bin.
                 pass
             progress = ignore_progress

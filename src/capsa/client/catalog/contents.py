@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from capsa.client.link import ControlClient
 from capsa.core.batches import batched
@@ -26,8 +26,6 @@ CACHED_ENTRIES_MAX: Final = 40_000
 """The maximum number of entries in the long-lived cache of catalog pages, which then takes about 20 MB."""
 
 _READ_AHEAD: Final = 64
-
-T = TypeVar("T")
 
 
 class CatalogPageCache:
@@ -97,7 +95,7 @@ class CatalogView:
         See `capsa.core.catalog.live`.
         """
 
-    async def drive(self, steps: Steps[T]) -> T:
+    async def drive[T](self, steps: Steps[T]) -> T:
         """Run an operation on the catalog's trees, such as a lookup, and return its result.
 
         `steps` is a generator of `capsa.core.catalog` that does no I/O. It asks for tree pages, which this method
@@ -149,7 +147,7 @@ class CatalogView:
         try:
             # Keep the pages of the owner's other devices locally, so that the catalog can be read offline.
             return await self._link.fetch(block, keep=True)
-        except (NotFoundError, UnreachableError):
+        except NotFoundError, UnreachableError:
             self._link.gaps.mark_for_recheck()
             raise
 

@@ -376,9 +376,9 @@ class CurrentContents(CatalogView):
         try:
             async with asyncio.timeout(_PATIENCE_SECONDS):
                 missing = await self.drive(count_missing_entries(self.roots[head.device], self.root_of(head)))
-        except (IntegrityError, NotFoundError):
+        except IntegrityError, NotFoundError:
             return Branch.LOST
-        except (UnreachableError, TimeoutError):
+        except UnreachableError, TimeoutError:
             return Branch.AWAY
         return Branch.BEYOND if missing else Branch.CONTAINED
 

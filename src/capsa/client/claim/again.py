@@ -96,7 +96,7 @@ class Claimer:
             # in that part would seem to have their copies.
             try:
                 infos = await anext(found, None)
-            except (IntegrityError, NotFoundError, UnreachableError):
+            except IntegrityError, NotFoundError, UnreachableError:
                 return False
             if infos is None:
                 return True

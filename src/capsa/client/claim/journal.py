@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import islice
-from typing import Final, TypeAlias, TypeVar
+from typing import Final, TypeAlias
 
 from blake3 import blake3
 from msgspec import Struct
@@ -74,7 +74,6 @@ class Origin(Struct, frozen=True, gc=False):
     """The file system and the local path at which the file was found, as in `Job.place`."""
 
 
-_Fact = TypeVar("_Fact", SeenFile, VersionEntry, Origin)
 _Line: TypeAlias = tuple[bytes, bytes]
 """A journal record about a file, as the hash of its name and the hash of its value."""
 
@@ -274,17 +273,23 @@ class Journal:
         for some in batched(names, LIST_MAX):
             await self._link.ask(ForgetFiles(tuple(some)), Done)
 
-    async def _recall(self, facts: Sequence[_Fact], line_of: Callable[[_Fact], _Line]) -> list[_Fact]:
+    async def _recall[Fact: (SeenFile, VersionEntry, Origin)](
+        self, facts: Sequence[Fact], line_of: Callable[[Fact], _Line]
+    ) -> list[Fact]:
         if not facts:
             return []
         recalled = await self._link.ask(Recall(*zip(*map(line_of, facts), strict=True)), Recalled)
         return [facts[index] for index in recalled.indexes if index < len(facts)]
 
-    async def _remember(self, facts: Sequence[_Fact], line_of: Callable[[_Fact], _Line]) -> None:
+    async def _remember[Fact: (SeenFile, VersionEntry, Origin)](
+        self, facts: Sequence[Fact], line_of: Callable[[Fact], _Line]
+    ) -> None:
         if facts:
             await self._link.ask(Remember(*zip(*map(line_of, facts), strict=True)), Done)
 
-    async def _forget(self, facts: Sequence[_Fact], line_of: Callable[[_Fact], _Line]) -> None:
+    async def _forget[Fact: (SeenFile, VersionEntry, Origin)](
+        self, facts: Sequence[Fact], line_of: Callable[[Fact], _Line]
+    ) -> None:
         if facts:
             await self._link.ask(ForgetFiles(tuple(name for name, _ in map(line_of, facts))), Done)
 

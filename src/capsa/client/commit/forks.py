@@ -106,7 +106,7 @@ async def next_branch_entries(
             # Marking the head as merged also gives up its fallback, so this waits while the fallback is unreachable.
             if not stays_open and head.complete not in out_of_reach:
                 return [MergeBatch(MergeProgress(head.digest, head.entries))]
-        except (UnreachableError, TimeoutError):
+        except UnreachableError, TimeoutError:
             out_of_reach[head.ref] = head.device
         except IntegrityError:
             continue

@@ -34,7 +34,7 @@ class _Cargo:
         versions = self._versions
         try:
             is_claimed = await versions.claim_with_pages(blocks, claims)
-        except (NoSpaceError, ChangedError):
+        except NoSpaceError, ChangedError:
             is_claimed = False
         if not is_claimed:
             await versions.withdraw()

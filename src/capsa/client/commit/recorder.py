@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from contextlib import suppress
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -67,8 +67,6 @@ RELEASED_MAX: Final = RELEASES_MAX * RELEASE_CLAIMS_MAX
 _TRIES: Final = 3
 _WAITING_PAGES: Final = 64
 """The number of obsolete catalog pages that may accumulate over consecutive commits before they are released."""
-
-T = TypeVar("T")
 
 
 class ReplacedClaim(Struct, frozen=True):
@@ -149,7 +147,7 @@ class Recorder:
             self._forms = await ask_allowed_formats(self.link)
         return self._forms
 
-    async def transact(self, work: Callable[[CatalogTransaction], Awaitable[T]]) -> T:
+    async def transact[T](self, work: Callable[[CatalogTransaction], Awaitable[T]]) -> T:
         """Run `work` in a catalog transaction, under this computer's write lock. It is retried if the node restarts."""
         async with self.link.recording:
             for _ in range(_TRIES - 1):
@@ -181,7 +179,7 @@ class Recorder:
         with suppress_and_log(CapsaError, reason="The next transaction supersedes the failed commit."):
             await self._transact_once(lambda _: asyncio.sleep(0))
 
-    async def _transact_once(self, work: Callable[[CatalogTransaction], Awaitable[T]]) -> T:
+    async def _transact_once[T](self, work: Callable[[CatalogTransaction], Awaitable[T]]) -> T:
         salvage = Salvage()
         while True:
             taken, _, session = await self.link.call(TakeHeadLock(), HeadLockTaken)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from functools import partial
-from typing import Self, TypeVar
+from typing import Self
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -41,8 +41,6 @@ from capsa.errors import (
     UnreachableError,
 )
 from capsa.runtime import in_parallel
-
-R = TypeVar("R")
 
 
 async def find_holdings(
@@ -88,7 +86,7 @@ async def prove_each(
         except LostConnectionError:
             # Losing the connection to the local node must not be mistaken for a loss of the file.
             raise
-        except (IntegrityError, NotFoundError, UnreachableError):
+        except IntegrityError, NotFoundError, UnreachableError:
             return await count_holdings(link, version, Holdings(), home=home)
         except DiskError as error:
             return error
@@ -116,7 +114,7 @@ async def _count_on_targets(
     return counted
 
 
-async def _once_a_pack(work: Callable[[VersionEntry], Awaitable[R]], versions: Sequence[VersionEntry]) -> list[R]:
+async def _once_a_pack[R](work: Callable[[VersionEntry], Awaitable[R]], versions: Sequence[VersionEntry]) -> list[R]:
     """Return the result of `work` for each version, calling it only once for small files that share a pack.
 
     The files must also have the same writer and the same number of copies.
@@ -266,7 +264,7 @@ class CopyVerifier:
         except LostConnectionError:
             # Losing the connection to the local node must not be mistaken for a loss of the file.
             raise
-        except (IntegrityError, NotFoundError, UnreachableError):
+        except IntegrityError, NotFoundError, UnreachableError:
             # The unreadable page was listed before it was fetched, so it is verified and reported with the others.
             pass
         await self._verify_blocks(found, batch, version.dot.device, version.copies)

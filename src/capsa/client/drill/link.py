@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext
-from typing import NoReturn, TypeAlias, TypeVar, cast
+from typing import NoReturn, TypeAlias, cast
 
 from msgspec.structs import replace
 
@@ -17,7 +17,6 @@ from capsa.core.messages import Got, Message
 from capsa.errors import LostConnectionError, NotFoundError, UnreachableError
 from capsa.runtime import in_parallel
 
-M = TypeVar("M", bound=Message)
 FetchGuard: TypeAlias = Callable[[], AbstractAsyncContextManager[object]]
 """Returns a context manager that wraps each remote fetch of a test restore, and may delay it."""
 
@@ -50,7 +49,7 @@ class DrillLink(ControlClient):
         self.missing: dict[BlockId, bool] = {}
         """The blocks that the test restore could not fetch, each mapped to whether all nodes answered."""
 
-    async def ask(self, message: Message, answer: type[M], payload: Sequence[Buffer] = ()) -> M:
+    async def ask[M: Message](self, message: Message, answer: type[M], payload: Sequence[Buffer] = ()) -> M:
         if isinstance(message, Gather):
             missing = await self.gather(map(BlockId, message.ids))
             return cast(M, Gathered(tuple(missing), all(missing.values())))

@@ -11,7 +11,7 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from functools import cached_property
-from typing import Final, ParamSpec, TypeAlias, TypeVar
+from typing import Final, TypeAlias
 
 from blake3 import blake3
 from msgspec import Struct
@@ -58,9 +58,6 @@ STREAMS_AT_ONCE: Final = 6
 """How many incompressible files are sent concurrently. Each takes up to 6 MiB of memory, and they share disk syncs."""
 _HOLES_TOGETHER: Final = 128
 """The maximum number of zero chunks of a sparse file in one step. They are neither read nor chunked."""
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 
 class _SmallFile(Struct, frozen=True):
@@ -471,7 +468,7 @@ class _Batch:
         if not self._options.local_copy:
             await self._writer.dropper.make_room(claim, claim.open.id)
 
-    async def _reading(self, fn: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
+    async def _reading[**P, R](self, fn: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
         return await self._writer.plain.reading(fn, *args, **kwargs)
 
 

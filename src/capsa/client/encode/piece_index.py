@@ -137,7 +137,7 @@ class PieceIndex:
     def _open(self, name: bytes, value: bytes) -> Piece | None:
         try:
             pack, size, *rest = _PLACE.decode(self._cipher.decrypt(value[:_NONCE_SIZE], value[_NONCE_SIZE:], name))
-        except (InvalidTag, msgspec.DecodeError):
+        except InvalidTag, msgspec.DecodeError:
             return None
         return Piece(Pack(BlockId(pack), size), *rest)  # type: ignore[arg-type]
 

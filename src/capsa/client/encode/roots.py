@@ -168,7 +168,7 @@ class RootReader:
                 continue
             try:
                 roots[version.claim] = self._parse(version, block)
-            except (FormatError, IntegrityError):
+            except FormatError, IntegrityError:
                 # An unreadable root page is skipped here. Its error is reported when the file itself is read.
                 continue
         return roots

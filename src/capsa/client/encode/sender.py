@@ -7,7 +7,7 @@ import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import closing
 from functools import partial
-from typing import Final, ParamSpec, TypeAlias, TypeVar
+from typing import Final, TypeAlias
 
 from msgspec import Struct
 
@@ -42,8 +42,6 @@ Larger messages would take long to be forwarded.
 SENT_AT_ONCE: Final = 3
 """The maximum number of batches of files that are sent concurrently."""
 
-P = ParamSpec("P")
-R = TypeVar("R")
 _Found: TypeAlias = "SealedFile | OpenedSource | CapsaError"
 
 
@@ -188,7 +186,7 @@ class Sender:
             opening.secret, last_part(opening.job.path), now_ns, self._shape, opening.job.folder_metadata
         )
 
-    def read_all(
+    def read_all[R](
         self, tasks: Sequence[Task], read: Callable[[Task, OpenedSource], R], size_max: int
     ) -> list[R | OpenedSource | CapsaError]:
         """Open files, and call `read` on those of up to `size_max` bytes.
@@ -301,7 +299,7 @@ class Sender:
         if sending is not None:
             await sending
 
-    async def reading(self, fn: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
+    async def reading[**P, R](self, fn: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
         """Run a blocking read in a worker thread. An error becomes a `FileFailedError`, which fails only that file."""
         try:
             return await self._workers.run(Lane.SEAL, fn, *args, **kwargs)

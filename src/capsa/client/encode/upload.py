@@ -10,7 +10,6 @@ import asyncio
 from collections.abc import Callable, Coroutine, Sequence, Sized
 from functools import partial
 from types import TracebackType
-from typing import TypeVar
 
 from capsa.client.claim.signer import Block, OpenClaim, Signer, SizedBlocks, in_messages
 from capsa.client.encode.sealer import Chunk
@@ -31,8 +30,6 @@ from capsa.runtime import Lane, Workers, flat_task_group
 BUFFERS = 6 * BATCH_MAX
 """The maximum number of encrypted chunks in transit, for all files together."""
 _IDLE_BUFFERS = 3 * BATCH_MAX
-
-T = TypeVar("T")
 
 
 class Buffers:
@@ -130,7 +127,7 @@ class Upload:
             self._claim.unsigned.append(block.sized)
             self._under_way.append(sending)
 
-    async def seal_and_add(
+    async def seal_and_add[T](
         self,
         chunks: Sequence[Chunk],
         seal: Callable[[Sequence[Chunk], Sequence[bytearray]], tuple[Sequence[Block], T]],

@@ -40,7 +40,7 @@ class BlockInfo(Struct, frozen=True):
 Fetch: TypeAlias = Callable[[BlockId], Awaitable[memoryview]]
 
 
-async def entries_of(cap: Cap, fetch: Fetch, shape: Shape) -> AsyncGenerator[WantedPage | WantedChunk, None]:
+async def entries_of(cap: Cap, fetch: Fetch, shape: Shape) -> AsyncGenerator[WantedPage | WantedChunk]:
     """Walk a stored file's Merkle tree, and yield a reference to each inner page and data chunk, in order.
 
     The root is not yielded. `fetch` loads the blocks with the tree's pages.
@@ -52,7 +52,7 @@ async def entries_of(cap: Cap, fetch: Fetch, shape: Shape) -> AsyncGenerator[Wan
         yield wanted
 
 
-async def blocks_of(cap: Cap, fetch: Fetch, shape: Shape) -> AsyncGenerator[BlockInfo, None]:
+async def blocks_of(cap: Cap, fetch: Fetch, shape: Shape) -> AsyncGenerator[BlockInfo]:
     """Yield the id and size of each block that makes up a stored file, in the order of its Merkle tree, root first.
 
     Each pack is yielded only once. `fetch` loads the blocks with the tree's pages.

@@ -128,7 +128,7 @@ def _by_magic(head: bytes, confidence_min: float) -> str | None:
         return None
     try:
         matches = puremagic.magic_string(head)
-    except (puremagic.PureError, ValueError, LookupError, ArithmeticError, struct.error):
+    except puremagic.PureError, ValueError, LookupError, ArithmeticError, struct.error:
         return None
     for match in matches:
         media_type = _valid(match.mime_type)

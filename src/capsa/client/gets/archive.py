@@ -79,7 +79,7 @@ class Archiver:
         self.left_out = 0
         """How many files are not in the archive."""
 
-    async def stream(self, versions: AsyncIterator[VersionEntry], now: float) -> AsyncGenerator[bytes, None]:
+    async def stream(self, versions: AsyncIterator[VersionEntry], now: float) -> AsyncGenerator[bytes]:
         """Yield the bytes of the archive of some versions. Close the generator to end early."""
         ahead: deque[asyncio.Future[Sequence[_Piece]]] = deque()
         # A task group cannot be used here, because the caller may take each item of this generator in a different task.
@@ -114,7 +114,7 @@ class Archiver:
 
     async def _reads(
         self, versions: AsyncIterator[VersionEntry]
-    ) -> AsyncGenerator[Callable[[], Coroutine[Any, Any, Sequence[_Piece]]], None]:
+    ) -> AsyncGenerator[Callable[[], Coroutine[Any, Any, Sequence[_Piece]]]]:
         small, size = list[VersionEntry](), 0
         async for version in (one async for together in group_by_pack(versions) for one in together):
             if small and (size + version.size > _PIECE_SIZE or len(small) == _FILES_TOGETHER):

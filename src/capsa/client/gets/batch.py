@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import Executor, ThreadPoolExecutor
 from itertools import chain
 from pathlib import Path
-from typing import Final, TypeAlias, TypeVarTuple
+from typing import Final, TypeAlias
 
 from blake3 import blake3
 from msgspec import Struct
@@ -41,7 +41,6 @@ from capsa.platform.folders import HAS_WINDOWS_NAMES, has_name, open_files_max
 from capsa.platform.status import Status, is_same_file, read_status
 from capsa.suppression import log_suppressed, suppress_and_log
 
-Arguments = TypeVarTuple("Arguments")
 HARD_LINK: Final = "hard link"
 _SYNCS_AT_ONCE: Final = 4
 """The number of threads that sync files. More were no faster, and each stack takes 8 MiB of a memory limit."""
@@ -475,7 +474,7 @@ def finish_all(files: Sequence[OpenTarget], threads: Executor) -> list[CapsaErro
     return [failure or unflushed or _failure(file.take_name) for file, failure in zip(files, synced, strict=True)]
 
 
-def _failure(step: Callable[[*Arguments], object], *arguments: *Arguments) -> CapsaError | None:
+def _failure[*Arguments](step: Callable[[*Arguments], object], *arguments: *Arguments) -> CapsaError | None:
     try:
         step(*arguments)
     except CapsaError as error:

@@ -88,7 +88,7 @@ class RetryingBlocks:
         while True:
             try:
                 found = await self._blocks.fetch(block, size)
-            except (LostConnectionError, PostponedError):
+            except LostConnectionError, PostponedError:
                 raise
             except UnreachableError as error:
                 if failed_at is None:

@@ -217,7 +217,7 @@ class Prefetcher:
             data = await self._fetch_online(block, size)
         except LostConnectionError:
             raise
-        except (NotFoundError, UnreachableError):
+        except NotFoundError, UnreachableError:
             return
         await self._workers.run(Lane.SEAL, self.spool.write, Spooled.BLOCK, data)
 

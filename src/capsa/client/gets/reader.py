@@ -257,7 +257,7 @@ class FileReader:
             await sink.take_pieces([(one, pieces[one], part) for one, part in some])
             progress(sum(part.stop - part.start for _, part in some))
 
-    async def _chunks(self, root: Root, start: int, stop: int) -> AsyncGenerator[tuple[BlockRef, int], None]:
+    async def _chunks(self, root: Root, start: int, stop: int) -> AsyncGenerator[tuple[BlockRef, int]]:
         """Yield the chunks that overlap a range, in order, and where each begins."""
         walk = TreeWalk(root, start=start, stop=stop, shape=self._shape)
         while (wanted := walk.next()) is not None:

@@ -175,7 +175,7 @@ class TargetTree:
                 self._check_way(place, found, overwrite=overwrite)
                 make_special(place.name, kind, device, folder=folder, replace=found is not None)
             metadata.apply_to(self._path_in(folder, place))
-        except (PermissionError, NotImplementedError):
+        except PermissionError, NotImplementedError:
             metadata.lacking.append(f"the {metadata.attributes.special} itself")
             return False
         except OSError as error:

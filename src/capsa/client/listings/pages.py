@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import AsyncGenerator, AsyncIterator, Container, Iterable, Mapping, Sequence
 from contextlib import suppress
-from typing import Final, Self, TypeVar
+from typing import Final, Self
 
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.link import ControlClient
@@ -29,8 +29,6 @@ from capsa.errors import (
 )
 
 _FETCHED_TOGETHER: Final = 64
-
-T = TypeVar("T")
 
 
 class ListingPages:
@@ -94,7 +92,7 @@ class ListingPages:
                 if wanted is None or wanted.within(PathRange.only(version.key)):
                     yield version, users
 
-    async def _read_each(self, steps: Mapping[PageRef, Steps[T]]) -> AsyncIterator[tuple[PageRef, T]]:
+    async def _read_each[T](self, steps: Mapping[PageRef, Steps[T]]) -> AsyncIterator[tuple[PageRef, T]]:
         """Fetch pages in batches and yield each page's parsed result. Mark the listings of unreadable pages."""
         for some in batched(steps, _FETCHED_TOGETHER):
             ids, gathered = tuple(dict.fromkeys(ref.id for ref in some)), Gathered((), lost=False)

@@ -222,7 +222,7 @@ class Publisher:
         """
         try:
             return await contents.drive(pages_of(root))
-        except (IntegrityError, NotFoundError, UnreachableError):
+        except IntegrityError, NotFoundError, UnreachableError:
             return [], {}
 
     async def _release_unused_pages(self, folders: Sequence[Folder]) -> None:

@@ -6,7 +6,7 @@ Names, paths and links come from other people. Paths are checked here, and `get 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -29,8 +29,6 @@ from capsa.errors import FormatError, NotFoundError, RefusedError
 
 SIGN: Final = "@"
 """The first character of a published folder's path."""
-
-E = TypeVar("E", bound=StoredEntry)
 
 
 class PublishingMember(Struct, frozen=True):
@@ -119,7 +117,7 @@ class OthersContents(CatalogView):
             return Inner(page.height, tuple(replace(child, key=self._renamed(child.key)) for child in page.items))
         return Leaf(tuple(map(self._entry, page.items)))
 
-    def _entry(self, entry: E) -> E:
+    def _entry[E: StoredEntry](self, entry: E) -> E:
         if isinstance(entry, NewerEntry) and entry.known is not None:
             return replace(entry, key=self._renamed(entry.key), known=self._entry(entry.known))
         return replace(entry, key=self._renamed(entry.key))

@@ -83,7 +83,7 @@ class AttributeReader:
             if None in values.values():
                 # An attribute that was removed after it was listed is not lost.
                 return {name: values[name] for name in list_extended(path) if name in values}
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             # The file was deleted after its folder was listed.
             return {}
         except OSError:

@@ -351,7 +351,7 @@ def _parse_given(pattern: str) -> IgnorePattern | None:
     try:
         # Repeated final slashes count as one. A shell produces them from `"$folder/"`.
         return parse_line(_encoded(re.sub("/+$", "/", pattern)))
-    except (MalformedPatternError, UnicodeError):
+    except MalformedPatternError, UnicodeError:
         hint = "Write it as gitignore(5) describes, or remove it."
         raise UsageError(f"--exclude {pattern!r} is not a valid pattern.", hint) from None
 

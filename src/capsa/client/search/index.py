@@ -114,7 +114,7 @@ class NameIndex:
                 table = Table(tuple(refs), tuple(types.names), frozenset(unread.leaves))
                 await self._workers.run(Lane.READ, self._save_table, table)
                 return table
-        except (OSError, FormatError):
+        except OSError, FormatError:
             return None
 
     async def _merged(
@@ -166,7 +166,7 @@ class NameIndex:
         """Read the index's table of parts from disk; return an empty table if it is missing or damaged."""
         try:
             return open_table(self._keys, self._read(_TABLE))
-        except (OSError, IntegrityError):
+        except OSError, IntegrityError:
             return Table()
 
     def _load(self, ref: PartRef) -> Part | None:

@@ -354,7 +354,7 @@ class SnapshotService:
             if old_before is not None and SHARED not in (old.name, old_before.name):
                 changed = await find_different(open_snapshot(self._recorder.link, old_before), contents)
             return StoredSnapshot(begun.entry, await self._write(begun.record, contents, new_before, changed, revision))
-        except (IntegrityError, NotFoundError):
+        except IntegrityError, NotFoundError:
             # Another device's snapshot would count as forgotten if its record were replaced (see `was_forgotten`).
             if old.device == self._recorder.owner.device:
                 await self._files.write_all([(replace(old.record, lacking=max(1, old.record.files)), old)])

@@ -128,7 +128,7 @@ async def _fetch_pages(link: ControlClient, owner: Owner, head: Head) -> bool:
             await link.fetch(page.id, keep=True)
     except LostConnectionError:
         raise
-    except (FormatError, IntegrityError, NotFoundError, UnreachableError):
+    except FormatError, IntegrityError, NotFoundError, UnreachableError:
         return False
     return True
 

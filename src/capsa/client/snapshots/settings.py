@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.copies.replication import ask_replication
@@ -34,8 +34,6 @@ _TARGETS_SUFFIX: Final = ".targets"
 It is a separate record, so that a computer without a `SettingsRecord` is known to have had no schedules.
 """
 
-_Record = TypeVar("_Record", SettingsRecord, TargetsRecord)
-
 
 async def read_settings_records(
     link: ControlClient, contents: CatalogView, devices: frozenset[NodeId]
@@ -57,11 +55,11 @@ async def read_targets_records(
     return await _read(link, contents, TargetsRecord, {_path_of(device, TargetsRecord): device for device in devices})
 
 
-async def _read(
-    link: ControlClient, contents: CatalogView, kind: type[_Record], paths: Mapping[str, NodeId]
-) -> dict[NodeId, _Record]:
+async def _read[Record: (SettingsRecord, TargetsRecord)](
+    link: ControlClient, contents: CatalogView, kind: type[Record], paths: Mapping[str, NodeId]
+) -> dict[NodeId, Record]:
     views = await contents.look_up_all(paths)
-    records: dict[NodeId, _Record] = {}
+    records: dict[NodeId, Record] = {}
     for some in batched([view.snapshots[0] for view in views.values() if view.snapshots], LIST_MAX):
         blocks = await fetch_small(link, contents, some)
         for entry in (one for one in some if one.root in blocks):

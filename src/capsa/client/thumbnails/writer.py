@@ -72,7 +72,7 @@ class IndexWriter:
         self._roots = (await open_indexes(self._recorder.link, catalog)).roots
         try:
             missing = await self._compare(catalog)
-        except (IntegrityError, NotFoundError):
+        except IntegrityError, NotFoundError:
             if not self._roots.get(self._device) or await self._entries_of(self._device) is not None:
                 raise
             # A page of this device's index is lost, so the index is rebuilt from scratch.

@@ -33,7 +33,7 @@ class Usage(Struct, array_like=True):
     """How many of the bytes were transferred for scrubbing and compaction."""
 
     def __add__(self, other: Usage) -> Usage:
-        return Usage(self.month, *map(add, astuple(self)[1:], astuple(other)[1:]))
+        return Usage(self.month, *map(add, astuple(self)[1:], astuple(other)[1:], strict=True))
 
 
 def month_of(now: float) -> str:

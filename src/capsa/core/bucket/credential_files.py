@@ -65,7 +65,7 @@ def _in_json(text: str) -> list[KeyFields]:
     objects = list[KeyFields]()
     try:
         json.loads(text, object_pairs_hook=lambda pairs: objects.append(_fields(pairs)))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise UsageError(f"{SUBJECT} is not valid JSON.", "Download it again, and do not edit it.") from None
     return [one for one in objects if any(one.values())]
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from operator import ge
-from typing import Annotated, Any, Final, TypeAlias, TypeVar
+from typing import Annotated, Any, Final, TypeAlias
 
 import msgspec
 from blake3 import blake3
@@ -34,7 +34,6 @@ from capsa.errors import FormatError
 REMOVES_MAX: Final = 256
 """The maximum number of versions that one removal entry can list."""
 
-T = TypeVar("T", bound=msgspec.Struct)
 Claim: TypeAlias = Annotated[ClaimId, Meta(min_length=CLAIM_ID_SIZE, max_length=CLAIM_ID_SIZE)]
 Device: TypeAlias = Annotated[NodeId, Meta(min_length=ID_SIZE, max_length=ID_SIZE)]
 Digest: TypeAlias = Annotated[bytes, Meta(min_length=ID_SIZE, max_length=ID_SIZE)]
@@ -232,7 +231,7 @@ def _read_packed(written: bytes) -> VersionEntry | None:
         return None
 
 
-def _read(kind: type[T], written: bytes) -> T:
+def _read[T: msgspec.Struct](kind: type[T], written: bytes) -> T:
     """Decode the leading fields of a catalog entry. Unknown fields may follow them, but not be nested in them."""
     value = decode(kind, written, size_max=len(written), grows=True)
     known = encode(value)
@@ -271,5 +270,9 @@ def check_entries(entries: Sequence[Entry]) -> None:
     for media_type in {entry.media_type for entry in entries if isinstance(entry, VersionEntry)}:
         check_media_type(media_type)
     for entry in entries:
-        if isinstance(entry, RemovalEntry) and len(dots := entry.removes) > 1 and any(map(ge, dots, dots[1:])):
+        if (
+            isinstance(entry, RemovalEntry)
+            and len(dots := entry.removes) > 1
+            and any(map(ge, dots, dots[1:], strict=False))
+        ):
             raise FormatError("A catalog removal names its versions out of order.")

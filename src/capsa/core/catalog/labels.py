@@ -132,7 +132,7 @@ def labels_of(version: VersionEntry) -> Labels:
         return NO_LABELS
     try:
         return _DECODER.decode(encoded)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return NO_LABELS
 
 

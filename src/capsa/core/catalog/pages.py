@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Generator
 from dataclasses import dataclass, field
 from operator import attrgetter, ge
-from typing import Annotated, Any, Final, TypeAlias, TypeVar, cast
+from typing import Annotated, Any, Final, TypeAlias, cast
 
 import msgspec
 from msgspec import Meta, Struct
@@ -47,8 +47,7 @@ HEIGHT_MAX: Final = 8
 
 _ENTRIES_OF: Final = attrgetter("entries")
 
-T = TypeVar("T")
-Steps: TypeAlias = "Generator[PageRef, Page, T]"
+type Steps[T] = Generator[PageRef, Page, T]
 """A generator that reads a catalog without doing I/O: it yields page references, is sent the pages, and returns a `T`.
 
 The driver decrypts each page with `open_page`, and may cache it.
@@ -176,7 +175,7 @@ def _parse(encoded: bytes) -> Page:
     # The general parser is only a fallback, because decoding entry by entry takes far longer.
     page = _parse_known(encoded) or _parse_any(encoded)
     places = [(item.key, item.dot) for item in page.items]
-    if any(map(ge, places, places[1:])):
+    if any(map(ge, places, places[1:], strict=False)):
         raise FormatError("The entries of a catalog page are out of order.")
     return page
 
@@ -189,7 +188,7 @@ def _parse_known(encoded: bytes) -> Page | None:
             entries = [as_plain_if_unpacked(one) if isinstance(one, PackedVersion) else one for one in page.items]
             check_entries(entries)
             page = Leaf(tuple(entries))
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError, FormatError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError, FormatError:
         return None
     return page if _encode_known(page) == encoded else None
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator, Sequence
 from operator import attrgetter
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec import Struct
 
@@ -46,8 +46,6 @@ PAGE_SIZE_MIN: Final = 1024
 _ITEMS_AT_ONCE: Final = 256
 """The most items whose total size is measured at once. More items probably need several pages."""
 _INNER_ITEMS_MIN: Final = 2
-
-Item = TypeVar("Item", bound=StoredEntry | Child)
 
 
 class Update(Struct, frozen=True):
@@ -194,7 +192,9 @@ def _entries_per_child(
         start = end
 
 
-def _split_into_pages(items: Sequence[Item], size_max: int, items_min: int) -> Iterator[Sequence[Item]]:
+def _split_into_pages[Item: StoredEntry | Child](
+    items: Sequence[Item], size_max: int, items_min: int
+) -> Iterator[Sequence[Item]]:
     """Split items into pages: one page if they fit, or else equal pages that are about three quarters full.
 
     No page exceeds `PAGE_SIZE_MAX`. Items of this format version take at most a quarter of that size, and a larger item

@@ -7,7 +7,7 @@ from bisect import bisect_left
 from collections import Counter
 from collections.abc import Container, Hashable, Iterable, Mapping
 from math import inf
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from msgspec import Struct
 
@@ -24,10 +24,7 @@ _SHORT_PACKS: Final = 2
 """The number of partly filled packs that a rewrite leaves: one with files, and one with folders."""
 
 
-Series = TypeVar("Series", bound=Hashable)
-
-
-class SavedUse(Struct, Generic[Series], frozen=True, array_like=True):
+class SavedUse[Series: Hashable](Struct, frozen=True, array_like=True):
     """A serializable record of which blobs in one pack are still needed, from which compaction is planned."""
 
     pack: BlockId
@@ -148,7 +145,7 @@ class PackUsage:
         """Add saved records of which blobs in each pack are still needed. A blob that is already known counts once."""
         for saved in uses:
             use = self.packs.setdefault(saved.pack, PackUse(saved.size))
-            self.pieces += sum(map(use.add_piece, array("I", saved.offsets), array("I", saved.sizes)))
+            self.pieces += sum(map(use.add_piece, array("I", saved.offsets), array("I", saved.sizes), strict=False))
             for series in (None, *saved.series):
                 use.add_user(series, movable=not saved.pinned)
 

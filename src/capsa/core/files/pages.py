@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import re
 from enum import IntEnum
-from typing import Annotated, Final, TypeAlias, TypeVar
+from typing import Annotated, Final, TypeAlias
 
 import msgspec
 from blake3 import blake3
@@ -56,8 +56,6 @@ _PREFIX_SIZE: Final = 4
 # The restricted names of RFC 6838, section 4.2, in lower case, without parameters.
 _MEDIA_TYPE: Final = re.compile(r"[a-z0-9][a-z0-9!#$&^_.+-]{0,126}/[a-z0-9][a-z0-9!#$&^_.+-]{0,126}")
 
-P = TypeVar("P", bound=msgspec.Struct)
-R = TypeVar("R", bound="Root")
 Id: TypeAlias = Annotated[BlockId, Meta(min_length=32, max_length=32)]
 Key: TypeAlias = Annotated[bytes, Meta(min_length=32, max_length=32)]
 Size: TypeAlias = Annotated[int, Meta(ge=0, le=2**63 - 1)]
@@ -216,7 +214,9 @@ def unframe(padded: Buffer, size_max: int) -> memoryview:
     return unpad(view, size)[_PREFIX_SIZE:]
 
 
-def decode_page(kind: type[P], padded: Buffer, *, size_max: int = PAGE_SIZE_MAX, grows: bool = False) -> P:
+def decode_page[P: msgspec.Struct](
+    kind: type[P], padded: Buffer, *, size_max: int = PAGE_SIZE_MAX, grows: bool = False
+) -> P:
     """Decode a padded plaintext; `FormatError` if longer than `size_max`, wrongly padded or not canonical.
 
     This checks only the form; `parse_root` and `parse_page` also check the fields of a file's pages.
@@ -257,7 +257,7 @@ def _completed(entries: Pieces, height: int, pack: BlockId, pack_size: int, dige
     return whole
 
 
-def _decode_root(form: type[R], version: int, encoded: Buffer) -> R:
+def _decode_root[R: "Root"](form: type[R], version: int, encoded: Buffer) -> R:
     try:
         root = decode(form, encoded, size_max=PAGE_SIZE_MAX, grows=True)
     except FormatError:
@@ -274,7 +274,7 @@ def _check_version(found: int, expected: int) -> None:
         raise FormatError(f"A file is stored in the unknown version {found}.", _UPDATE) from None
 
 
-def _check_root(root: R, shape: Shape) -> R:
+def _check_root[R: "Root"](root: R, shape: Shape) -> R:
     check_name(root.name)
     check_media_type(root.media_type)
     if root.chunk_size & (root.chunk_size - 1):
@@ -286,11 +286,11 @@ def _check_root(root: R, shape: Shape) -> R:
     return root
 
 
-def _peek(kind: type[P], encoded: Buffer) -> P:
+def _peek[P: msgspec.Struct](kind: type[P], encoded: Buffer) -> P:
     """Decode the first fields of a page, whatever follows them."""
     try:
         return msgspec.msgpack.decode(encoded, type=kind)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         raise FormatError("A root page is malformed.") from None
 
 

@@ -26,7 +26,7 @@ def open_secret(keys: OwnerKeys, claim: ClaimId, sealed: bytes) -> bytes:
     """Return the secret that was sealed under this claim id; `IntegrityError` if it cannot be decrypted."""
     try:
         return _aead(keys, claim).decrypt(_NONCE, sealed, Label.PRIVATE_SECRET.encode())
-    except (InvalidTag, ValueError):
+    except InvalidTag, ValueError:
         raise IntegrityError(
             "The secret of an unfinished private put cannot be decrypted.", "Put the file under another path."
         ) from None

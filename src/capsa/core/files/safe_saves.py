@@ -8,11 +8,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Hashable
-from typing import Final, TypeVar
+from typing import Final
 
 from capsa.core.files.names import SEPARATOR
-
-T = TypeVar("T")
 
 FRESH_SECONDS: Final = 60
 """The maximum time between the steps with which an editor saves a document through a temporary file."""
@@ -78,7 +76,7 @@ class SafeSaves:
         )
 
 
-def _remember(last: dict[str, T], path: str, value: T) -> None:
+def _remember[T](last: dict[str, T], path: str, value: T) -> None:
     last.pop(path, None)
     last[path] = value
     if len(last) > _REMEMBERED_MAX:

@@ -7,7 +7,6 @@ full page of entries, is as low as it can be. Memory is bounded by fan-out times
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Generic, TypeVar
 
 import msgspec
 from blake3 import blake3
@@ -36,8 +35,6 @@ from capsa.core.ids import BlockId, Buffer, block_id
 from capsa.core.keys import Label
 
 _EMPTY_DIGEST = blake3(b"").digest()
-
-E = TypeVar("E")
 
 
 class Metadata(msgspec.Struct, frozen=True):
@@ -133,7 +130,7 @@ def _root(
     )
 
 
-class Levels(Generic[E]):
+class Levels[E]:
     """Builds a tree bottom-up, by buffering each level's entries until they fill a page.
 
     A full page is written only when one more entry arrives, because it may turn out to be the root.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 from cryptography.exceptions import InvalidTag
@@ -53,9 +53,6 @@ class PartRecord(Struct, frozen=True, array_like=True):
         return sum(chunk.length for chunk in self.chunks)
 
 
-R = TypeVar("R", UploadRecord, PartRecord)
-
-
 def seal_record(keys: OwnerKeys, place: str, record: UploadRecord | PartRecord, nonce: bytes) -> bytes:
     """Encrypt a multipart upload's record, bound to the location (`place`) where it is stored.
 
@@ -65,12 +62,12 @@ def seal_record(keys: OwnerKeys, place: str, record: UploadRecord | PartRecord, 
     return nonce + _cipher(keys).encrypt(nonce, msgspec.msgpack.encode(fields), _aad(place))
 
 
-def open_record(keys: OwnerKeys, place: str, kind: type[R], sealed: bytes) -> R:
+def open_record[R: (UploadRecord, PartRecord)](keys: OwnerKeys, place: str, kind: type[R], sealed: bytes) -> R:
     """Decrypt a multipart upload's record. Raises `IntegrityError` if it is damaged or from another location."""
     try:
         plain = _cipher(keys).decrypt(sealed[:NONCE_SIZE], sealed[NONCE_SIZE:], _aad(place))
         return msgspec.msgpack.decode(plain, type=kind)
-    except (InvalidTag, ValueError):
+    except InvalidTag, ValueError:
         raise IntegrityError("The record of an upload is damaged.", "Begin the upload again.") from None
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Final, Generic, Protocol, TypeAlias, TypeVar
+from typing import Final, Protocol, TypeAlias
 
 from msgspec import Struct
 
@@ -98,11 +98,10 @@ class Members(Protocol):
         ...
 
 
-R = TypeVar("R", bound=Members)
 Kept: TypeAlias = Statement | UnknownValue
 
 
-class StatementSet(Generic[R]):
+class StatementSet[R: Members]:
     """The membership statements that one node keeps, within their quotas. `evaluate` derives the roster from them."""
 
     def __init__(self, network: NetworkId, evaluate: Callable[[NetworkId, Iterable[Signed]], R]) -> None:
@@ -158,7 +157,7 @@ class StatementSet(Generic[R]):
         new = {digest: value for digest, value in new.items() if digest not in before and not self._late(value)}
         # If all new values would be refused anyway, skip them. Otherwise a flood would make every node evaluate the
         # roster again for each statement.
-        for digest, value in new.items() if not all(map(self._is_refused, new, new.values())) else ():
+        for digest, value in new.items() if not all(map(self._is_refused, new, new.values(), strict=True)) else ():
             if isinstance(value, UnknownValue):
                 self._unread[digest] = value
             elif self._size + len(value.blob) <= STATEMENTS_SIZE_MAX or value.signed.signer == self._leader():

@@ -16,14 +16,14 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cached_property
 from itertools import islice
 from operator import itemgetter
-from typing import Final, Generic
+from typing import Final
 
 from blake3 import blake3
 from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.core.catalog.heads import Head, keep, limit_heads_per_owner
-from capsa.core.gossip.statement_set import Kept, R, StatementSet
+from capsa.core.gossip.statement_set import Kept, Members, StatementSet
 from capsa.core.gossip.values import Record, Statement, UnknownValue, Value, check_value, digest_of, read_value
 from capsa.core.ids import NetworkId, NodeId, OwnerId
 from capsa.core.messages import LIST_MAX, HeadMark, RecordMark, Sync
@@ -152,7 +152,7 @@ class Learned(Struct, frozen=True):
         )
 
 
-class Gossip(Generic[R]):
+class Gossip[R: Members]:
     """One node's gossip state (statements, node records and catalog heads), and the protocol that synchronizes it.
 
     `founding` is the network's signed founding statement, whose digest is the network id. If it is invalid, the errors

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import unicodedata
 from collections.abc import Iterable, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec import Struct
 
@@ -29,8 +29,6 @@ from capsa.core.signatures import Signed
 from capsa.errors import FormatError, NotMemberError, RefusedError
 
 JOINER_STATEMENTS_MAX: Final = 3
-
-B = TypeVar("B", bound=Body)
 
 
 class JoinRequest(Struct, frozen=True):
@@ -100,7 +98,7 @@ def is_among(name: str, names: Iterable[str]) -> bool:
     return bool(plain(name)) and plain(name) in map(plain, names)
 
 
-def _only(found: list[tuple[Signed, B]]) -> tuple[Signed, B]:
+def _only[B: Body](found: list[tuple[Signed, B]]) -> tuple[Signed, B]:
     if len(found) != 1:
         raise NotMemberError("A joiner must bring one invite, one join and one device certificate.")
     return found[0]

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Container, Iterable, Mapping
 from dataclasses import replace as with_fields
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -21,7 +21,6 @@ from capsa.core.members.statements import CopyChoice, Renaming, SignedBody
 if TYPE_CHECKING:
     from capsa.core.claims import ClaimPart
 
-C = TypeVar("C", CopyChoice, Renaming)
 _RECOVERY_SECONDS: Final = 7 * 86400
 
 
@@ -86,11 +85,11 @@ def is_recovering(added: Mapping[bytes, int], reachable: Container[bytes], now: 
     return any(new != old and added[new] >= added[old] for new in recent for old in silent)
 
 
-def in_order(choices: Iterable[SignedBody[C]]) -> list[SignedBody[C]]:
+def in_order[C: (CopyChoice, Renaming)](choices: Iterable[SignedBody[C]]) -> list[SignedBody[C]]:
     """Sort an owner's signed changes of a setting from oldest to newest, so that the last is the one in effect."""
     return sorted(choices, key=lambda one: (one.body.created, one.digest))
 
 
-def time_after(choices: Iterable[SignedBody[C]], now: float) -> int:
+def time_after[C: (CopyChoice, Renaming)](choices: Iterable[SignedBody[C]], now: float) -> int:
     """Return a timestamp with which a new change of a setting overrides all earlier ones, even future-dated ones."""
     return max((int(now), *(one.body.created + 1 for one in choices)))

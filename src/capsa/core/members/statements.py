@@ -10,7 +10,7 @@ another owner's device, or enrol an owner without asking.
 from __future__ import annotations
 
 import re
-from typing import Annotated, Final, Generic, TypeAlias, TypeVar
+from typing import Annotated, Final, TypeAlias
 
 import msgspec
 from blake3 import blake3
@@ -243,10 +243,9 @@ Body: TypeAlias = (
     | Renaming
     | FormerNetwork
 )
-B = TypeVar("B", bound=Body)
 
 
-class SignedBody(msgspec.Struct, Generic[B], frozen=True):
+class SignedBody[B: Body](msgspec.Struct, frozen=True):
     """The body of a statement, with the statement's digest and signer."""
 
     digest: bytes

@@ -7,7 +7,7 @@ with a key that is derived from the owner's catalog key and the id of the table'
 
 from __future__ import annotations
 
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 from cryptography.exceptions import InvalidTag
@@ -25,7 +25,6 @@ VERSION: Final = b"capsa names 1\n"
 _NONCE: Final = bytes(12)
 _SEALED_KEY_SIZE: Final = KEY_SIZE + TAG_SIZE
 _PREFIX_SIZE: Final = 4
-T = TypeVar("T", bound=msgspec.Struct)
 
 
 class PartRef(msgspec.Struct, frozen=True, array_like=True):
@@ -76,7 +75,7 @@ def open_table(keys: OwnerKeys, data: bytes) -> Table:
     sealed = data[len(VERSION) : len(VERSION) + _SEALED_KEY_SIZE]
     try:
         secret = _aead(keys, block_id(block)).decrypt(_NONCE, sealed, Label.NAMES_TABLE.encode())
-    except (InvalidTag, ValueError):
+    except InvalidTag, ValueError:
         raise IntegrityError("The index of names cannot be decrypted.") from None
     return _open(Table, secret, block)
 
@@ -88,13 +87,13 @@ def _seal(keys: OwnerKeys, value: msgspec.Struct) -> tuple[bytes, bytes]:
     return seal(keys.convergence, Label.SEAL_NAMES, len(encoded).to_bytes(_PREFIX_SIZE, "big") + encoded)
 
 
-def _open(kind: type[T], secret: bytes, block: Buffer) -> T:
+def _open[T: msgspec.Struct](kind: type[T], secret: bytes, block: Buffer) -> T:
     """Decrypt and decode a block of the search index. Strict checks are skipped, as only the owner can write it."""
     padded = memoryview(unseal(secret, Label.SEAL_NAMES, block))
     size = int.from_bytes(padded[:_PREFIX_SIZE], "big")
     try:
         return msgspec.msgpack.decode(padded[_PREFIX_SIZE : _PREFIX_SIZE + size], type=kind)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         raise FormatError("The index of names is malformed.") from None
 
 

@@ -12,7 +12,7 @@ replaced computer made it after the time that the vector has for that computer.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence, Set
-from typing import Protocol, TypeAlias, TypeVar
+from typing import Protocol, TypeAlias
 
 from capsa.core.ids import NodeId
 from capsa.core.snapshots.runs import CONTINUED_MAX, RunMark, RunRecord
@@ -31,9 +31,6 @@ class Backup(Protocol):
 
     @property
     def run(self) -> RunRecord | None: ...
-
-
-B = TypeVar("B", bound=Backup)
 
 
 def vector_of(marks: Iterable[RunMark]) -> dict[NodeId, int]:
@@ -107,7 +104,7 @@ def find_vector(
     return {device: vector.get(device, 0) for device in predecessors(computer)}
 
 
-def find_late(backups: Sequence[B], vector: Vector) -> list[B]:
+def find_late[B: Backup](backups: Sequence[B], vector: Vector) -> list[B]:
     """Return the replaced computers' backups that their replacement missed when it took over a folder, newest first.
 
     `vector` has, for each replaced computer, the Lamport time of the last backup that the folder builds on.

@@ -87,7 +87,7 @@ def parse_period(text: str, now: float, zone: tzinfo | None = None) -> Period | 
         return None
     try:
         return _parse(plain, now, zone)
-    except (ValueError, OverflowError, OSError):
+    except ValueError, OverflowError, OSError:
         raise UsageError(f"There is no such day or time as {text!r}.", f"Write it like {EXAMPLES}.") from None
 
 

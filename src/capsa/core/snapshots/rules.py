@@ -24,7 +24,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime, tzinfo
 from itertools import islice
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import asdict, replace
@@ -48,8 +48,6 @@ _PAUSES_IGNORED: Final = 3
 
 Further gaps count. Otherwise backups that are rarer than the period would all be kept for ever.
 """
-
-S = TypeVar("S", bound=SnapshotLike)
 
 
 class KeepRules(Struct, frozen=True):
@@ -106,7 +104,7 @@ def describe_rules(rules: KeepRules) -> str:
     return join([f"{join(counted)} snapshots"] * bool(counted) + within)
 
 
-class KeptSnapshot(Struct, Generic[S], frozen=True):
+class KeptSnapshot[S: SnapshotLike](Struct, frozen=True):
     """A snapshot, and the rules that keep it, such as `daily` or `within 30 days`; none if it is to be forgotten."""
 
     snapshot: S
@@ -146,7 +144,7 @@ def _by_date(snapshot: SnapshotLike) -> tuple[float, ...]:
     return snapshot.created, snapshot.number
 
 
-def apply_rules(
+def apply_rules[S: SnapshotLike](
     rules: KeepRules,
     snapshots: Sequence[S],
     now: float,
@@ -194,7 +192,7 @@ def apply_rules(
     return tuple(KeptSnapshot(snapshot, tuple(reasons[index])) for index, snapshot in enumerate(snapshots))
 
 
-def pair_with_successors(
+def pair_with_successors[S: SnapshotLike](
     judged: Sequence[KeptSnapshot[S]], computer: Callable[[S], bytes] = lambda snapshot: snapshot.device
 ) -> Iterator[tuple[list[S], list[S]]]:
     """Yield each run of consecutive snapshots that no rule keeps, with the kept snapshots that can take its place.

@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 from datetime import tzinfo
 from itertools import pairwise
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from capsa.advice import Hint, advise, at_terminal
 from capsa.core.snapshots.moments import EXAMPLES, parse_moment, parse_period
@@ -53,9 +53,6 @@ class SnapshotLike(Protocol):
     def number(self) -> int: ...
 
 
-S = TypeVar("S", bound=SnapshotLike)
-
-
 def means_now(text: str) -> bool:
     """Whether a text means the catalog as it is, rather than a snapshot."""
     return text.strip().lower() == "now"
@@ -77,7 +74,9 @@ def check_snapshot_name(name: str) -> None:
         raise UsageError(f"{name!r} is reserved: it always refers to the newest snapshot.", "Choose another name.")
 
 
-def select_snapshots(text: str, snapshots: Sequence[S], asked: str, now: float, zone: tzinfo | None = None) -> list[S]:
+def select_snapshots[S: SnapshotLike](
+    text: str, snapshots: Sequence[S], asked: str, now: float, zone: tzinfo | None = None
+) -> list[S]:
     """Resolve a snapshot id, name or time to the snapshots that together cover the path `asked`, oldest first.
 
     A date means the last snapshot up to the end of that day, a time the last up to then: the one that shows all that is
@@ -119,14 +118,14 @@ def select_snapshots(text: str, snapshots: Sequence[S], asked: str, now: float, 
     return _newest_of_each(old)
 
 
-def _newest_of_each(snapshots: Sequence[S]) -> list[S]:
+def _newest_of_each[S: SnapshotLike](snapshots: Sequence[S]) -> list[S]:
     """Return the newest snapshot of each folder, except those that a newer one of a folder above covers."""
     by_prefix = {one.prefix: one for one in sorted(snapshots, key=_age)}
     newest = sorted(by_prefix.values(), key=_age)
     return [one for at, one in enumerate(newest, 1) if not any(shows(later, one.prefix) for later in newest[at:])]
 
 
-def find_exactly(text: str, snapshots: Sequence[S], now: float, zone: tzinfo | None = None) -> S:
+def find_exactly[S: SnapshotLike](text: str, snapshots: Sequence[S], now: float, zone: tzinfo | None = None) -> S:
     """Return the only snapshot with this id, name, minute or second. The match is strict, as it is for deletion.
 
     Raises `NotFoundError` if there is none, `UsageError` if there are several.
@@ -161,13 +160,13 @@ def shows(snapshot: SnapshotLike, asked: str) -> bool:
     return not prefix or f"{asked.rstrip('/')}/".startswith(f"{prefix}/")
 
 
-def with_id(text: str, snapshots: Sequence[S]) -> list[S]:
+def with_id[S: SnapshotLike](text: str, snapshots: Sequence[S]) -> list[S]:
     """Return the snapshots whose ids begin with a text, which must have at least `ID_SHOWN` characters."""
     begin = _MOUNTED_TIME.sub("", text.strip().lower())
     return [one for one in snapshots if one.id.startswith(begin)] if len(begin) >= ID_SHOWN else []
 
 
-def _newest(snapshots: Sequence[S]) -> S:
+def _newest[S: SnapshotLike](snapshots: Sequence[S]) -> S:
     return max(snapshots, key=_age)
 
 

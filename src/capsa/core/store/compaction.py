@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Container, Iterable, Sequence
 from fractions import Fraction
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from capsa.core.batches import batched
 
@@ -36,10 +36,7 @@ class SegmentUsage(Protocol):
     def sealed(self) -> bool: ...
 
 
-L = TypeVar("L", bound=SegmentUsage)
-
-
-def choose(
+def choose[L: SegmentUsage](
     segments: Sequence[L],
     *,
     segment_size: int,
@@ -70,7 +67,7 @@ def _share(segment: SegmentUsage) -> Fraction:
     return Fraction(segment.live, segment.size) if segment.size else Fraction(0)
 
 
-def choose_objects(
+def choose_objects[L: SegmentUsage](
     objects: Iterable[L], *, segment_size: int, old: Container[int] | None = None
 ) -> tuple[list[L], bool]:
     """Choose the bucket objects to compact together next. Also return whether the aim is to merge small objects.

@@ -97,7 +97,7 @@ class Descriptor(Struct, frozen=True):
             if fields.pop("checksum", None) == _checksum(fields):
                 found = msgspec.convert(fields, Descriptor)
                 return replace(found, name="".join(one if one.isprintable() else "_" for one in found.name))
-        except (msgspec.MsgspecError, UnicodeError, RecursionError):
+        except msgspec.MsgspecError, UnicodeError, RecursionError:
             pass
         raise FormatError(f"The file {DESCRIPTOR} is damaged.")
 

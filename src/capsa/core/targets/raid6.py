@@ -79,7 +79,7 @@ def _has_numpy() -> bool:
     try:
         import numpy as np  # noqa: F401
     # numpy raises `RuntimeError` on a processor that is too old for its wheels.
-    except (ImportError, RuntimeError):
+    except ImportError, RuntimeError:
         return False
     return True
 

@@ -131,7 +131,7 @@ def open_state(sealed: bytes, key: bytes, name: StateName) -> TargetState:
     """Decrypt a target's state file. Raises `IntegrityError` if it is damaged or was renamed."""
     try:
         plain = AESGCM(key).decrypt(sealed[:NONCE_SIZE], sealed[NONCE_SIZE:], _associated(name))
-    except (InvalidTag, ValueError):
+    except InvalidTag, ValueError:
         raise IntegrityError(f"The file {name} is damaged.") from None
     return decode(TargetState, plain, size_max=STATE_SIZE_MAX, grows=True, grown=True)
 

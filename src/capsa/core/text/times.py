@@ -60,7 +60,7 @@ def show_moment(unix_seconds: float, zone: tzinfo | None = None, *, with_seconds
     try:
         at = at.astimezone(zone)
     # The conversion fails near the years 1 and 9999, and on Windows for all times before 1970.
-    except (OverflowError, OSError, ValueError):
+    except OverflowError, OSError, ValueError:
         suffix = " UTC"
     seconds = f":{at.second:02}" if with_seconds else ""
     return f"{at.day} {MONTHS[at.month - 1]} {at.year:04}, {at.hour:02}:{at.minute:02}{seconds}{suffix}"

@@ -30,7 +30,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     try:
         code = _run(words, screen)
         screen.flush()
-    except (OutputClosedError, BrokenPipeError):
+    except OutputClosedError, BrokenPipeError:
         discard_output(sys.stdout)
         return Exit.FAILED
     except (Exception, KeyboardInterrupt) as error:  # noqa: BLE001 - the user gets a message, not a traceback
@@ -111,6 +111,6 @@ def _failed(error: BaseException, screen: Screen, hint: str) -> int:
         screen.fail(explained)
         if hint and not screen.json:
             screen.note(hint)
-    except (OutputClosedError, OSError):
+    except OutputClosedError, OSError:
         discard_output(sys.stdout)
     return exit_of(explained)

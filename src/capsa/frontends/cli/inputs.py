@@ -139,5 +139,5 @@ def _is_there(path: str) -> bool:
     """Whether a path exists. An invalid or overlong path counts as missing."""
     try:
         return Path(path).exists()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False

@@ -255,6 +255,6 @@ def _ready(ready: Ready, root: Path, options: HomeSettings, screen: Screen, urls
         for frontend in (S3, WEBDAV):
             if url := frontend_urls[frontend.name]:
                 screen.say(f"It serves {frontend.title} at {url}: 'capsa access add' creates an access key.")
-    except (OutputClosedError, OSError):
+    except OutputClosedError, OSError:
         discard_output(sys.stdout)
     report_ready()

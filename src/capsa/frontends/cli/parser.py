@@ -48,7 +48,7 @@ class Parser(argparse.ArgumentParser):
 class _TopLevelParser(Parser):
     """The parser of the whole command line, whose help lists the commands by purpose."""
 
-    def format_help(self) -> str:
+    def format_help(self, formatter: object = None) -> str:
         # Imported lazily, because most runs show no help.
         from capsa.frontends.cli.manual.help_text import overview
 
@@ -64,7 +64,7 @@ class _TopLevelParser(Parser):
 class _CommandParser(Parser):
     """The parser of one subcommand. It builds its help text only when the help is requested."""
 
-    def format_help(self) -> str:
+    def format_help(self, formatter: object = None) -> str:
         from capsa.frontends.cli.manual.help_text import (
             HelpFormatter,
             describe,

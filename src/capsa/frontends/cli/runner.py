@@ -8,20 +8,19 @@ import gc
 import logging
 import os
 from collections.abc import Coroutine
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from capsa.frontends.cli.exits import interrupted_error
 from capsa.platform.signals import on_stop
 from capsa.platform.sockets import is_harmless
 
-T = TypeVar("T")
 _RESOURCE_ERRORS: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM})
 _AGAIN_SECONDS: Final = 60.0
 
 _log = logging.getLogger(__name__)
 
 
-def run(work: Coroutine[None, None, T]) -> T:
+def run[T](work: Coroutine[None, None, T]) -> T:
     """Run a command's coroutine in a new event loop, and return its result.
 
     SIGINT, SIGTERM and SIGHUP cancel the coroutine, and `InterruptError` is raised after it has cleaned up. SIGHUP
@@ -34,7 +33,7 @@ def run(work: Coroutine[None, None, T]) -> T:
     return asyncio.run(_interruptible(work))
 
 
-async def _interruptible(work: Coroutine[None, None, T]) -> T:
+async def _interruptible[T](work: Coroutine[None, None, T]) -> T:
     # The signal handler of asyncio.run can miss a signal that arrives just before the loop starts to wait, until
     # something else wakes the loop. A handler that is registered with the loop always wakes it.
     task = asyncio.current_task()

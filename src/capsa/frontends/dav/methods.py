@@ -278,7 +278,7 @@ async def _not_found_if_removed(call: Call) -> AsyncIterator[None]:
     """
     try:
         yield
-    except (NotFoundError, ChangedError):
+    except NotFoundError, ChangedError:
         if await call.drive.is_gone(call.stored_path):
             raise DavError(404, "This was moved or deleted meanwhile.") from None
         raise

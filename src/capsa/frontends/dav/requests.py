@@ -61,7 +61,7 @@ def destination_of(request: Request, hosts: Collection[str]) -> bytes:
     try:
         url = urlsplit(headers["destination"], allow_fragments=False)
         own = {urlsplit(f"//{headers.get(name, '')}").hostname for name in ("host", "x-forwarded-host")}
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         raise DavError(400, "This request has no Destination that can be read.") from None
     if url.hostname and url.hostname not in own and url.hostname not in hosts:
         raise DavError(502, "The Destination is another server.", "http_hosts in capsa.toml allows other names.")

@@ -124,7 +124,7 @@ def _without_passphrase(fs: Any, options: Any) -> Any:
             return part if is_same else kept
         if type(part) in (list, tuple):
             items = [cleaned(one, is_for_capsa=is_for_capsa) for one in part]
-            return part if all(map(is_, items, part)) else type(part)(items)
+            return part if all(map(is_, items, part, strict=True)) else type(part)(items)
         return part
 
     return cleaned(options, is_for_capsa=_ends_in_capsa(fs))
@@ -157,12 +157,14 @@ def _to_dict(original: Any, fs: Any, /, **options: Any) -> Any:
 
 @_extends(ZipFileSystem, "close")
 def _close_archive(original: Any, archive: Any, /) -> None:
+    if archive.mode == "r" or not (isinstance(archive.of, OpenFile) and _ends_in_capsa(archive.of.fs)):
+        original(archive)
+        return
+    for file in archive.of.fobjects[:1]:
+        file.unclosed_hint = _CLOSE_ARCHIVE
     original(archive)
-    # fsspec leaves the file that it has opened to a finalizer. The file itself notices if this call comes from one.
-    if archive.mode != "r" and isinstance(archive.of, OpenFile) and _ends_in_capsa(archive.of.fs):
-        for file in archive.of.fobjects[:1]:
-            file.unclosed_hint = _CLOSE_ARCHIVE
-        archive.of.close()
+    # Before 2027, fsspec leaves its file to a finalizer. The file itself notices if this call comes from one.
+    archive.of.close()
 
 
 @_extends(cached.LocalTempFile, "__new__")

@@ -10,6 +10,7 @@ import sys
 import warnings
 import weakref
 from collections.abc import Iterator
+from contextlib import ExitStack
 from enum import Enum, auto
 from types import FrameType
 from typing import Final
@@ -19,6 +20,7 @@ from capsa.errors import UsageError
 USE_WITH: Final = "Write it in a 'with' statement."
 _CALL_EXIT_WITH_ERROR: Final = dis.opmap.get("WITH_EXCEPT_START")
 """The bytecode instruction by which a `with` statement passes an exception to `__exit__`."""
+_EXIT_OF_STACK: Final = ExitStack.__exit__.__code__
 _WEAKREF_FINALIZER: Final = weakref.finalize.__call__.__code__
 
 
@@ -60,6 +62,9 @@ class CloseWatcher:
         if error is None or error is self._known:
             return False
         for frame in _frames():
+            # An `ExitStack` only passes a call on, and fsspec closes its files with one. Its caller decides.
+            if frame.f_code is _EXIT_OF_STACK:
+                continue
             if frame.f_code.co_name == "__exit__":
                 handed = frame.f_locals.values()
                 return any(error is each for one in handed for each in (one if isinstance(one, tuple) else (one,)))

@@ -118,7 +118,7 @@ def parse_date(text: str | None) -> int | None:
     try:
         date = parsedate_to_datetime(text)
         return int((date if date.tzinfo is not None else date.replace(tzinfo=UTC)).timestamp())
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

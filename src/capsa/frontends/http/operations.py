@@ -9,7 +9,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from itertools import groupby
 from pathlib import Path
-from typing import Any, Final, TypeAlias, TypeVar, get_type_hints
+from typing import Any, Final, TypeAlias, get_type_hints
 from urllib.parse import unquote_to_bytes
 
 import msgspec
@@ -93,7 +93,6 @@ class Call:
 
 
 Handler: TypeAlias = Callable[..., Awaitable[Any]]
-_H = TypeVar("_H", bound=Handler)
 
 
 class Operation(Struct, frozen=True):
@@ -133,7 +132,7 @@ class Operation(Struct, frozen=True):
 class Routes(list[Operation]):
     """The list of API operations that one module registers, in the order of the OpenAPI description."""
 
-    def add(self, method: str, path: str, **details: Any) -> Callable[[_H], _H]:
+    def add[H: Handler](self, method: str, path: str, **details: Any) -> Callable[[H], H]:
         """Return a decorator that registers a handler as an `Operation`.
 
         `details` sets further fields of the operation.
@@ -142,7 +141,7 @@ class Routes(list[Operation]):
         types of the request and the response, and the first line of its docstring is the operation's summary.
         """
 
-        def register(handler: _H) -> _H:
+        def register(handler: H) -> H:
             types = get_type_hints(handler)
             found = {
                 "does": (handler.__doc__ or "").partition("\n")[0],
@@ -280,7 +279,7 @@ async def _read(request: Request) -> bytes:
                 data += piece
                 if len(data) > BODY_MAX:
                     raise TooLongError(f"This request has more than {BODY_MAX:,} bytes.", "Only files may be larger.")
-    except (TimeoutError, ClientDisconnect):
+    except TimeoutError, ClientDisconnect:
         raise UsageError(f"This request did not arrive whole within {_BODY_SECONDS} s.", "Send it again.") from None
     return bytes(data)
 

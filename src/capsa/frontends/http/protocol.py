@@ -80,13 +80,13 @@ class BoundedProtocol(HttpToolsProtocol):
             with suppress(OSError):
                 self._socket.shutdown(socket.SHUT_RD)
 
-    def data_received(self, data: bytes) -> None:
+    def data_received(self, data: bytes | memoryview) -> None:
         """Parse received bytes, and reject the request if it is malformed or its headers are too long."""
         was_in_head = self._in_head
         self._unset_keepalive_if_required()
         try:
             self._parse(memoryview(data))
-        except (httptools.HttpParserError, httptools.HttpParserUpgrade):
+        except httptools.HttpParserError, httptools.HttpParserUpgrade:
             # Only a CONNECT request lets `HttpParserUpgrade` get this far.
             self._refuse(400, "This is not a valid HTTP request.", "See the HTTP API reference in the manual.")
         if self.transport.is_closing():

@@ -9,7 +9,7 @@ import json
 import re
 from collections.abc import Callable, Collection, Iterable
 from functools import cache
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 from msgspec import Struct, inspect
@@ -17,8 +17,6 @@ from starlette.requests import Request
 
 from capsa.errors import UsageError
 from capsa.frontends.http.conditions import Conditions, parse_date
-
-_T = TypeVar("_T")
 
 SAFE_METHODS: Final = ("GET", "HEAD", "OPTIONS")
 CONDITIONS: Final = ("If-Match", "If-None-Match", "If-Unmodified-Since")
@@ -71,7 +69,7 @@ def conditions_of(request: Request) -> Conditions:
     return conditions
 
 
-def decode_strictly(data: bytes, kind: type[_T]) -> _T:
+def decode_strictly[T](data: bytes, kind: type[T]) -> T:
     """Decode JSON into a type. Raises `UsageError` for an unknown field, and `ValueError` for other invalid input."""
     try:
         value = msgspec.json.decode(data, type=kind)

@@ -10,7 +10,7 @@ import threading
 from collections.abc import Callable, Coroutine, Iterator, Sized
 from concurrent.futures import Future
 from itertools import count
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from msgspec import Struct, field
 
@@ -21,8 +21,6 @@ from capsa.core.files.pages import NAME_SIZE_MAX
 from capsa.errors import CapsaError, IncompleteError
 from capsa.frontends.mount.versions import Versions
 from capsa.runtime import TaskGroup
-
-T = TypeVar("T")
 
 OPEN_MAX: Final = 4096
 _THREADS_KEPT_MAX: Final = 32
@@ -203,12 +201,12 @@ class Operations:
             self._threads.add(thread)
             ctypes.pythonapi.PyGILState_Ensure()
 
-    def _run_on_loop(self, path: str, work: Coroutine[None, None, T]) -> T:
+    def _run_on_loop[T](self, path: str, work: Coroutine[None, None, T]) -> T:
         answer: Future[T] = Future()
         self._loop.call_soon_threadsafe(self._begin, path, work, answer)
         return answer.result()
 
-    def _begin(self, path: str, work: Coroutine[None, None, T], answer: Future[T]) -> None:
+    def _begin[T](self, path: str, work: Coroutine[None, None, T], answer: Future[T]) -> None:
         def end(task: asyncio.Task[None] | None = None) -> None:
             self._working.discard(task)
             work.close()
@@ -221,7 +219,7 @@ class Operations:
             self._working.add(task := self._tasks.create_task(self._do(path, work, answer)))
             task.add_done_callback(end)
 
-    async def _do(self, path: str, work: Coroutine[None, None, T], answer: Future[T]) -> None:
+    async def _do[T](self, path: str, work: Coroutine[None, None, T], answer: Future[T]) -> None:
         try:
             async with self._volume.watchdog.watching():
                 found = await work
@@ -243,7 +241,7 @@ def _check_handle_limit(handles: Sized) -> None:
         raise OSError(errno.EMFILE, "")
 
 
-def _require(found: T | None, otherwise: int = errno.ENOENT) -> T:
+def _require[T](found: T | None, otherwise: int = errno.ENOENT) -> T:
     if found is None:
         raise OSError(otherwise, "")
     return found

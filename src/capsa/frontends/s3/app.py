@@ -106,7 +106,7 @@ class S3App:
             request.scope[OPERATION] = operation.name_for(request)
             view = await self._gateway.objects(key)
             await self._host_check.check(request, view)
-        except (S3Error, DeniedError):
+        except S3Error, DeniedError:
             # Without these headers, a web page could not tell an expired link from a broken connection.
             further |= cors.refusal_headers(request, await self._cors_rules(request))
             raise
@@ -144,7 +144,7 @@ def _refusal(error: CapsaError, number: str) -> Response:
     return Response(refusal.status, headers, DECLARATION + error_document(refusal, number))
 
 
-async def _send_pieces(pieces: AsyncGenerator[Buffer, None], receive: Receive, send: Send) -> None:
+async def _send_pieces(pieces: AsyncGenerator[Buffer], receive: Receive, send: Send) -> None:
     """Stream the rest of a response body until the client disconnects. An error can only abort the connection."""
 
     async def left() -> None:

@@ -61,7 +61,7 @@ class Body:
         self._sums = Sums(self.algorithm)
         self._count = 0
 
-    async def pieces(self, size_max: int = SIZE_MAX) -> AsyncGenerator[Buffer, None]:
+    async def pieces(self, size_max: int = SIZE_MAX) -> AsyncGenerator[Buffer]:
         """Yield the decoded content of the body; raise `S3Error` if it exceeds `size_max` bytes or stops arriving."""
         request = self._request
         _check_size(self.size or 0, size_max)

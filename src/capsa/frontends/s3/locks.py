@@ -100,7 +100,7 @@ def _end_of(mode: str | None, text: str, now: float) -> int:
     _check_mode(mode)
     try:
         until = math.ceil(parse_time(text))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise S3Error("InvalidArgument", "The end of a retention is a time such as 2036-01-31T00:00:00Z.") from None
     if until <= now:
         raise S3Error("InvalidArgument", "The end of a retention must be in the future.")

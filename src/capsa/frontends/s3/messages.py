@@ -66,7 +66,7 @@ class Response(Struct):
     status: int = 200
     headers: dict[str, str] = field(default_factory=dict)
     body: Buffer = b""
-    pieces: AsyncGenerator[Buffer, None] | None = None
+    pieces: AsyncGenerator[Buffer] | None = None
     """The rest of the content, which is streamed after `body`; None if `body` is complete."""
 
 

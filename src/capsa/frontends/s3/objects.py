@@ -58,7 +58,7 @@ async def get_object(call: Call) -> Response:
     response, wanted = Response(200 if wanted is None else 206, headers), wanted or range(version.size)
     headers["content-length"] = str(len(wanted))
     if request.method == "GET" and wanted:
-        pieces: AsyncGenerator[Buffer, None] = (await call.view.open(version)).pieces(wanted, PIECE_SIZE)
+        pieces: AsyncGenerator[Buffer] = (await call.view.open(version)).pieces(wanted, PIECE_SIZE)
         # The first piece is read before the status is sent, so that an unreadable file gets an error status.
         response.body = await anext(pieces)
         if len(response.body) < len(wanted):

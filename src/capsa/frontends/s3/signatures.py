@@ -251,7 +251,7 @@ def _seconds(stamp: str) -> int:
 def _stamp_of(date: str) -> str:
     try:
         return parsedate_to_datetime(date).strftime("%Y%m%dT%H%M%SZ")
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return ""
 
 

@@ -30,5 +30,5 @@ def decode_value(payload: memoryview) -> Any:
     """Return the value in a payload. Raises `ProtocolError` if it is malformed."""
     try:
         return msgspec.msgpack.decode(payload)
-    except (TypeError, ValueError, RecursionError, msgspec.DecodeError):
+    except TypeError, ValueError, RecursionError, msgspec.DecodeError:
         raise ProtocolError("A message has a value that cannot be decoded.") from None

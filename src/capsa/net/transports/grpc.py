@@ -221,7 +221,7 @@ class _GrpcConnection(QueuedConnection):
         try:
             await self._send_written()
             await self._finish()
-        except (grpc.RpcError, grpc.aio.BaseError, asyncio.InvalidStateError):
+        except grpc.RpcError, grpc.aio.BaseError, asyncio.InvalidStateError:
             # `_receive` gets the same failure, and reports it.
             return
 

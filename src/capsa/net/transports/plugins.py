@@ -176,7 +176,7 @@ def find_plugins(reserved: Collection[str]) -> dict[str, Plugin]:
         try:
             entries = package.entry_points.select(group=GROUP)
         # One package with malformed metadata must not hide the others.
-        except (OSError, TypeError, ValueError):
+        except OSError, TypeError, ValueError:
             continue
         for entry in entries:
             if entry.name in reserved or not SCHEME.fullmatch(entry.name):

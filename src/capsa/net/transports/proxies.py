@@ -107,7 +107,7 @@ async def open_tunnel(url: Url, proxy: Proxy) -> socket.socket:
         ) from error
     try:
         status = await _request_tunnel(tunnel, url.authority, proxy.login)
-    except (OSError, ProtocolError):
+    except OSError, ProtocolError:
         status = ""
     except BaseException:
         tunnel.close()

@@ -12,7 +12,6 @@ from collections import defaultdict, deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Container, Iterable, Mapping, Sequence, Set
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext, suppress
 from itertools import chain
-from typing import TypeVar
 from weakref import WeakSet
 
 from capsa.core.batches import BlockBatch, batched, unpack
@@ -63,8 +62,6 @@ NO_CLAIM = ClaimId(bytes(CLAIM_ID_SIZE))
 Such a block expires, unless a real claim (a request to keep blocks) on this node covers it.
 """
 _log = logging.getLogger(__name__)
-
-T = TypeVar("T")
 
 
 async def _read_nothing(block: BlockId) -> None:
@@ -346,7 +343,7 @@ class Fetcher(Component):
                 for task in asked:
                     task.cancel()
 
-    async def _wait_for_first(
+    async def _wait_for_first[T](
         self, asked: Mapping[asyncio.Task[T], NodeId], patience: float, other: NodeId | None
     ) -> set[asyncio.Task[T]]:
         """Wait for the first of some downloads, and return those that have ended; none if they are all overdue.
@@ -376,7 +373,7 @@ class Fetcher(Component):
             request = Get(block, unverified=size > 0 and not verify and session not in self._verifying)
             with self._transfers.under_way(node), self._rates.measuring(node, session.channel):
                 reply = await session.call(request, timeout=self._timing.transfer, answer_size=size)
-        except (IntegrityError, NotFoundError):
+        except IntegrityError, NotFoundError:
             # A damaged copy counts as a missing copy.
             without.add(node)
             return None
@@ -415,7 +412,7 @@ class Fetcher(Component):
             if not isinstance(reply.body, GotSeveral):
                 raise ProtocolError("A node sent an unexpected answer when asked for blocks.")
             given = unpack(reply.body.ids, reply.body.sizes, reply.payload) if reply.body.ids else []
-        except (DeadlineError, TimeoutError):
+        except DeadlineError, TimeoutError:
             _log.debug("node %s did not send blocks in time", node.hex()[:8])
             # The slow node is asked last from now on, so that the following blocks do not wait for it.
             self._links.distrust(node)

@@ -264,7 +264,7 @@ class BinHandlers(Component):
         """Read a block here if it is intact, else from a node that has it."""
         try:
             return _LoadedBlock(await self._store.get(block), fetched=False)
-        except (IntegrityError, NotFoundError):
+        except IntegrityError, NotFoundError:
             pass
         try:
             return _LoadedBlock(await self._fetcher.fetch_remote(block), fetched=True)

@@ -307,7 +307,7 @@ class Verifier(Component):
         """Whether a local block is readable and matches its hash. The store quarantines a corrupt block."""
         try:
             await self._store.get(block)
-        except (IntegrityError, NotFoundError):
+        except IntegrityError, NotFoundError:
             return False
         return True
 

@@ -161,7 +161,7 @@ class CopySender(Component):
         session = await self._links.session(node)
         try:
             _, lacking = await self._get_receipt(session, part, indexes)
-        except (NoSpaceError, RefusedError):
+        except NoSpaceError, RefusedError:
             # A node that accepts nothing new may already have the claim part, which is enough.
             await session.call(GetPart(part.digest), timeout=self._timing.ask)
             return

@@ -131,7 +131,7 @@ class Inheritance(Component):
         if part is not None and self._members.is_inherited(part) and node in held:
             try:
                 await self._sender.share_part(part, node, indexes_of(held[node]))
-            except (IntegrityError, NotFoundError):
+            except IntegrityError, NotFoundError:
                 await self._survey.record(digest, {node: HeldBlocks(held[node], 0)})
 
     async def can_add_copy(self, part: ClaimPart, takers: Set[NodeId]) -> bool:

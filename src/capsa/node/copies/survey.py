@@ -9,7 +9,7 @@ import asyncio
 import logging
 from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Container, Iterable, Mapping, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from capsa.core.claims import ClaimPart
 from capsa.core.copies.holder_status import LONG_ABSENT, HolderStatus
@@ -33,7 +33,6 @@ SPARE: Final = 2
 """How many nodes beyond a block's preferred holders are asked for it, as they may have stood in for offline nodes."""
 _PLACED_AT_ONCE: Final = 128
 
-_K = TypeVar("_K")
 _log = logging.getLogger(__name__)
 
 
@@ -364,7 +363,7 @@ class Survey(Component):
         session = await self._peers.links.session(node)
         try:
             reply = await session.call(Get(block), timeout=self._timing.transfer)
-        except (IntegrityError, NotFoundError):
+        except IntegrityError, NotFoundError:
             return False
         return isinstance(reply.body, Got) and block_id(reply.payload) == block
 
@@ -394,9 +393,9 @@ def _places(blocks: Sequence[BlockId], some: Container[BlockId]) -> set[int]:
     return {index for index, block in enumerate(blocks) if block in some}
 
 
-def _by_node(asked: Mapping[_K, Iterable[NodeId]]) -> dict[NodeId, list[_K]]:
+def _by_node[K](asked: Mapping[K, Iterable[NodeId]]) -> dict[NodeId, list[K]]:
     """Turn the nodes to ask for each block into the blocks to ask each node for."""
-    by_node: dict[NodeId, list[_K]] = {}
+    by_node: dict[NodeId, list[K]] = {}
     for block, nodes in asked.items():
         for node in nodes:
             by_node.setdefault(node, []).append(block)

@@ -10,7 +10,7 @@ import logging
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
-from typing import Final, ParamSpec
+from typing import Final
 
 from blake3 import blake3
 from msgspec import Struct
@@ -43,8 +43,6 @@ from capsa.node.members.own_chain import CatalogChainStore
 from capsa.node.periodic import Ticks
 from capsa.node.state.claims import NEWEST, PageChange
 from capsa.runtime import loop_time, start_task, wait_uncancelled
-
-P = ParamSpec("P")
 
 _log = logging.getLogger(__name__)
 _LEADS: Final = "leads"
@@ -561,7 +559,7 @@ class Members(Component):
         learnt = self._with_head_history(learned.heads, self._state.learnt)
         await self._on_disk(learnt, statements, records, heads, self._floors.sequences, gone)
 
-    def _with_head_history(self, heads: Sequence[Head], write: Callable[P, None]) -> Callable[P, None]:
+    def _with_head_history[**P](self, heads: Sequence[Head], write: Callable[P, None]) -> Callable[P, None]:
         """Wrap a database write so that its transaction also adds the newest of `heads` to the catalog history.
 
         It deletes a batch of the owner's superseded heads too. If it fails, the next start deletes them.

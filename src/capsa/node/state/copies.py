@@ -389,9 +389,9 @@ class CopyRecords:
             if isinstance(node, bytes):
                 held[part][NodeId(node)] = unpack_bits(bits)
         found: dict[ClaimId, CopyStatus] = {}
-        for part, asked in ranges.items():
-            there = held[part]
-            for claim, status in count_copies(asked, there, statuses, damaged_in.get(part, 0)).items():
+        for number, asked in ranges.items():
+            there = held[number]
+            for claim, status in count_copies(asked, there, statuses, damaged_in.get(number, 0)).items():
                 found[claim] = worst((status, found.get(claim, status)))
             reach = sum(((1 << one.blocks) - 1) << one.first for one in asked)
             away = (node for node in there if statuses.get(node) in SILENT)

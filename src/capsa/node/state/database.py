@@ -9,16 +9,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import wraps
-from typing import Concatenate, ParamSpec, Protocol, TypeVar
+from typing import Concatenate, Protocol
 
 import apsw
 
 from capsa.errors import DiskError, NoSpaceError
 from capsa.stores.pins import PinnedFiles
 from capsa.stores.reserve import Reserve
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 
 class Database:
@@ -103,7 +100,7 @@ class Database:
         with _own_errors():
             self._connection.execute(sql)
 
-    def write(self, work: Callable[[], R]) -> R:
+    def write[R](self, work: Callable[[], R]) -> R:
         """Run `work` in one transaction; inside another `write`, in that one.
 
         If the disk is full, `work` is called once more, with the space that the reserve held.
@@ -120,7 +117,7 @@ class Database:
         """Within `write`, put off a change in memory until the transaction is committed: it may be rolled back."""
         self._after_commit.append(action)
 
-    def _once(self, work: Callable[[], R]) -> R:
+    def _once[R](self, work: Callable[[], R]) -> R:
         self._writing, self._after_commit = True, []
         try:
             with _own_errors():
@@ -146,10 +143,7 @@ class Stored(Protocol):
     database: Database
 
 
-K = TypeVar("K", bound=Stored)
-
-
-def durably(method: Callable[Concatenate[K, P], R]) -> Callable[Concatenate[K, P], R]:
+def durably[K: Stored, **P, R](method: Callable[Concatenate[K, P], R]) -> Callable[Concatenate[K, P], R]:
     """Decorate a method to run in one database transaction. It may be retried, so do not pass it iterators."""
 
     @wraps(method)

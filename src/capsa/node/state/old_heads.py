@@ -14,7 +14,7 @@ import math
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 
 from blake3 import blake3
 from msgspec import Struct
@@ -55,8 +55,6 @@ _THINNING_SECONDS: Final = 60
 _THINNED: Final = "thinned heads "
 _RECORD_SIZE_MAX: Final = 1024
 _UNKNOWN_SEQUENCE: Final = 2**63 - 1
-
-_Record = TypeVar("_Record", bound=Struct)
 
 
 class _Gaps(Struct, frozen=True, array_like=True):
@@ -191,7 +189,7 @@ class OldHeads:
     def _last_arrival(self, owner: OwnerId) -> int:
         return max((times[-1] for times in self._arrivals(_owner(owner)).values()), default=0)
 
-    def _read(self, kind: type[_Record], key: str) -> _Record | None:
+    def _read[Record: Struct](self, kind: type[Record], key: str) -> Record | None:
         """Return a stored record, or None if it is missing or damaged."""
         with suppress(FormatError):
             return decode(kind, self._database.value(key) or b"", size_max=_RECORD_SIZE_MAX, grows=True)

@@ -111,7 +111,7 @@ class State:
                 state = cls(connection, pins)
                 pins.pin_database(STATE_NAME)
                 return state
-        except (apsw.NotADBError, apsw.CorruptError):
+        except apsw.NotADBError, apsw.CorruptError:
             raise HomeError(
                 "This data directory is damaged: state.db cannot be read.", "Restore it from a backup."
             ) from None

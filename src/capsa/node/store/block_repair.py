@@ -90,7 +90,7 @@ class BlockRepairer(Component):
         try:
             found = await self._fetcher.fetch_remote(block)
             await self._store.put(NO_CLAIM, [(block, found)])
-        except (NoSpaceError, DiskError):
+        except NoSpaceError, DiskError:
             raise
         except CapsaError as error:
             _log.debug("a damaged block could not be repaired: %s", error.message)

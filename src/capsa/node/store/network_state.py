@@ -59,8 +59,7 @@ class NetworkStateWriter(Component):
             try:
                 async with asyncio.timeout(_ENDING_SECONDS):
                     await self._update()
-            # In a task that is already cancelled, a timeout of Python 3.11.2 raises `CancelledError`.
-            except (CapsaError, TimeoutError, asyncio.CancelledError) as error:
+            except (CapsaError, TimeoutError) as error:
                 reason = error.message if isinstance(error, CapsaError) else "The bucket did not answer in time."
                 _log.warning("a recovery from the bucket alone may lack the latest changes: %s", reason)
             raise

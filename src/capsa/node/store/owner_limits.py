@@ -11,7 +11,7 @@ import math
 from collections import Counter
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
-from typing import Final, TypeVar
+from typing import Final
 
 from capsa.core.batches import BlockBatch
 from capsa.core.claims import ClaimPart
@@ -27,8 +27,6 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.peer_stack import PeerStack
 from capsa.runtime import TaskGroup, loop_time
 from capsa.suppression import suppress_and_log
-
-T = TypeVar("T")
 
 _BALANCE_SECONDS: Final = 60.0
 """How long the inputs of the fair-share quotas are cached: who stores data here, and how much they store in return."""
@@ -273,6 +271,6 @@ class OwnerLimits(Component):
             self._balanced_at = now
 
 
-def _shorten(remembered: dict[BlockId, T]) -> None:
+def _shorten[T](remembered: dict[BlockId, T]) -> None:
     while len(remembered) > _REMEMBERED_MAX:
         del remembered[next(iter(remembered))]

@@ -229,7 +229,7 @@ class LocalCopyEviction(Component):
             for block, size in sizes.items():
                 try:
                     data = await self._storage.store.get(block)
-                except (IntegrityError, NotFoundError):
+                except IntegrityError, NotFoundError:
                     lost += 1
                 else:
                     await self._storage.store.put(NO_CLAIM, [(block, data)])
@@ -283,7 +283,7 @@ class LocalCopyEviction(Component):
     async def _is_intact(self, block: BlockId) -> bool:
         try:
             await self._storage.store.get(block)
-        except (IntegrityError, NotFoundError):
+        except IntegrityError, NotFoundError:
             return False
         return True
 

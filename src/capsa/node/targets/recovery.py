@@ -326,7 +326,7 @@ class TargetRecovery(Component):
         for digest in digests:
             try:
                 part = self._storage.parse_part(await store.part(digest))
-            except (IntegrityError, NotFoundError):
+            except IntegrityError, NotFoundError:
                 # The digest of an unreadable claim part is reported in place of its unknown blocks.
                 progress.lacking.add(BlockId(digest))
                 continue

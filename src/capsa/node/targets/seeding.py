@@ -104,7 +104,7 @@ class Seeder(Component):
         """
         try:
             part = self._storage.parse_part(await store.part(digest))
-        except (IntegrityError, NotFoundError):
+        except IntegrityError, NotFoundError:
             # The owner's node later sends whatever could not be imported.
             return [BlockId(digest)]
         if part.owner != owner:

@@ -243,7 +243,7 @@ class TargetStream(Component):
             try:
                 async with self._updater.writing(connection, compare=False) as (store, prefix, _):
                     yield store, prefix
-            except (CapsaError, asyncio.CancelledError):
+            except CapsaError, asyncio.CancelledError:
                 self._retry_at = loop_time() + _RETRY_SECONDS
                 raise
 

@@ -54,7 +54,7 @@ def _import_fuse() -> Any:
         return import_module("mfusepy")
     except ImportError:
         raise UsageError("A mount needs a package that is not installed.", how_to_add("fuse")) from None
-    except (OSError, AttributeError):
+    except OSError, AttributeError:
         # An `AttributeError` means that the installed libfuse is too old.
         raise UsageError("A mount needs FUSE, which this computer lacks.", _INSTALL) from None
 

@@ -147,7 +147,7 @@ def _device(source: str) -> int:
     """Return the device number of a mount's source; 0 if the source is not a device."""
     try:
         return read_status(unescape(source)).st_rdev if source.startswith("/dev/") else 0
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return 0
 
 

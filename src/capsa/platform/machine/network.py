@@ -68,7 +68,7 @@ class LinuxTables:
 def _output_of(*words: str) -> str:
     try:
         done = subprocess.run(words, capture_output=True, timeout=_COMMAND_SECONDS, check=False)
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return ""
     return done.stdout.decode(errors="replace")
 

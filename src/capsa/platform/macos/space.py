@@ -19,7 +19,7 @@ def available_capacity(path: Path) -> int:
     """Return the free and the purgeable bytes of a path's volume together; 0 if macOS does not report them."""
     try:
         library, key = _load()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return 0
     name, number, size = os.fsencode(path), c_void_p(), c_int64()
     with ExitStack() as owned:

@@ -173,7 +173,7 @@ def _remove_stale(path: Path) -> None:
             # Shortening a long path also raises `FileNotFoundError` if the socket's folder is gone.
             with _short_socket_path(real) as name:
                 probe.connect(name)
-        except (ConnectionRefusedError, FileNotFoundError):
+        except ConnectionRefusedError, FileNotFoundError:
             remove_stand_in(path, real)
             path.unlink(missing_ok=True)
         except BlockingIOError:
@@ -193,7 +193,7 @@ async def listen(path: Path, factory: ProtocolFactory) -> Callable[[], Awaitable
     listening, real = _open(path)
     made = real.lstat().st_ino
     process = os.getpid()
-    # `create_unix_server` is avoided: since Python 3.13, it removes the file by the name that the socket was bound to,
+    # `create_unix_server` is avoided, because it removes the file by the name that the socket was bound to,
     # which may be a temporary short name.
     server = await serve_socket(factory, listening, backlog=_BACKLOG)
 

@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from ctypes.wintypes import BOOL, DWORD, HANDLE, LPDWORD, LPVOID
-from typing import Final, TypeVar
+from typing import Final
 
 from capsa.platform.windows import handles
 from capsa.platform.windows.bindings import (
@@ -32,8 +32,6 @@ from capsa.platform.windows.bindings import (
     kernel32,
     last_error,
 )
-
-R = TypeVar("R")
 
 PAUSES_SECONDS: Final = tuple(0.01 * 2**number for number in range(8))
 """The pauses between attempts to use a file that another program holds: 2.5 seconds in all, as in kopia."""
@@ -143,7 +141,7 @@ def set_size(descriptor: int, size: int) -> None:
     _NtSetInformationFile(handle_of(descriptor), _FILE_END_OF_FILE_INFORMATION, struct.pack("<q", size))
 
 
-def retry_while_held(operation: Callable[[], R]) -> R:
+def retry_while_held[R](operation: Callable[[], R]) -> R:
     """Retry an operation while another program holds its file; raise EBUSY after 2.5 seconds."""
     pauses = list(PAUSES_SECONDS)
     while True:

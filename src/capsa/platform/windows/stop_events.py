@@ -62,7 +62,7 @@ _listeners: Final[list[Callable[[str], object]]] = []
 def _dispatch(name: str, *, is_final: bool) -> bool:
     try:
         _listeners[-1](name)
-    except (IndexError, RuntimeError):  # Nobody listens, or the event loop is closed.
+    except IndexError, RuntimeError:  # Nobody listens, or the event loop is closed.
         return False
     if is_final:
         time.sleep(_GRACE_SECONDS)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
-from typing import Final, ParamSpec, TypeVar
+from typing import Final
 
 from msgspec import Struct
 
@@ -21,9 +21,6 @@ from capsa.stores.log import SegmentLog
 from capsa.stores.reader import SegmentReader
 from capsa.stores.recovery.startup import is_disk_full, translating_store_errors
 from capsa.stores.relocation import RecordMover
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 _USAGE: Final = "usage"
 
@@ -48,7 +45,7 @@ class BucketContext(Struct, frozen=True):
     damaged_objects: set[str] = set()
     """The names of the objects in which this process has found damage, or unreadable bytes."""
 
-    async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    async def run[**P, R](self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Run a blocking function on a worker thread, and convert disk and database errors to `CapsaError`."""
         with translating_store_errors():
             try:

@@ -14,12 +14,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from capsa.runtime import loop_time
 from capsa.stores.bucket.base import Bucket, BucketRefusedError
-
-R = TypeVar("R")
 
 LAG_SECONDS_MAX: Final = 300.0
 """How long a writer waits for a change to show. After that, its work fails, and can be continued later."""
@@ -40,7 +38,7 @@ def may_lag(bucket: Bucket) -> bool:
     return getattr(bucket, "may_lag", False)
 
 
-async def poll(ask: Callable[[], Awaitable[R]], seconds: float) -> R:
+async def poll[R](ask: Callable[[], Awaitable[R]], seconds: float) -> R:
     """Call `ask` with growing pauses until its result is truthy or `seconds` are over. Return the last result."""
     deadline, pause = loop_time() + seconds, _PAUSE_SECONDS_MIN
     while True:

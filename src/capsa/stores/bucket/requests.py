@@ -7,7 +7,7 @@ import math
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from itertools import pairwise
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec import Struct
 
@@ -26,8 +26,6 @@ from capsa.stores.bucket.base import (
 )
 from capsa.stores.bucket.lag import ABSENCE_SECONDS, may_lag, poll, wait_until_shown
 from capsa.stores.bucket.pacing import BULK_SIZE_MIN, SILENCE_SECONDS, Direction, pacer_of
-
-R = TypeVar("R")
 
 AT_ONCE: Final = 32
 """The number of small reads that one caller runs in parallel. An audit needs a thousand within ten seconds."""
@@ -292,7 +290,7 @@ class Requests:
             self._unlisted.discard(name)
             self._missing_since[name] = -math.inf
 
-    async def _with_retries(
+    async def _with_retries[R](
         self, attempt: Callable[[], Awaitable[R]], extra_s: float, direction: Direction | None = None, size: int = 0
     ) -> R:
         """Repeat a request until it succeeds. `extra_s` is added to its first timeout, and doubles with each retry."""

@@ -12,7 +12,7 @@ import time
 import weakref
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 from urllib.parse import urlsplit
 
 from capsa.advice import advise, at_terminal
@@ -60,12 +60,11 @@ _PIECE_SIZE: Final = 64 * 1024
 """The bytes of a download after which its progress is reported. Smaller pieces would cost CPU time."""
 _EXIT_POLL_SECONDS: Final = 0.002
 _EXIT_POLLS_MAX: Final = 1000
-_Call = TypeVar("_Call")
 _calls: Final = set[object]()
 """Weak references to the futures of obstore. Its threads belong to the process, so this set does, too."""
 
 
-def _tracked(call: _Call) -> _Call:
+def _tracked[Call](call: Call) -> Call:
     """Register an obstore future for `_wait_for_calls`, and return it. Keep no reference to it after awaiting it.
 
     obstore's functions return such futures, whereas the methods of its stores hide them in coroutines.

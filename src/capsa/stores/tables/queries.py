@@ -6,7 +6,7 @@ from array import array
 from bisect import bisect_left
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Final, TypeVar
+from typing import Final
 
 import apsw
 from msgspec import Struct
@@ -19,8 +19,6 @@ from capsa.stores.tables.id_map import NUMBER_MAX, IdMap, range_of
 from capsa.stores.tables.networks import is_foreign
 from capsa.stores.tables.schema import ID_TIERS, is_covered
 from capsa.stores.tables.sums import SumRows
-
-_Id = TypeVar("_Id", bound=bytes)
 
 _NUMBERS: Final = f"SELECT key & {NUMBER_MAX} FROM {{}} WHERE key BETWEEN ?1 AND ?1 + {NUMBER_MAX}"
 _PLACE: Final = f"""
@@ -451,7 +449,7 @@ class Queries:
             if not self._db.get_autocommit():
                 self._db.execute("ROLLBACK")
 
-    def _filter_blocks(self, blocks: Collection[_Id], condition: str, **values: bytes | float) -> set[bytes]:
+    def _filter_blocks[Id: bytes](self, blocks: Collection[Id], condition: str, **values: bytes | float) -> set[bytes]:
         """Return the given blocks whose row in the table `blocks` matches an SQL condition."""
         if not blocks:
             return set()

@@ -166,7 +166,7 @@ async def _get_descriptor(bucket: Bucket, name: str) -> tuple[bytes, ObjectInfo]
         if _is_unfinished_copy(bucket, name, b""):
             return None
         raise UnreadableError(f"The file {name} cannot be read.", error.hint) from None
-    except (DriveError, LoginError, OutOfReachError):
+    except DriveError, LoginError, OutOfReachError:
         raise
     # The retry may succeed, because a service reports some settings, such as its region, only in a refusal.
     except BucketError:

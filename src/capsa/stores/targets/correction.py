@@ -11,7 +11,7 @@ from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Collection, Coroutine, Mapping
 from contextlib import suppress
 from itertools import groupby
-from typing import Any, Final, Generic, TypeAlias, TypeVar
+from typing import Any, Final, TypeAlias
 
 from msgspec import Struct
 
@@ -24,7 +24,6 @@ from capsa.stores.bucket.base import BucketError, ObjectInfo, UnreadableError, c
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.directory import AbsentError
 
-V = TypeVar("V")
 Spawn: TypeAlias = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
 NoteCorrected: TypeAlias = Callable[[str, Collection[int]], Awaitable[None]]
 """A callback that receives the path of a damaged file that parity has corrected, and its bad sectors' numbers."""
@@ -154,7 +153,7 @@ class CorrectingReader:
                 if (found := await self._requests.get(parity_path(path), offset, offset + geometry.index_size)) is None:
                     break
                 return ShardIndex.parse(name, found[0])
-            except (FormatError, UnreadableError):
+            except FormatError, UnreadableError:
                 continue
             except AbsentError:
                 raise
@@ -298,7 +297,7 @@ class _ParityCache:
             self._size -= self._entries.pop(path)[0].size
 
 
-class _SharedJobs(Generic[V]):
+class _SharedJobs[V]:
     """Runs at most one job for each path. All callers share its outcome, and it continues if they are cancelled.
 
     Otherwise, a read whose timeout is shorter than the delay of an object's bad sectors could never succeed.

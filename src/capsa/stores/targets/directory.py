@@ -18,7 +18,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from itertools import count, islice
 from pathlib import Path
 from threading import BoundedSemaphore, Thread
-from typing import Final, TypeVar
+from typing import Final
 
 from capsa.core.health.fat32 import FOLDER_IS_FULL, USE_EXFAT
 from capsa.core.target_kinds import TargetKind
@@ -42,8 +42,6 @@ from capsa.platform.space import disk_space
 from capsa.platform.status import read_status
 from capsa.stores.bucket.base import BucketRefusedError, ObjectInfo, UnansweredError, UnreadableError, timeout_error
 from capsa.stores.disk import FILE_IN_USE_HINT
-
-R = TypeVar("R")
 
 _ABSENT_HINT: Final = "Plug in its disk, or mount its share."
 _REMOTE_ABSENT_HINT: Final = "Check that its server can be reached, and that its folder is still there and mounted."
@@ -301,17 +299,17 @@ class DirectoryBucket:
 
         await self._run(lambda: self._unless_missing(delete))
 
-    def _unless_missing(self, job: Callable[[], R]) -> R | None:
+    def _unless_missing[R](self, job: Callable[[], R]) -> R | None:
         """Run a job, and return None if its file or folder does not exist. Raises if the whole target is missing."""
         try:
             return job()
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             # If the target's folder is a link, the link is tested too, because it may lead to an unplugged disk.
             is_linked = not self._root and (self._place / FOLDER).is_symlink()
             with self._opened([FOLDER] if is_linked else self._root):
                 return None
 
-    async def _run(self, job: Callable[[], R]) -> R:
+    async def _run[R](self, job: Callable[[], R]) -> R:
         if not self._threads.acquire(blocking=False):
             raise timeout_error()
 
@@ -356,7 +354,7 @@ def wrong_entry_error(path: Sequence[str], what: str) -> BucketRefusedError:
     )
 
 
-async def in_own_thread(job: Callable[[], R]) -> R:
+async def in_own_thread[R](job: Callable[[], R]) -> R:
     """Run a blocking job that may hang in a new daemon thread. Neither a cancelled caller nor exit waits for it."""
     loop = asyncio.get_running_loop()
     done: asyncio.Future[R] = loop.create_future()

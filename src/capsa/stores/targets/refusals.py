@@ -56,7 +56,7 @@ class WatchedBucket:
         self._failed.names.discard(name)
         try:
             return await self._bucket.put(name, pieces)
-        except (AbsentError, SilenceError, ThrottledError, UnansweredError):
+        except AbsentError, SilenceError, ThrottledError, UnansweredError:
             raise
         except BucketError as error:
             self._failed.names.add(name)

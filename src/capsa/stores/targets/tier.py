@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import partial
-from typing import Any, Final, ParamSpec, TypeVar
+from typing import Any, Final
 
 import apsw
 
@@ -20,9 +20,6 @@ from capsa.stores.recovery.startup import translating_store_errors
 from capsa.stores.segments import SegmentStore
 from capsa.stores.targets.shared_reads import SharedReads
 from capsa.stores.wrappers.base import StoreWrapper
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 TABLE_NAME: Final = "targets.db"
 NOWHERE: Final = ""
@@ -127,7 +124,7 @@ class PlaceTable:
             self.has_changed = True
             await self._run(change)
 
-    async def _run(self, job: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    async def _run[**P, R](self, job: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         with translating_store_errors():
             return await self._workers.run(Lane.READ, job, *args, **kwargs)
 

@@ -6,7 +6,7 @@ import asyncio
 import io
 from collections import defaultdict
 from collections.abc import Awaitable, Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from capsa.client.scan.jobs import PutOptions, Stored
 from capsa.core.files.caps import Cap
@@ -19,8 +19,6 @@ from capsa.testing.swarm.plans import Action, ActionKind
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.world.members import SimulatedClient
 from capsa.testing.world.sources import START
-
-T = TypeVar("T")
 
 _FOLDER_FILES: Final = 4
 
@@ -55,7 +53,7 @@ class Owners:
             case ActionKind.REMOVE:
                 await self._command(action, lambda client: self._remove(client, home, action.path))
 
-    async def _command(self, action: Action, work: Callable[[SimulatedClient], Awaitable[T]]) -> None:
+    async def _command[T](self, action: Action, work: Callable[[SimulatedClient], Awaitable[T]]) -> None:
         """Run one command, which may be killed on the way."""
         outcomes: list[CapsaError] = []
         host = self._cluster.grid.command(action.home, work, failed=outcomes.append)

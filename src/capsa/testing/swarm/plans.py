@@ -9,14 +9,12 @@ from __future__ import annotations
 import random
 from collections.abc import Sequence
 from enum import StrEnum
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec import Struct
 
 from capsa.testing.world.lying.lies import Lie
 from capsa.testing.world.sources import seeded_rng
-
-T = TypeVar("T")
 
 NAMES: Final = ("ann", "ben", "cat", "dan", "eve", "fay", "gus", "hal", "ida")
 SECONDS: Final = 60.0
@@ -149,7 +147,7 @@ def draw(seed: int) -> Plan:
     )
 
 
-def _some(kinds: Sequence[T], rng: random.Random) -> list[T]:
+def _some[T](kinds: Sequence[T], rng: random.Random) -> list[T]:
     """Return a random sample of one to six items."""
     return rng.sample(list(kinds), rng.randint(1, min(len(kinds), 6)))
 

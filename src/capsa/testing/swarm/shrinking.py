@@ -7,13 +7,10 @@ because the steps of a plan do not depend on each other.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TypeVar
 
 from msgspec.structs import replace
 
 from capsa.testing.swarm.plans import Plan
-
-T = TypeVar("T")
 
 
 def shrink(plan: Plan, fails: Callable[[Plan], bool]) -> Plan:
@@ -32,7 +29,7 @@ def _once(plan: Plan, fails: Callable[[Plan], bool]) -> Plan:
     return replace(plan, faults=faults, actions=actions)
 
 
-def minimize(all_of: Sequence[T], fails: Callable[[Sequence[T]], bool]) -> Sequence[T]:
+def minimize[T](all_of: Sequence[T], fails: Callable[[Sequence[T]], bool]) -> Sequence[T]:
     """Return a small subsequence that still fails, found by removing ever smaller slices."""
     size = len(all_of)
     while size:

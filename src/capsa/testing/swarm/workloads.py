@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -28,11 +28,8 @@ from capsa.testing.swarm.targets.simulation import run_with_targets
 from capsa.testing.swarm.years.plans import MUST_HAPPEN, YearsPlan, describe_years, draw_years, with_departure
 from capsa.testing.swarm.years.simulation import run_years
 
-P = TypeVar("P")
-A = TypeVar("A", MembersPlan, SnapshotsPlan, YearsPlan, servers.ServersPlan)
 
-
-class Workload(Struct, Generic[P], frozen=True):
+class Workload[P](Struct, frozen=True):
     """The functions that generate, run, describe and shrink the plans of one kind of simulation."""
 
     draw: Callable[[int], P]
@@ -64,7 +61,9 @@ def _run_years(plan: YearsPlan) -> RunResult:
     return run_with_targets(plan) if plan.media else run_years(plan)
 
 
-def _shrink_actions(plan: A, fails: Callable[[A], bool]) -> A:
+def _shrink_actions[A: (MembersPlan, SnapshotsPlan, YearsPlan, servers.ServersPlan)](
+    plan: A, fails: Callable[[A], bool]
+) -> A:
     return replace(plan, actions=tuple(minimize(plan.actions, lambda some: fails(replace(plan, actions=tuple(some))))))
 
 

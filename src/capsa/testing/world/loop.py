@@ -9,14 +9,11 @@ from __future__ import annotations
 
 import asyncio
 import gc
-from collections.abc import Callable, Coroutine, Generator
+from collections.abc import Callable, Coroutine
 from concurrent.futures import Executor
 from itertools import count
 from types import CoroutineType
-from typing import Any, Final, NoReturn, TypeVar, TypeVarTuple
-
-T = TypeVar("T")
-Ts = TypeVarTuple("Ts")
+from typing import Any, Final, NoReturn
 
 TURNS_WITHOUT_TIME_MAX: Final = 1_000_000
 """The number of event loop iterations without any time passing after which a livelock is reported."""
@@ -47,8 +44,8 @@ class CallbackError(WorldError):
     """A callback of the loop raised, or a task's exception was never retrieved."""
 
 
-class _WorldTask(asyncio.Task[T]):
-    def __init__(self, serial: int, coro: Generator[Any, None, T] | Coroutine[Any, Any, T], **options: Any) -> None:
+class _WorldTask[T](asyncio.Task[T]):
+    def __init__(self, serial: int, coro: Coroutine[Any, Any, T], **options: Any) -> None:
         # This must be set first, because the constructor hashes the task to put it into a set.
         self.serial = serial
         super().__init__(coro, **options)
@@ -62,7 +59,7 @@ class _WorldTask(asyncio.Task[T]):
         return self.serial
 
 
-class _WorldFuture(asyncio.Future[T]):
+class _WorldFuture[T](asyncio.Future[T]):
     def __init__(self, serial: int, loop: asyncio.AbstractEventLoop) -> None:
         self.serial = serial
         super().__init__(loop=loop)
@@ -138,10 +135,12 @@ class VirtualLoop(asyncio.BaseEventLoop):
     def create_future(self) -> asyncio.Future[Any]:
         return _WorldFuture(next(self._serials), self)
 
-    def run_in_executor(self, executor: Executor | None, func: Callable[[*Ts], T], *args: *Ts) -> asyncio.Future[T]:
+    def run_in_executor[*Ts, T](
+        self, executor: Executor | None, func: Callable[[*Ts], T], *args: *Ts
+    ) -> asyncio.Future[T]:
         raise WorldError("The simulated world has no threads: use the injected workers.")
 
-    def create_task(self, coro: Generator[Any, None, T] | Coroutine[Any, Any, T], **options: Any) -> _WorldTask[T]:
+    def create_task[T](self, coro: Coroutine[Any, Any, T], **options: Any) -> _WorldTask[T]:
         serial = next(self._serials)
         # asyncio's default names count the tasks of the whole process, and so would differ between runs.
         options["name"] = options.get("name") or f"task {serial}"
@@ -167,7 +166,7 @@ def expect_end(loop: asyncio.AbstractEventLoop) -> None:
     loop.expect_end()
 
 
-def run(main: Coroutine[Any, Any, T]) -> T:
+def run[T](main: Coroutine[Any, Any, T]) -> T:
     """Run `main` on a new `VirtualLoop` and return its result.
 
     Raises what `main` raises, and `WorldError`: deadlock, livelock, an exception nobody caught, or a task that is
@@ -188,7 +187,7 @@ def run(main: Coroutine[Any, Any, T]) -> T:
             gc.enable()
 
 
-async def _run_and_check_leaks(main: Coroutine[Any, Any, T]) -> T:
+async def _run_and_check_leaks[T](main: Coroutine[Any, Any, T]) -> T:
     result = await main
     # Tasks that were just cancelled or woken get one more iteration in which to end.
     await asyncio.sleep(0)

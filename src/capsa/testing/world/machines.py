@@ -6,15 +6,13 @@ import asyncio
 from collections import Counter, defaultdict
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 
 from capsa.core.messages import Message
 from capsa.errors import CapsaError, DiskError, HomeError, NoSpaceError
 from capsa.testing.world.disk import DISK_SIZE
 from capsa.testing.world.members import CommandObserver, Grid, SimulatedClient, Work
 from capsa.testing.world.world import Host, World
-
-T = TypeVar("T")
 
 PATIENCE_SECONDS: Final = 90.0
 """The time after which a simulated user cancels a command."""
@@ -78,7 +76,7 @@ class Machines:
         await asyncio.sleep(seconds)
         host.disk.capacity = DISK_SIZE
 
-    async def run(
+    async def run[T](
         self, home: str, work: Work[T], *, steps: int = 0, kill: Callable[[], None] | None = None
     ) -> T | CapsaError | None:
         """Run a command, and return its result, its error, or None if it did not finish.

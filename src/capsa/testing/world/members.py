@@ -11,7 +11,7 @@ import io
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from capsa.client.catalog.current import Owner
 from capsa.client.gets.reader import FileReader
@@ -39,8 +39,6 @@ from capsa.testing.world.places import SimPlaces
 from capsa.testing.world.sources import START, SeededEntropy
 from capsa.testing.world.wires import Link
 from capsa.testing.world.world import Host, World
-
-T = TypeVar("T")
 
 SHAPE: Final = Shape(chunk_size=1024, fanout=4, inline_max=512, pack_size=3072, cut_size=256)
 """Tiny chunk and pack sizes, so that a file of a few kilobytes has a Merkle tree with several levels."""
@@ -146,7 +144,7 @@ class SimulatedClient:
         return None if view.current is None else await self.get(view.current.cap)
 
 
-Work = Callable[[SimulatedClient], Awaitable[T]]
+type Work[T] = Callable[[SimulatedClient], Awaitable[T]]
 
 
 class CommandObserver(Protocol):
@@ -402,7 +400,7 @@ class Grid:
         host.start(main)
         return host
 
-    async def run(self, name: str, work: Work[T]) -> T:
+    async def run[T](self, name: str, work: Work[T]) -> T:
         """Run a command on a member's computer, and return its result."""
         results: list[T] = []
 
@@ -412,7 +410,7 @@ class Grid:
         await self.command(name, main).ended()
         return results[0]
 
-    async def attempt(self, name: str, work: Work[T]) -> T | CapsaError | None:
+    async def attempt[T](self, name: str, work: Work[T]) -> T | CapsaError | None:
         """Run a command, and return its result, its error, or None if it was killed."""
         outcomes: list[T | CapsaError] = []
 

@@ -7,15 +7,12 @@ import random
 from collections.abc import Callable, Container
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
-from typing import Any, Final, ParamSpec, TypeVar
+from typing import Any, Final
 
 from blake3 import blake3
 
 from capsa.runtime import Lane
 from capsa.testing.world.trace import Trace
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 START: Final = 1_767_225_600.0
 """Unix time at which a world begins: 2026-01-01T00:00:00Z."""
@@ -101,7 +98,7 @@ class InlineWorkers:
         self._hung: Container[Lane] = ()
         self._stuck: list[Callable[[], None]] = []
 
-    async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    async def run[**P, R](self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         if self._halted:
             raise asyncio.CancelledError
         loop = asyncio.get_running_loop()
@@ -135,7 +132,7 @@ class InlineWorkers:
         self._waiting.clear()
         self._stuck.clear()
 
-    def _perform(self, lane: Lane, work: partial[R], done: asyncio.Future[R]) -> None:
+    def _perform[R](self, lane: Lane, work: partial[R], done: asyncio.Future[R]) -> None:
         if lane in self._hung:
             self._stuck.append(partial(self._perform, lane, work, done))
             return

@@ -19,7 +19,7 @@ from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import ParamSpec, Protocol, TypeVar, cast
+from typing import Protocol, cast
 
 import apsw
 
@@ -29,9 +29,6 @@ from capsa.stores.disk import Disk, DiskFile
 from capsa.testing.world.changes import SECTOR_SIZE
 from capsa.testing.world.disk_state import JOURNAL_SUFFIX
 from capsa.testing.world.faults import Faults
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 
 class DatabaseDisk(Disk, Protocol):
@@ -47,7 +44,7 @@ class DatabaseDisk(Disk, Protocol):
     def checkpointed(self, name: str) -> None: ...
 
 
-def _translated(fn: Callable[P, R]) -> Callable[P, R]:
+def _translated[**P, R](fn: Callable[P, R]) -> Callable[P, R]:
     """Wrap a function so that its `OSError`s are raised as the corresponding SQLite errors."""
 
     def call(*args: P.args, **kwargs: P.kwargs) -> R:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from capsa.runtime import Lane, TaskGroup
 from capsa.testing.world.disk import SimDisk
@@ -16,8 +16,6 @@ from capsa.testing.world.loop import WorldError, expect_end, run
 from capsa.testing.world.network import SimNetwork, SimTransport
 from capsa.testing.world.sources import InlineWorkers, SeededEntropy, VirtualClock, seeded_rng
 from capsa.testing.world.trace import Trace
-
-T = TypeVar("T")
 
 ENDING_SECONDS_MAX: Final = 300.0
 """How long a host may take to end after it was asked to."""
@@ -165,7 +163,7 @@ class World:
             await host.stop()
 
 
-def simulate(main: Callable[[World], Coroutine[Any, Any, T]], seed: int) -> T:
+def simulate[T](main: Callable[[World], Coroutine[Any, Any, T]], seed: int) -> T:
     """Run `main` in a new world and return its result; all hosts are stopped when it ends.
 
     What `main` or a host raises is raised here (several at once as an `ExceptionGroup`), with the seed that replays

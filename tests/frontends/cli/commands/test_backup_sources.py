@@ -6,6 +6,7 @@ import bz2
 import gzip
 import lzma
 import sys
+from compression import zstd
 from pathlib import Path
 
 import pytest
@@ -14,11 +15,6 @@ from capsa.client.scan.mounts import ScanLimits
 from tests.frontends.cli.commands.backing import ann, read, write
 from tests.frontends.cli.commands.nights import MANY, night
 from tests.restores.options import exclude_file
-
-if sys.version_info >= (3, 14):
-    from compression import zstd
-else:
-    from backports import zstd
 
 __all__ = ["ann"]
 pytestmark = pytest.mark.full

@@ -12,7 +12,7 @@ from capsa.testing.world.loop import run
 def test_silence_is_broken_by_comments_and_events_end_with_the_client() -> None:
     ended = False
 
-    async def events() -> AsyncGenerator[bytes, None]:
+    async def events() -> AsyncGenerator[bytes]:
         nonlocal ended
         try:
             yield b"one"

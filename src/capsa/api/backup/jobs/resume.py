@@ -10,7 +10,7 @@ from contextlib import aclosing, nullcontext
 from dataclasses import replace as with_fields
 from functools import partial
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import astuple, replace
@@ -96,8 +96,6 @@ from capsa.platform.machine.paths import is_share
 from capsa.platform.status import read_status
 from capsa.runtime import Lane
 from capsa.suppression import suppress_and_log
-
-_Result = TypeVar("_Result", Restoration, Resumption)
 
 _TIME_RESOLUTION_NS: Final = 2 * 10**9
 """The tolerance for comparing file times. Some file systems have a resolution of only two seconds."""
@@ -211,7 +209,7 @@ async def _would_forget_own_snapshots(connection: CommandContext, job: FolderRec
     return any((one.prefix, one.maker, one.name) == (job.key, here, "") for one in await find_snapshots(connection))
 
 
-def _with_notes(result: _Result, notes: Sequence[Hint]) -> _Result:
+def _with_notes[Result: (Restoration, Resumption)](result: Result, notes: Sequence[Hint]) -> Result:
     """Return a result with further notes, both as text and as advice."""
     advice = (*result.advice, *map(Advice.of, notes))
     return replace(result, notes=tuple(one.text for one in advice), advice=advice)

@@ -17,7 +17,7 @@ import os
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, Protocol, TypeVar
+from typing import TYPE_CHECKING, Final, Protocol
 
 import msgspec
 from blake3 import blake3
@@ -43,7 +43,6 @@ from capsa.suppression import log_suppressed
 if TYPE_CHECKING:
     from capsa.api.home.settings import HomeSettings
 
-T = TypeVar("T")
 
 WATCHES_FOLDER: Final = "watches"
 _REQUESTS_FOLDER: Final = "requests"
@@ -100,17 +99,17 @@ def write_troubles(root: Path, troubles: Mapping[Problem, ProblemHistory], name:
     _write(root / name, troubles)
 
 
-def _put(root: Path, kind: RecordKind[T], record: T | None) -> None:
+def _put[T](root: Path, kind: RecordKind[T], record: T | None) -> None:
     try:
         kind.put(root, record)
     except CapsaError as error:
         _log.warning("%s", error.message)
 
 
-def _read(path: Path, kind: type[T]) -> T | None:
+def _read[T](path: Path, kind: type[T]) -> T | None:
     try:
         return msgspec.json.decode(path.read_bytes(), type=kind)
-    except (OSError, msgspec.MsgspecError, UnicodeDecodeError):
+    except OSError, msgspec.MsgspecError, UnicodeDecodeError:
         return None
 
 

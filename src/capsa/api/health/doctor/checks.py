@@ -36,7 +36,7 @@ def _is_newer(root: Path) -> bool:
     try:
         with (root / "home.json").open("rb") as file:
             return int(json.loads(file.read(64 * 1024))["format"]) > FORMAT
-    except (OSError, ValueError, TypeError, LookupError):
+    except OSError, ValueError, TypeError, LookupError:
         return False
 
 

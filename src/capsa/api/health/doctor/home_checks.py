@@ -72,7 +72,7 @@ def look_at_files(root: Path) -> judge.HomeFiles:
 def _is_missing(path: Path) -> bool:
     try:
         path.lstat()
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return True
     except OSError:
         # The file may exist but be inaccessible, which is reported separately.
@@ -150,7 +150,7 @@ def _database_problem(path: Path, version_max: int | None) -> str:
             return "" if result == "ok" else result
         finally:
             database.close()
-    except (apsw.InterruptError, apsw.BusyError):
+    except apsw.InterruptError, apsw.BusyError:
         return ""
     except apsw.Error as error:
         check_shared_memory(error)

@@ -174,7 +174,7 @@ async def _status(cluster: Cluster, options: Namespace, screen: Screen) -> None:
     screen.result(_summary(cluster, nodes))
     widths = [max(map(len, cells)) for cells in zip(*rows, strict=True)]
     for row in rows:
-        screen.result("  ".join(map(str.ljust, row, widths)).rstrip())
+        screen.result("  ".join(map(str.ljust, row, widths, strict=True)).rstrip())
 
 
 def _row(node: ClusterNode) -> list[str]:

@@ -83,7 +83,7 @@ async def _poll_samples(
         try:
             async with asyncio.timeout(_TIMEOUT_SECONDS):
                 sample = await sampler.take()
-        except (TimeoutError, UnreachableError):
+        except TimeoutError, UnreachableError:
             sample = None
         show(sample)
         left = None if left is None else left - 1

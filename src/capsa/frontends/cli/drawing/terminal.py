@@ -92,7 +92,7 @@ class Terminal:
         try:
             self._stream.write(text)
             self._stream.flush()
-        except (OSError, ValueError):  # The terminal or the stream is closed.
+        except OSError, ValueError:  # The terminal or the stream is closed.
             self._open = False
 
 

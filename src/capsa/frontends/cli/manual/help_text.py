@@ -40,21 +40,17 @@ class HelpFormatter(argparse.RawDescriptionHelpFormatter):
 
     def _format_usage(self, *args: Any, **more: Any) -> str:
         """Indent less where an option would otherwise not fit into a narrow terminal."""
-        lines = []
-        for line in super()._format_usage(*args, **more).split("\n"):
-            # Before Python 3.13, argparse breaks no line within a group of exclusive options.
-            is_too_long, indent = len(line.lstrip()) > _width(), line.removesuffix(line.lstrip())
-            lines += line.replace(" | ", f" |\n{indent}").split("\n") if is_too_long else [line]
+        lines = super()._format_usage(*args, **more).split("\n")
         return "\n".join(line.lstrip().rjust(_width()) if len(line) > _width() else line for line in lines)
 
     def _format_args(self, action: argparse.Action, default_metavar: str) -> str:
-        """Format a repeatable argument as `PATH ...`, because Python 3.13 does not wrap `PATH [PATH ...]`."""
+        """Format a repeatable argument as `PATH ...`, because argparse does not wrap `PATH [PATH ...]`."""
         if action.nargs == argparse.ONE_OR_MORE:
             return f"{action.metavar or default_metavar} ..."
         return super()._format_args(action, default_metavar)
 
     def _set_color(self, color: bool, **more: Any) -> None:
-        """Switch colours off: Python 3.14 would write them into the files of `capsa man`, too."""
+        """Switch colours off: argparse would write them into the files of `capsa man`, too."""
         super()._set_color(False, **more)  # type: ignore[misc]
 
 

@@ -78,7 +78,7 @@ async def get_events(call: Call) -> Response:
     changes.
     """
 
-    async def lines() -> AsyncGenerator[bytes, None]:
+    async def lines() -> AsyncGenerator[bytes]:
         async for event in call.client.events(begin=True):
             yield b"event: " + event.kind.encode() + b"\ndata: " + msgspec.json.encode(event) + b"\n\n"
 
@@ -89,7 +89,7 @@ async def get_events(call: Call) -> Response:
 async def get_traffic(call: Call) -> Response:
     """Stream the current transfers as server-sent events."""
 
-    async def lines() -> AsyncGenerator[bytes, None]:
+    async def lines() -> AsyncGenerator[bytes]:
         async for flows in call.client.traffic():
             yield b"event: traffic\ndata: " + msgspec.json.encode(flows) + b"\n\n"
 
@@ -102,12 +102,12 @@ async def predict(call: Call, body: WhatIf) -> Loss:
     return await call.client.what_if(*body.names)
 
 
-def follow(events: AsyncGenerator[bytes, None]) -> Response:
+def follow(events: AsyncGenerator[bytes]) -> Response:
     """Return a response that streams server-sent events until the client disconnects."""
     return StreamingResponse(with_keepalives(events), media_type="text/event-stream", headers=_HEADERS)
 
 
-async def with_keepalives(events: AsyncGenerator[bytes, None]) -> AsyncGenerator[bytes, None]:
+async def with_keepalives(events: AsyncGenerator[bytes]) -> AsyncGenerator[bytes]:
     """Yield server-sent events, with keep-alive comments while none arrives.
 
     Closing this generator closes the source.

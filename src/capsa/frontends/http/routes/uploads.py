@@ -290,7 +290,7 @@ async def _read(request: Request) -> bytearray:
                 if len(data) > _LIST_MAX + SIZE_MAX:
                     raise TooLongError(f"These files have more than {SIZE_MAX:,} bytes.", "Send fewer at once.")
                 silence.reschedule(asyncio.get_running_loop().time() + _SILENCE_SECONDS)
-    except (TimeoutError, ClientDisconnect):
+    except TimeoutError, ClientDisconnect:
         raise ChangedError("The files did not arrive, and none was stored.", "Send them again.") from None
     return data
 

@@ -210,7 +210,7 @@ class Http2Client:
                     self._handle_stream_frame(kind, flags, self._exchanges.get(stream), data[start:offset])
                 else:
                     self._handle_connection_frame(kind, flags, data[start:offset])
-            except (struct.error, HPACKError):
+            except struct.error, HPACKError:
                 raise ProtocolError("An HTTP/2 frame is malformed.") from None
         self._unparsed = data[offset:]
         if 2 * self._received >= _RECEIVE_WINDOW:

@@ -84,7 +84,7 @@ async def find_rclone_folders(location: RcloneLocation, target_id: str) -> list[
     output = await _read_output(["rclone", "config", "dump", "--ask-password=false"], rclone_environment())
     try:
         sections = msgspec.json.decode(output, type=dict[str, _Section])
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         # The first request to the target will report what is wrong with the configuration.
         return []
     folders, pending = list[Path](), [(location.remote, location.path)]

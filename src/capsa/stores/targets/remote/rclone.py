@@ -187,7 +187,7 @@ class RcloneBucket:
             raise response.error
         try:
             entries = msgspec.json.decode(response.body, type=list[_Entry])
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             raise BucketError("rclone has sent a listing that capsa cannot read.", CHECK_HINT) from None
         # Google Drive can have several files of one name, and may deliver any of them. So the smallest one counts.
         entries.sort(key=lambda one: -one.size)

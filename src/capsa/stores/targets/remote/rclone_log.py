@@ -137,7 +137,7 @@ class RcloneLog:
         try:
             line = msgspec.json.decode(data, type=_Line)
         # rclone's first lines, and the fatal errors of older versions, are plain text.
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             line = _Line(data.decode(errors="replace"), "debug" if b" DEBUG : " in data else "")
         if failed := _FAILED_REQUEST.match(line.msg):
             request = (failed[1] or "GET").upper(), line.object

@@ -89,7 +89,7 @@ class Revoker:
                 now=now,
                 with_invitees=with_invitees,
             ).statements
-        except (NotFoundError, RefusedError):
+        except NotFoundError, RefusedError:
             return (revoke(member.keys.signing, roster.network, subject=subject, created=now + _LATER),)
 
     async def _publish(self, client: SimulatedClient, home: str, statements: tuple[Signed, ...]) -> None:

@@ -7,7 +7,7 @@ import math
 from collections.abc import Awaitable, Callable, Sequence
 from itertools import combinations
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -33,8 +33,6 @@ from capsa.testing.world.machines import Machines
 from capsa.testing.world.members import TIMING, Grid, SimulatedClient
 from capsa.testing.world.wires import Link
 from capsa.testing.world.world import World
-
-T = TypeVar("T")
 
 TICK_SECONDS: Final = 4.0
 _QUICK: Final = replace(
@@ -254,7 +252,7 @@ class Servers(Machines):
         await concurrently(self.command(home, look) for group in self.groups for home in group)
         await asyncio.sleep(_QUICK.confirm_returned)
 
-    async def command(self, home: str, work: Callable[[CommandContext], Awaitable[T]]) -> T:
+    async def command[T](self, home: str, work: Callable[[CommandContext], Awaitable[T]]) -> T:
         """Run a function of `capsa.api` at a node, and raise its error."""
 
         async def main(client: SimulatedClient) -> T | CapsaError:
@@ -268,7 +266,7 @@ class Servers(Machines):
             raise outcome
         return outcome
 
-    async def try_command(self, home: str, work: Callable[[CommandContext], Awaitable[T]]) -> T | CapsaError | None:
+    async def try_command[T](self, home: str, work: Callable[[CommandContext], Awaitable[T]]) -> T | CapsaError | None:
         """Run a function of `capsa.api` at a node that may fail; return its error, or None if it did not finish."""
 
         async def main(client: SimulatedClient) -> T:

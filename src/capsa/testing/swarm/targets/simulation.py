@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import nullcontext
 from functools import partial
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 from unittest import mock
 
 from capsa.testing.swarm.contents import look_for_plaintext
@@ -27,8 +27,6 @@ from capsa.testing.swarm.years.cluster import Cluster, Command
 from capsa.testing.swarm.years.plans import Action, ActionKind, Feature, YearsPlan
 from capsa.testing.swarm.years.simulation import SimulationFactory, run_years
 from capsa.testing.world.world import World
-
-R = TypeVar("R")
 
 _MORNING_SECONDS: Final = 9 * 3600.0
 """The time of day at which a run starts. Folders are dated to midnight, and must be a minute old to be skipped."""
@@ -153,5 +151,5 @@ def run_with_targets(plan: YearsPlan, make_simulation: SimulationFactory = Targe
         return run_years(plan, make_simulation)
 
 
-async def _at_once(job: Callable[[], R]) -> R:
+async def _at_once[R](job: Callable[[], R]) -> R:
     return job()

@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import replace
-from typing import TypeVar
 
 from msgspec import Struct
 
@@ -29,8 +28,6 @@ from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.cluster import Cluster, Command
 from capsa.testing.swarm.years.plans import RareEvent
 from capsa.testing.swarm.years.sentences import named_targets
-
-T = TypeVar("T")
 
 
 class Observation(Struct, frozen=True):
@@ -65,7 +62,9 @@ class Statements:
         self._dropped = defaultdict[File | str, set[str]](set)
         """The computers that have listed a file or a snapshot, and list it no more."""
 
-    async def run(self, how: Command, work: Callable[[CommandContext], Awaitable[T]]) -> tuple[T, Observation] | None:
+    async def run[T](
+        self, how: Command, work: Callable[[CommandContext], Awaitable[T]]
+    ) -> tuple[T, Observation] | None:
         """Run a command; return its result and what the computer lists then, or None if either failed."""
         cluster, home = self._cluster, how.home
 

@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 from unittest import mock
 
 from msgspec import Struct
@@ -39,8 +39,6 @@ from capsa.testing.world.machines import Machines
 from capsa.testing.world.members import TIMING, Grid, Member, SimulatedClient
 from capsa.testing.world.sources import START, seeded_rng
 from capsa.testing.world.world import Host, World
-
-T = TypeVar("T")
 
 _SLOW_BYTES_PER_SECOND: Final = (32_000.0, 125_000.0)
 QUICK: Final = replace(
@@ -428,7 +426,7 @@ class Cluster(Machines):
         """Return when a computer's last file operation ended; infinity while one is running."""
         return math.inf if self._busy[home] else self._idle_since.get(home, 0.0)
 
-    async def command(self, how: Command, work: Callable[[CommandContext], Awaitable[T]]) -> T | CapsaError | None:
+    async def command[T](self, how: Command, work: Callable[[CommandContext], Awaitable[T]]) -> T | CapsaError | None:
         """Run an API call on a simulated computer; return its result, its error, or None if it was killed."""
         keys = None if how.locked else self.grid.members[how.home].keys
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Set
 from functools import cached_property
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec import Struct
 
@@ -20,8 +20,6 @@ from capsa.core.files.pages import DEFAULT_SHAPE, Root
 from capsa.core.ids import NodeId
 from capsa.core.keys import OwnerKeys
 from capsa.core.snapshots.record import RepackedRecord, SnapshotRecord, SnapshotState
-
-T = TypeVar("T")
 
 _PATHS_MAX: Final = 10_000
 
@@ -151,7 +149,7 @@ class DataView:
         except _MissingError:
             return None
 
-    def _drive(self, steps: Steps[T]) -> T:
+    def _drive[T](self, steps: Steps[T]) -> T:
         try:
             wanted = next(steps)
             while wanted.id in self._blocks:

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from itertools import count
-from typing import Final, TypeAlias, TypeVar
+from typing import Final, TypeAlias
 
 from capsa.core.targets.sftp_location import SftpLocation
 from capsa.errors import ProtocolError
@@ -29,7 +29,6 @@ from capsa.stores.targets.remote.sftp.packets import (
 from capsa.stores.targets.remote.sftp.ssh import NETWORK_HINT, explain_failed_login, explain_lost_connection
 from capsa.stores.targets.remote.sftp.window import Window
 
-R = TypeVar("R", bound=Reply)
 Pending: TypeAlias = asyncio.Future[Reply | None]
 """A reply that is yet to come, or None if the session ends first. It never holds an exception, so it may be ignored."""
 Starter: TypeAlias = Callable[[SftpLocation], Awaitable[Child]]
@@ -129,7 +128,7 @@ class Session:
             raise copy_error(self._failure)
         return reply
 
-    async def expect(self, kind: type[R], pending: Pending) -> R:
+    async def expect[R: Reply](self, kind: type[R], pending: Pending) -> R:
         """Wait for a successful reply of one type. Raises `StatusError` if the request has failed."""
         reply = await self.reply(pending)
         if isinstance(reply, Status) and reply.code != Code.OK:
