@@ -41,7 +41,8 @@ _PATH_FILE: Final = f"python{sys.version_info.major}{sys.version_info.minor}._pt
 """With this file, Python searches only the folders that it lists, and ignores PYTHONPATH and other installations."""
 _CONDA_FILES: Final = (
     *("python*.exe", "python*.dll", "vcruntime140.dll", "vcruntime140_1.dll", "msvcp140.dll"),
-    *("Library/bin/lib*.dll", "Library/bin/ffi*.dll", "Library/bin/sqlite3.dll", "Library/bin/zlib.dll"),
+    *("Library/bin/lib*.dll", "Library/bin/ffi*.dll", "Library/bin/sqlite3.dll"),
+    *("Library/bin/zlib.dll", "Library/bin/zstd.dll"),
 )
 """What is placed beside python.exe. The Universal C Runtime is part of Windows 10."""
 _UNUSED_MODULES: Final = shutil.ignore_patterns(
