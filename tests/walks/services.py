@@ -16,6 +16,8 @@ import sys
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from tests.process_ends import watch_process
+
 _PID_FILE = ".service.pid"
 _PATIENCE_SECONDS = 120
 
@@ -24,7 +26,9 @@ _PATIENCE_SECONDS = 120
 def service_manager(folder):
     """Let `capsa service` work on the machine with this home folder, and kill its service at the end."""
     (programs := folder / ".programs").mkdir()
-    scripts = {"systemctl": f'exec {shlex.join([sys.executable, "-P", __file__])} "$@"', "loginctl": "echo Linger=yes"}
+    enter = shlex.join(["cd", str(Path(__file__).parents[2])])
+    systemctl = shlex.join([sys.executable, "-m", "tests.walks.services"])
+    scripts = {"systemctl": f'{enter} && exec {systemctl} "$@"', "loginctl": "echo Linger=yes"}
     for name, script in scripts.items():
         (programs / name).write_text(f"#!/bin/sh\n{script}\n")
         (programs / name).chmod(0o755)
@@ -41,8 +45,8 @@ def end_service(folder, number=signal.SIGKILL):
     with suppress(FileNotFoundError, ProcessLookupError):
         pid = int((folder / _PID_FILE).read_text())
         (folder / _PID_FILE).unlink()
-        process = os.pidfd_open(pid)
-        signal.pidfd_send_signal(process, number)
+        process = watch_process(pid)
+        os.kill(pid, number)
         assert select.select([process], [], [], _PATIENCE_SECONDS)[0]
         os.close(process)
 
@@ -55,7 +59,7 @@ def _restart(folder, unit):
         ready.settimeout(_PATIENCE_SECONDS)
         streams = {"stdin": subprocess.DEVNULL, "stdout": log, "stderr": log}
         environment = {**os.environ, "NOTIFY_SOCKET": "@ready"}
-        process = subprocess.Popen(shlex.split(command), env=environment, start_new_session=True, **streams)
+        process = subprocess.Popen(shlex.split(command), cwd=folder, env=environment, start_new_session=True, **streams)
         (folder / _PID_FILE).write_text(str(process.pid))
         assert ready.recv(64) == b"READY=1"
 

@@ -13,6 +13,7 @@ from pathlib import Path, PureWindowsPath
 from typing import Any
 
 from capsa import __version__
+from tests.process_ends import watch_process
 
 ROOT = Path(__file__).parents[2]
 INSTALLER = ROOT / "dist" / f"capsa-{__version__}-windows-x64.exe"
@@ -176,7 +177,7 @@ class Computer:
 def _read_until_exit(process: subprocess.Popen[bytes]) -> list[str]:
     """Return stdout and stderr. Under Wine, a node that a command starts in the background keeps these pipes open."""
     read = {process.stdout.fileno(): b"", process.stderr.fileno(): b""}
-    with os.fdopen(os.pidfd_open(process.pid), "rb", buffering=0) as ended:
+    with os.fdopen(watch_process(process.pid), "rb", buffering=0) as ended:
         watched = [*read, ended]
         while (ready := select.select(watched, [], [], PATIENCE_S)[0]) != [ended]:
             if not ready:

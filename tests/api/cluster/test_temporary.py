@@ -20,6 +20,7 @@ from capsa.api.home.settings import read_settings
 from capsa.errors import RefusedError, UsageError
 from tests.frontends.cli.demo.leftovers import processes_in
 from tests.frontends.http.conftest import Site
+from tests.process_ends import watch_process
 
 pytestmark = pytest.mark.full
 
@@ -95,7 +96,7 @@ def test_a_killed_program_leaves_nothing_behind(tmp_path):
     with subprocess.Popen([sys.executable, "-c", code], env=environment, **pipes) as program:
         assert program.stdout.readline() == b"up\n"
         pids = subprocess.check_output(["ps", "-o", "pid=", "--ppid", str(program.pid)]).split()
-        children = [os.pidfd_open(int(pid)) for pid in pids]
+        children = [watch_process(int(pid)) for pid in pids]
         program.kill()
     assert len(children) == 3
     for child in children:
