@@ -474,8 +474,9 @@ def _make_key_folder(root: Path) -> None:
 
     keys = root / "keys"
     make_folder(keys)
-    with suppress(OSError):
-        make_private(keys)
+    if not is_private(keys):
+        with suppress(OSError):
+            make_private(keys)
     if not is_private(keys) and is_reachable_by_others(keys):
         with suppress(OSError):
             keys.rmdir()
