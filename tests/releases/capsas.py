@@ -96,6 +96,12 @@ def released(version: str) -> Capsa:
     return install(version, Path(folder))
 
 
+def _correct_reference_count(module: Path) -> None:
+    """Keep the first release from reusing buffers that are in use: since Python 3.14, they have one reference less."""
+    source = module.read_text("utf-8")
+    module.write_text(source.replace("_FREE_REFERENCES: Final = 3", "_FREE_REFERENCES: Final = 2"), "utf-8")
+
+
 def install(version: str, folder: Path) -> Capsa:
     """Lay out the code of a release, or of any commit, in a folder; `AssertionError` without git's history."""
     commit = COMMITS.get(version, version)
@@ -108,6 +114,8 @@ def install(version: str, folder: Path) -> Capsa:
     )
     unpack(archive.stdout, folder)
     code = folder / "src"
+    if commit == COMMITS[FIRST]:
+        _correct_reference_count(code / "capsa/net/memory.py")
     capsa = Capsa(version, {"PYTHONPATH": str(code)})
     # Else a test of the old code would pass by the new.
     told = subprocess.run(
