@@ -27,7 +27,7 @@ def test_the_disk_is_among_the_places_of_a_file_and_counts_without_the_friend(si
     check_accessible(page)
 
     page = open_page("#/network/")
-    page.get_by_role("button", name="What if Ben").press("Enter")
+    page.get_by_role("button", name=re.compile("^Ben.*: What if")).press("Enter")
     see(page, "This counts the copies on USB-1.")
     expect(page.get_by_text("single copy")).to_be_hidden()
 

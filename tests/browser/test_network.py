@@ -101,7 +101,7 @@ def test_the_page_follows_the_network(network: Network, open_page: Any) -> None:
 
     page.locator(".village .house", has_text="Lake house").locator(".roof").click()
     expect(page.get_by_text("Without Lake house (Ben and Cleo), you would lose no file.")).to_be_visible()
-    page.get_by_role("button", name="What if Dora's household is lost?").press("Enter")
+    page.get_by_role("button", name="Dora's household: What if it is lost?").press("Enter")
     expect(page.get_by_text("Without Dora, you would lose no file.")).to_be_visible()
     check_accessible(page)
 

@@ -79,12 +79,12 @@ export async function show(_place, main) {
       h("ul", {}, house.nodes.map((node) => h("li", { "data-node": node.node, class: node.state === "alive" ? null : "off" },
         h("strong", {}, node.name), h("span", { class: "state" }, describe(node) || "online"),
         h("span", { class: "room" }, roomOf(node)), h("span", { class: "rate" }),
-        house.nodes.length > 1 && asking("What if it is lost?", `What if the computer of ${node.name} is lost?`, aloneOf(node))))),
-      asking(house.nodes.length > 1 ? "What if all are lost?" : "What if it is lost?", `What if ${name} is lost?`, house));
+        house.nodes.length > 1 && asking("What if it is lost?", `The computer of ${node.name}`, aloneOf(node))))),
+      asking(house.nodes.length > 1 ? "What if all are lost?" : "What if it is lost?", name, house));
   }
 
-  function asking(text, label, what) {
-    return button(text, () => ask(what), { look: "plain", "aria-label": label });
+  function asking(text, subject, what) {
+    return button(text, () => ask(what), { look: "plain", "aria-label": `${subject}: ${text}` });
   }
 
   function showFlows() {
