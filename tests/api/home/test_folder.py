@@ -36,8 +36,14 @@ def test_no_keys_are_written_to_a_disk_without_permissions_that_other_users_can_
     with tempfile.TemporaryDirectory(prefix="capsa-tests-") as folder:
         Path(folder).chmod(mount_point_mode)
         root = Path(folder, "home")
-        chmod = Path.chmod
+        chmod, mkdir = Path.chmod, Path.mkdir
+
+        def make_open_folder(path, *arguments, **options):
+            mkdir(path, *arguments, **options)
+            chmod(path, 0o755)
+
         monkeypatch.setattr(Path, "chmod", lambda path, mode: chmod(path, 0o755))
+        monkeypatch.setattr(Path, "mkdir", make_open_folder)
 
         with nullcontext() if is_created else pytest.raises(HomeError, match="no file permissions"):
             DataDirectory.create(root, NEW)
