@@ -81,7 +81,7 @@ def blocking_iterator[T](
                 if not some:
                     return
         finally:
-            thread.finish(_close(items))
+            thread.start_cleanup(_close(items))
 
     @_named_like(method)
     def call(self: _Client, /, *args: Any, **options: Any) -> Iterator[T]:

@@ -59,4 +59,4 @@ class RawStoredFile(io.RawIOBase):
     def close(self) -> None:
         if not self.closed:
             super().close()
-            self._thread.finish(self._file.close())
+            self._thread.start_cleanup(self._file.close())

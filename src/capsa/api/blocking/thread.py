@@ -52,6 +52,9 @@ class ClientThread:
         self._error: BaseException | None = None
         self._loop: asyncio.AbstractEventLoop
         self._closing: asyncio.Event
+        self._accepts_work = True
+        # The lock is reentrant, because the garbage collector may start a cleanup in the thread that holds it.
+        self._submitting = threading.RLock()
         check_may_block(self._place)
         opened: Future[None] = Future()
         # A daemon thread lets a program exit even if it forgets to close the client. `atexit` closes the client first.
@@ -72,7 +75,28 @@ class ClientThread:
         except UsageError:
             work.close()
             raise
-        return self._run(work, caller)
+        future = self._submit(work)
+        try:
+            if caller is not None:
+                caller.work_until(future)
+            return future.result()
+        except CancelledError:
+            # The coroutine was cancelled because the event loop shut down.
+            raise self._why_ended() from None
+        except BaseException:
+            future.cancel()
+            raise
+
+    def start_cleanup(self, work: Coroutine[Any, Any, None]) -> None:
+        """Start a cleanup coroutine in the background thread, unless the client is closed or belongs to the parent.
+
+        This never waits, because the garbage collector may call it in any thread, even in one for which the background
+        thread is waiting. The cleanup begins before any later call does.
+        """
+        if self.is_inherited:
+            work.close()
+        else:
+            self._submit(work)
 
     def _check_may_wait(self) -> None:
         """Raise `UsageError` if the calling thread would wait for ever."""
@@ -87,36 +111,15 @@ class ClientThread:
             )
         check_may_block(self._place)
 
-    def _run[T](self, work: Coroutine[Any, Any, T], caller: CallingThread | None = None) -> T:
-        try:
-            future = asyncio.run_coroutine_threadsafe(work, self._loop)
-        except RuntimeError:  # the loop is closed
-            work.close()
-            raise self._why_ended() from None
-        try:
-            if caller is not None:
-                caller.work_until(future)
-            return future.result()
-        except CancelledError:
-            # The coroutine was cancelled because the event loop shut down.
-            raise self._why_ended() from None
-        except BaseException:
-            future.cancel()
-            raise
-
-    def finish(self, work: Coroutine[Any, Any, None]) -> None:
-        """Run a cleanup coroutine in the background thread, unless the client is closed or belongs to the parent.
-
-        The garbage collector may call this from the background thread itself. Then it does not wait, which would
-        deadlock.
-        """
-        if self.is_inherited:
-            work.close()
-        elif threading.current_thread() is self._thread:
-            asyncio.run_coroutine_threadsafe(work, self._loop)
-        else:
-            with suppress(LostConnectionError):
-                self._run(work)
+    def _submit[T](self, work: Coroutine[Any, Any, T]) -> Future[T]:
+        """Pass a coroutine to the event loop. Its future is cancelled if the loop shuts down first."""
+        with self._submitting:
+            if self._accepts_work:
+                return asyncio.run_coroutine_threadsafe(work, self._loop)
+        work.close()
+        refused: Future[T] = Future()
+        refused.cancel()
+        return refused
 
     def _why_ended(self) -> CapsaError:
         if isinstance(self._error, CapsaError):
@@ -148,6 +151,12 @@ class ClientThread:
 
     async def _serve(self, opened: Future[None]) -> None:
         self._loop, self._closing = asyncio.get_running_loop(), asyncio.Event()
-        async with self.client:
-            opened.set_result(None)
-            await self._closing.wait()
+        try:
+            async with self.client:
+                opened.set_result(None)
+                await self._closing.wait()
+        finally:
+            # `asyncio.run` now cancels the remaining tasks, once. The loop would still accept a later coroutine, but
+            # would neither finish nor cancel it, and its caller would wait for ever.
+            with self._submitting:
+                self._accepts_work = False
