@@ -13,6 +13,9 @@ FLAGS =
 WORKERS = $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
 PARALLEL = -n $(WORKERS) --dist worksteal
 
+# A test of `.ci/run` takes seconds. One that hangs is ended after five minutes, and fails with the stacks of its threads.
+WATCHDOG = -o faulthandler_timeout=300 -o faulthandler_exit_on_timeout=true
+
 # Each part of `make big` records its tests that have passed. With RESUME=1, it leaves these out.
 # A run with FLAGS, such as one that repeats a failed test, has its own journal and spares that of the whole run.
 RESUME =
@@ -45,18 +48,18 @@ demo: .venv/.installed
 	@.venv/bin/capsa demo
 
 test: .venv/.installed-dev
-	@.venv/bin/pytest $(PARALLEL) $(FLAGS)
+	@.venv/bin/pytest $(PARALLEL) $(WATCHDOG) $(FLAGS)
 
 # What `.ci/run` tries besides `make test`.
 gate: .venv/.installed-dev
-	@.venv/bin/pytest -m "safety or ((gate or steady) and not full and not big and not long)" $(PARALLEL) $(FLAGS)
+	@.venv/bin/pytest -m "safety or ((gate or steady) and not full and not big and not long)" $(PARALLEL) $(WATCHDOG) $(FLAGS)
 
 # The part of `make gate` that guards stored and local data.
 safety: .venv/.installed-dev
-	@.venv/bin/pytest -m safety $(PARALLEL) $(FLAGS)
+	@.venv/bin/pytest -m safety $(PARALLEL) $(WATCHDOG) $(FLAGS)
 
 steady: .venv/.installed-dev
-	@.venv/bin/python -m tests.running.steady $(FLAGS)
+	@.venv/bin/python -m tests.running.steady $(WATCHDOG) $(FLAGS)
 
 test-all: .venv/.installed-dev
 	@$(FORGET) $(JOURNAL)
