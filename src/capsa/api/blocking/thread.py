@@ -53,8 +53,8 @@ class ClientThread:
         self._loop: asyncio.AbstractEventLoop
         self._closing: asyncio.Event
         self._accepts_work = True
-        # The lock is reentrant, because the garbage collector may start a cleanup in the thread that holds it.
-        self._submitting = threading.RLock()
+        self._calls: set[Future[Any]] = set()
+        """The calls for which other threads are waiting."""
         check_may_block(self._place)
         opened: Future[None] = Future()
         # A daemon thread lets a program exit even if it forgets to close the client. `atexit` closes the client first.
@@ -75,17 +75,24 @@ class ClientThread:
         except UsageError:
             work.close()
             raise
-        future = self._submit(work)
+        if (future := self._submit(work)) is None:
+            raise self._why_ended()
         try:
+            self._calls.add(future)
+            # The client may have cancelled the other calls just before this one was added.
+            if not self._accepts_work:
+                future.cancel()
             if caller is not None:
                 caller.work_until(future)
             return future.result()
         except CancelledError:
-            # The coroutine was cancelled because the event loop shut down.
+            # The call was cancelled because the client is closing.
             raise self._why_ended() from None
         except BaseException:
             future.cancel()
             raise
+        finally:
+            self._calls.discard(future)
 
     def start_cleanup(self, work: Coroutine[Any, Any, None]) -> None:
         """Start a cleanup coroutine in the background thread, unless the client is closed or belongs to the parent.
@@ -111,15 +118,14 @@ class ClientThread:
             )
         check_may_block(self._place)
 
-    def _submit[T](self, work: Coroutine[Any, Any, T]) -> Future[T]:
-        """Pass a coroutine to the event loop. Its future is cancelled if the loop shuts down first."""
-        with self._submitting:
-            if self._accepts_work:
+    def _submit[T](self, work: Coroutine[Any, Any, T]) -> Future[T] | None:
+        """Pass a coroutine to the event loop. If the client is closing, discard the coroutine and return None."""
+        if self._accepts_work:
+            # The event loop may have closed since the check above.
+            with suppress(RuntimeError):
                 return asyncio.run_coroutine_threadsafe(work, self._loop)
         work.close()
-        refused: Future[T] = Future()
-        refused.cancel()
-        return refused
+        return None
 
     def _why_ended(self) -> CapsaError:
         if isinstance(self._error, CapsaError):
@@ -151,12 +157,20 @@ class ClientThread:
 
     async def _serve(self, opened: Future[None]) -> None:
         self._loop, self._closing = asyncio.get_running_loop(), asyncio.Event()
-        try:
-            async with self.client:
-                opened.set_result(None)
+        async with self.client:
+            opened.set_result(None)
+            try:
                 await self._closing.wait()
-        finally:
-            # `asyncio.run` now cancels the remaining tasks, once. The loop would still accept a later coroutine, but
-            # would neither finish nor cancel it, and its caller would wait for ever.
-            with self._submitting:
-                self._accepts_work = False
+            finally:
+                self._cancel_calls()
+
+    def _cancel_calls(self) -> None:
+        """Cancel the running calls, and refuse later ones.
+
+        This must precede the closing of the client, which waits for its workers: a worker may itself be waiting for a
+        call, if it stores a file that this client has opened. And an event loop that is shutting down still accepts
+        coroutines, but neither finishes nor cancels them.
+        """
+        self._accepts_work = False
+        for call in self._calls.copy():
+            call.cancel()
