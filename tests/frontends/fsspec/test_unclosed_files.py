@@ -11,7 +11,7 @@ import subprocess
 import sys
 import weakref
 import zipfile
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from tempfile import SpooledTemporaryFile
 
 import fsspec
@@ -262,6 +262,18 @@ def test_a_file_is_not_stored_if_the_block_of_its_wrapper_fails(fs, wrap):
         file.write(b"half")
         raise ZeroDivisionError
     assert fs.cat("report") == b"whole"
+
+
+@pytest.mark.safety
+def test_a_file_is_not_stored_if_the_program_passes_an_error_to_the_exit_stack_of_its_wrapper(fs):
+    fs.pipe("stacked", b"whole")
+    stack = ExitStack()
+    stack.enter_context(io.TextIOWrapper(fs.open("stacked", "wb"), "utf-8")).write("half")
+    try:
+        raise ZeroDivisionError
+    except ZeroDivisionError:
+        stack.__exit__(*sys.exc_info())
+    assert fs.cat("stacked") == b"whole"
 
 
 @pytest.mark.safety

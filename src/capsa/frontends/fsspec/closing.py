@@ -62,10 +62,11 @@ class CloseWatcher:
         if error is None or error is self._known:
             return False
         for frame in _frames():
-            # An `ExitStack` only passes a call on, and fsspec closes its files with one. Its caller decides.
             if frame.f_code is _EXIT_OF_STACK:
-                continue
-            if frame.f_code.co_name == "__exit__":
+                # fsspec closes its files with an `ExitStack` that receives no exception, so then its caller decides.
+                if frame.f_locals["exc_details"][1] is error:
+                    return True
+            elif frame.f_code.co_name == "__exit__":
                 handed = frame.f_locals.values()
                 return any(error is each for one in handed for each in (one if isinstance(one, tuple) else (one,)))
             # An `__exit__` that is written in C, as that of `io.TextIOWrapper` is, has no frame of its own.
